@@ -59,7 +59,8 @@ def has_opensearch() -> bool:
     return os.geteuid() == 0 and all(map(shutil.which, ("java", "mvn")))
 
 
-def _download(artifact: str) -> Path:
+def download(artifact: str) -> Path:
+    """Return a file of Maven Central, from the cache if it is there."""
     _, name, version, *packaging = artifact.split(":")
     file = _CACHE / f"{name}-{version}.{packaging[0] if packaging else 'jar'}"
     if not file.exists():
@@ -73,7 +74,7 @@ def _add_module(home: Path, plugin: str) -> None:
     module = home / "modules" / plugin
     module.mkdir()
     for artifact in MODULES[plugin]:
-        shutil.copy(_download(artifact), module)
+        shutil.copy(download(artifact), module)
     properties = {
         "name": plugin,
         "description": plugin,
@@ -87,7 +88,7 @@ def _add_module(home: Path, plugin: str) -> None:
 
 
 def _add_plugin(home: Path, name: str) -> None:
-    with zipfile.ZipFile(_download(f"org.opensearch.plugin:{name}:{VERSION}.0:zip")) as archive:
+    with zipfile.ZipFile(download(f"org.opensearch.plugin:{name}:{VERSION}.0:zip")) as archive:
         archive.extractall(home / "plugins" / name)
     # One of them adds functions to the module for scripts, which is absent.
     descriptor = home / "plugins" / name / "plugin-descriptor.properties"
@@ -100,7 +101,7 @@ def opensearch(*java_options: str, plugins: Sequence[str] = ()) -> Iterator[Open
     require_isolation()
     # Under /tmp: its user must reach it, and pytest's directories are root's alone.
     with TemporaryDirectory(prefix="phantomdb-opensearch-") as top:
-        with zipfile.ZipFile(_download(ARTIFACT)) as archive:
+        with zipfile.ZipFile(download(ARTIFACT)) as archive:
             archive.extractall(top)
         [home] = Path(top).iterdir()
         for plugin in MODULES:

@@ -17,12 +17,12 @@ from phantomdb.server.search.query.request import Search
 EXEMPT = {
     # The guide lists these as without effect.
     *("collect_mode", "execution_hint", "force_source", "max_determinized_states"),
-    *("max_concurrent_group_searches", "tdigest", "compression", "hdr"),
+    *("max_concurrent_group_searches", "tdigest", "compression"),
     "number_of_significant_value_digits",
     # These are refused, unless they have their default values.
     *("adjust_pure_negative", "explain", "profile", "rewrite", "script_score"),
     # OpenSearch has other results, or lacks them, so other tests check them.
-    *("knn", "retriever", "pit", "random_score", "seq_no_primary_term", "timeout"),
+    *("knn", "retriever", "pit", "random_score", "seq_no_primary_term", "timeout", "hdr"),
     # One line applies it to every query.
     "boost",
 }

@@ -107,7 +107,7 @@ class TestOverShards:
         more = [load(any_node, few, shards=3, replicas=0) for _ in range(further)]
         indexes = ",".join([products, *more])
         wait_green(node, indexes)
-        rows = ok(node, "GET", f"/_cat/shards/{indexes}?format=json")
+        rows = ok(node, "GET", f"/_cat/shards/{indexes}?format=json&h=node")
         own = ok(node, "GET", "/")["name"]
         wanted = len({it["node"] for it in rows} - {own}) + sum(it["node"] == own for it in rows)
         assert wanted < len(rows)

@@ -183,7 +183,10 @@ class ValueCount(Metric):
 
 
 class Percentiles(Metric):
-    """`percentiles`. The p-th lies at rank `p / 100 * n - 1/2`, between its neighbours."""
+    """`percentiles`. The p-th lies at rank `p / 100 * n - 1/2`, between its neighbours.
+
+    With `hdr`, it is the lower of those.
+    """
 
     options = (*Metric.options, "percents", "keyed", "tdigest", "hdr")
     members = ()
@@ -194,6 +197,7 @@ class Percentiles(Metric):
         super().read(body)
         self._percents = read_percents(body)
         self._is_keyed = values.boolean(body.get("keyed", True), "keyed")
+        self._interpolates = "hdr" not in body
         if "hdr" in body:
             self.type_name = "hdr_percentiles"
         # These only trade accuracy for memory, which is fixed here.
@@ -269,6 +273,7 @@ class Percentiles(Metric):
         found = {}
         for percent in self._percents:
             rank = min(max(percent / 100 * ranks[-1] - 0.5, 0), last)
+            rank = rank if self._interpolates else math.floor(rank)
             low, high = value_at(math.floor(rank)), value_at(math.ceil(rank))
             found[percent] = float(low if low == high else low + (high - low) * (rank % 1))
         return found

@@ -57,7 +57,8 @@ _TUNING = """codec priority store.type compound_format translog.durability trans
     merge.policy.segments_per_tier merge.policy.max_merged_segment merge.policy.max_merge_at_once
     merge.policy.floor_segment merge.policy.deletes_pct_allowed search.idle.after
     unassigned.node_left.delayed_timeout write.wait_for_active_shards max_refresh_listeners
-    soft_deletes.retention_lease.period indexing.slowlog.source"""
+    soft_deletes.retention_lease.period indexing.slowlog.source number_of_routing_shards
+    translog.retention.size translog.retention.age"""
 _SWITCHES = """requests.cache.enable queries.cache.enabled soft_deletes.enabled
     load_fixed_bitset_filters_eagerly merge.scheduler.auto_throttle"""
 _SLOW_LOGS = [

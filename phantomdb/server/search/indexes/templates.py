@@ -71,19 +71,32 @@ class Templates:
 
     def define(self, index: str, own: Json) -> Definition:
         """Return the definition of a new index, whose request has the parts `own`."""
-        matching = {
-            kind: [
-                it
-                for _, it in sorted(self.of[kind].items())
-                if any(values.is_match(pattern, index) for pattern in it["index_patterns"])
-            ]
-            for kind in (INDEX, LEGACY)
-        }
-        if matching[INDEX]:
-            layers = self._layers(max(matching[INDEX], key=lambda it: it.get("priority", 0)))
+        if chosen := self._chosen(index):
+            layers = self._layers(chosen)
         else:
-            layers = [it["template"] for it in sorted(matching[LEGACY], key=lambda it: it["order"])]
+            legacy = sorted(self._matching(LEGACY, index), key=lambda it: it["order"])
+            layers = [it["template"] for it in legacy]
         return _define(index, [*layers, own])
+
+    def overlapping(self, index: str) -> list[tuple[str, list[str]]]:
+        """Return the names and patterns of the templates that overlap that of a new index."""
+        chosen = self._chosen(index)
+        return [
+            (name, it["index_patterns"])
+            for kind in (LEGACY, INDEX)
+            for name, it in sorted(self.of[kind].items())
+            if chosen and it is not chosen and _share_a_name(chosen, it)
+        ]
+
+    def _matching(self, kind: str, index: str) -> list[Json]:
+        return [
+            it
+            for _, it in sorted(self.of[kind].items())
+            if any(values.is_match(pattern, index) for pattern in it["index_patterns"])
+        ]
+
+    def _chosen(self, index: str) -> Json | None:
+        return max(self._matching(INDEX, index), key=lambda it: it.get("priority", 0), default=None)
 
     def _layers(self, template: Json) -> list[Json]:
         components = (self.of[COMPONENT][name] for name in template.get("composed_of", ()))
@@ -116,11 +129,7 @@ class Templates:
         priority = template.get("priority", 0)
         for other, it in self.of[INDEX].items():
             is_rival = other != name and it.get("priority", 0) == priority
-            if is_rival and any(
-                _overlap(left, right)
-                for left in template["index_patterns"]
-                for right in it["index_patterns"]
-            ):
+            if is_rival and _share_a_name(template, it):
                 raise illegal(
                     f"index template [{name}] has patterns that match those of [{other}], "
                     f"which has the same priority [{priority}]; use a different priority"
@@ -141,6 +150,12 @@ class Templates:
                 raise illegal(f"component template [{name}] is still used by {users}")
         kept = {name: it for name, it in self.of[kind].items() if name not in names}
         return type(self)(self.of | {kind: kept})
+
+
+def _share_a_name(one: Json, other: Json) -> bool:
+    return any(
+        _overlap(left, right) for left in one["index_patterns"] for right in other["index_patterns"]
+    )
 
 
 def _overlap(left: str, right: str) -> bool:

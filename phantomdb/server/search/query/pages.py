@@ -9,7 +9,7 @@ from phantomdb.server.search import values
 from phantomdb.server.search.errors import illegal
 from phantomdb.server.search.indexes.mapping import Field
 from phantomdb.server.search.query import fetching, source
-from phantomdb.server.search.query.fetching import Fetch
+from phantomdb.server.search.query.fetching import Fetch, Wanted
 from phantomdb.server.search.query.highlighting import Style, read_highlight
 from phantomdb.server.search.query.sorting import Hit, Order
 from phantomdb.server.search.query.source import SourceFilter
@@ -102,9 +102,9 @@ def read_page(body: Json, parameters: Mapping[str, str], size: int, most: int) -
     values.choice(body.get("explain", False), "explain", ["false"])
     shows_id = body.get("stored_fields") not in ("_none_", ["_none_"])
     names_source = "_source" in body or any(it in parameters for it in source.PARAMETERS)
-    wanted = SourceFilter.read(
-        body.get("_source", names_source or "stored_fields" not in body), parameters
-    )
+    fetch = Fetch.read(body)
+    is_stored = "stored_fields" not in body or Wanted("stored_fields", "_source") in fetch.wanted
+    wanted = SourceFilter.read(body.get("_source", names_source or is_stored), parameters)
     if wanted.is_wanted and not shows_id:
         raise illegal("[stored_fields] cannot be disabled if [_source] is requested")
     return Page(
@@ -112,7 +112,7 @@ def read_page(body: Json, parameters: Mapping[str, str], size: int, most: int) -
         size=size,
         order=Order.read(body["sort"]) if "sort" in body else Order(),
         source=wanted,
-        fetch=Fetch.read(body),
+        fetch=fetch,
         highlight=read_highlight(body["highlight"]) if "highlight" in body else (),
         tracks_scores=values.flag(body, "track_scores"),
         shows_id=shows_id,

@@ -1,10 +1,10 @@
-"""Selects the parts of `_source` that a request includes and does not exclude."""
+"""Selects the parts of `_source`, or of a whole reply, by the patterns of a request."""
 
 import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import Self
 
 from phantomdb.core.pacing import Pacer
@@ -16,6 +16,8 @@ PARAMETERS = ("_source", "_source_includes", "_source_excludes")
 _PARSED_BYTES_MAX = 4 << 20
 _NOTHING = object()
 _SCALARS = (str, int, float, type(None))
+_PATHS_MAX = 256
+_DOT = re.compile(r"(?<!\\)\.")
 _STARS = re.compile(r"\*+")
 
 
@@ -65,12 +67,64 @@ class SourceFilter:
         return {} if kept is _NOTHING else kept
 
     @cached_property
-    def _patterns(self) -> "tuple[_Patterns, _Patterns]":
+    def _patterns(self) -> "tuple[_Matcher, _Matcher]":
         return _Patterns(self.includes), _Patterns(self.excludes)
+
+
+class ReplyFilter(SourceFilter):
+    """The parameter `filter_path`, in which only `**` spans several levels."""
+
+    @classmethod
+    def of(cls, parameter: str) -> Self:
+        """Read patterns with commas between them. Those that start with a minus exclude."""
+        patterns = [it for it in map(str.strip, parameter.split(",")) if it]
+        excludes = [it[1:] for it in patterns if it.startswith("-")]
+        includes = [it for it in patterns if not it.startswith("-")]
+        return cls.read({"includes": includes, "excludes": excludes}, {})
+
+    @cached_property
+    def _patterns(self) -> "tuple[_Matcher, _Matcher]":
+        return _Levels(self.includes), _Levels(self.excludes)
+
+
+class _Levels:
+    """Patterns with a step for each level. A name with dots is one level."""
+
+    separator = "\0"
+
+    def __init__(self, patterns: tuple[str, ...]) -> None:
+        self.is_empty = not patterns
+        self._steps = [[it.replace("\\.", ".") for it in _DOT.split(own)] for own in patterns]
+        # The elements of an array repeat their paths.
+        self._positions = lru_cache(_PATHS_MAX)(self._find_positions)
+
+    def covers(self, path: str) -> bool:
+        """Whether a pattern matches the path."""
+        return any(at == len(self._steps[number]) for number, at in self._positions(path))
+
+    def may_cover_below(self, path: str) -> bool:
+        """Whether a pattern could match a member of the object at a path."""
+        return bool(self._positions(path))
+
+    def _find_positions(self, path: str) -> set[tuple[int, int]]:
+        """Return the patterns whose first steps match a path, each with the count of those."""
+        parent, has_parent, name = path.rpartition(self.separator)
+        starts = ((number, 0) for number in range(len(self._steps)))
+        found = set()
+        for number, start in self._positions(parent) if has_parent else starts:
+            for at, step in enumerate(self._steps[number][start:], start):
+                if values.is_match(step, name):
+                    found.add((number, at + 1))
+                if step != "**":
+                    break
+                found.add((number, at))
+        return found
 
 
 class _Patterns:
     """Patterns, prepared for matching many paths."""
+
+    separator = "."
 
     def __init__(self, patterns: tuple[str, ...]) -> None:
         self.is_empty = not patterns
@@ -93,10 +147,13 @@ class _Patterns:
         return below.startswith(self._heads) or any(it.startswith(below) for it in self._parents)
 
 
+_Matcher = _Patterns | _Levels
+
+
 class _Selection:
     """One walk through a value."""
 
-    def __init__(self, includes: _Patterns, excludes: _Patterns) -> None:
+    def __init__(self, includes: _Matcher, excludes: _Matcher) -> None:
         self._includes = includes
         self._excludes = excludes
         self._pacer = Pacer()
@@ -114,10 +171,10 @@ class _Selection:
                 ) is not _NOTHING:
                     kept.append(part)
         elif isinstance(value, dict):
-            kept = {}
+            kept, prefix = {}, path and path + self._includes.separator
             for name, inner in value.items():
                 await self._pacer.pause()
-                part = await self._member(inner, f"{path}.{name}" if path else name, is_included)
+                part = await self._member(inner, f"{prefix}{name}", is_included)
                 if part is not _NOTHING:
                     kept[name] = part
         elif (text := values.raw_text(value)) is not None:

@@ -21,6 +21,19 @@ def add_routes(router: Router) -> None:
     router.add("DELETE", one, _delete, *OF_WAITING)
 
 
+def _required(items: Sequence[str]) -> set[str]:
+    """Return the names in a list that must exist. A minus excludes from the first pattern on."""
+    names, has_pattern = set[str](), False
+    for item in items:
+        is_pattern = "*" in item or item == "_all"
+        has_pattern |= is_pattern
+        if has_pattern and item.startswith("-"):
+            names.difference_update(values.select([item[1:]], names))
+        elif not is_pattern:
+            names.add(item)
+    return names
+
+
 async def _get(call: Call) -> Json:
     patterns, shown, found = call.names(), {}, set[str]()
     for index in await call.indexes(default_states="all"):
@@ -29,8 +42,7 @@ async def _get(call: Call) -> Json:
         found.update(chosen)
         if chosen or not call.name:
             shown[index.name] = {"aliases": chosen}
-    named = {it for it in patterns if "*" not in it and it != "_all" and not it.startswith("-")}
-    if missing := sorted(named - found):
+    if missing := sorted(_required(patterns) - found):
         call.status = 404
         noun = "aliases" if len(missing) > 1 else "alias"
         return {"error": f"{noun} [{','.join(missing)}] missing", "status": 404, **shown}

@@ -10,6 +10,7 @@ from phantomdb.server.search import health, values
 from phantomdb.server.search.errors import illegal
 from phantomdb.server.search.rest import cluster
 from phantomdb.server.search.rest.calls import Call, Router
+from phantomdb.server.search.rest.indices import refresh_replicas
 
 _PARAMETERS = (
     "format",
@@ -23,6 +24,8 @@ _PARAMETERS = (
 )
 _UNITS = ("b", "kb", "mb", "gb", "tb", "pb")
 _KIB = 1_024
+#: The wait for replicas to count their newest writes. It is short, so that outages stay visible.
+_REFRESH_S = 2.0
 
 
 class _Size(int):
@@ -77,6 +80,9 @@ async def _master(call: Call) -> list[Row]:
 
 async def _look(call: Call) -> list[health.Shard]:
     indexes, topology = await call.indexes(call.name), call.services.topology
+    columns = call.parameters.get("h", "docs") + call.parameters.get("s", "")
+    if "docs" in columns or "store" in columns:
+        await refresh_replicas(call.services, indexes, _REFRESH_S)
     return health.shards_of(topology, indexes, await health.ask_nodes(topology))
 
 

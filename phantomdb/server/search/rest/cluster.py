@@ -53,7 +53,14 @@ _NODE_COUNT = re.compile(r"([<>]=?|)([0-9]{1,6})")
 def add_routes(router: Router) -> None:
     """Add this module's routes."""
     router.add("GET", "/", _root)
-    waits = ("status", "nodes", "no_relocating_shards", "no_initializing_shards")
+    waits = (
+        "status",
+        "nodes",
+        "no_relocating_shards",
+        "no_initializing_shards",
+        "active_shards",
+        "events",
+    )
     others = ("timeout", "master_timeout", "cluster_manager_timeout", "level", "local")
     paths = "/_cluster/health /_cluster/health/*"
     router.add("GET", paths, _health, *others, *(f"wait_for_{it}" for it in waits))
@@ -156,8 +163,13 @@ def _is_awaited_state(call: Call, body: Json) -> bool:
     if count is None:
         raise illegal("[wait_for_nodes] must be a number, which may follow >, >=, < or <=")
     counts = ("relocating_shards", "initializing_shards")
+    if (active := call.parameters.get("wait_for_active_shards", "0")) == "all":
+        has_shards = not body["unassigned_shards"] and not body["initializing_shards"]
+    else:
+        has_shards = body["active_shards"] >= values.integer(active, "wait_for_active_shards")
     return (
-        not any(call.flag(f"wait_for_no_{it}") and body[it] for it in counts)
+        has_shards
+        and not any(call.flag(f"wait_for_no_{it}") and body[it] for it in counts)
         and health.COLOURS.index(body["status"]) <= health.COLOURS.index(colour)
         and _COMPARISONS[count[1]](body["number_of_nodes"], int(count[2]))
     )

@@ -1,6 +1,7 @@
 """Routes that describe fields: `_field_caps` and `_mapping/field`."""
 
 from collections import defaultdict
+from typing import NamedTuple
 
 from phantomdb.base.budget import charge
 from phantomdb.core.pacing import Pacer
@@ -10,13 +11,19 @@ from phantomdb.server.search.indexes.mapping import Definition, is_object
 from phantomdb.server.search.rest.calls import OF_PATTERNS, PATTERNS_MAX, Call, Router
 from phantomdb.server.search.values import Json
 
-#: The type of a field, and whether it can be searched and aggregated.
-_Capability = tuple[str, bool, bool]
-_METADATA: dict[str, _Capability] = {
-    "_id": ("_id", True, False),
-    "_index": ("_index", True, False),
-    "_routing": ("_routing", True, False),
-    "_source": ("_source", False, False),
+
+class _Capability(NamedTuple):
+    """A field of one index."""
+
+    type: str
+    is_searchable: bool = False
+    is_aggregatable: bool = False
+    meta: tuple[tuple[str, str], ...] = ()
+
+
+_METADATA = {
+    name: _Capability(name, is_searchable=name != "_source")
+    for name in ("_id", "_index", "_routing", "_source")
 }
 _ENTRY_BYTES = 300
 
@@ -34,17 +41,38 @@ def _capabilities(definition: Definition, patterns: list[str]) -> dict[str, _Cap
     found, properties = {}, definition.properties
     for name in values.select(patterns, properties.keys() | _METADATA.keys()):
         if field := definition.fields.get(name):
-            found[name] = field.mapping["type"], True, field.has_column
+            own = field.mapping
+            is_aggregatable = field.has_column and own.get("doc_values", True)
+            meta = tuple(own.get("meta", {}).items())
+            found[name] = _Capability(own["type"], field.is_searchable, is_aggregatable, meta)
+        elif name in _METADATA:
+            found[name] = _METADATA[name]
         else:
-            found[name] = _METADATA.get(name) or (
-                properties[name][1].get("type", "object"),
-                False,
-                False,
-            )
+            found[name] = _Capability(properties[name][1].get("type", "object"))
         while name := name.rpartition(".")[0]:
             if is_object(properties[name][1]):
-                found[name] = properties[name][1].get("type", "object"), False, False
+                found[name] = _Capability(properties[name][1].get("type", "object"))
     return found
+
+
+def _merged(kind: str, holders: dict[_Capability, list[str]]) -> Json:
+    """Describe a field in those of its indexes that give it one type."""
+    own = {index: it for it, indexes in holders.items() if it.type == kind for index in indexes}
+    shown: Json = {"type": kind}
+    if any(it.type != kind for it in holders):
+        shown["indices"] = sorted(own)
+
+    for ability, unable in (
+        ("searchable", [index for index, it in own.items() if not it.is_searchable]),
+        ("aggregatable", [index for index, it in own.items() if not it.is_aggregatable]),
+    ):
+        shown[ability] = not unable
+        if 0 < len(unable) < len(own):
+            shown[f"non_{ability}_indices"] = sorted(unable)
+
+    for key, value in sorted({pair for it in own.values() for pair in it.meta}):
+        shown.setdefault("meta", {}).setdefault(key, []).append(value)
+    return shown
 
 
 async def _field_caps(call: Call) -> Json:
@@ -63,12 +91,8 @@ async def _field_caps(call: Call) -> Json:
     names, shown = [it.name for it in indexes], {}
     for name, own in sorted(holders.items()):
         if call.flag("include_unmapped") and (lacking := set(names).difference(*own.values())):
-            own["unmapped", False, False] = sorted(lacking)
-        shown[name] = {
-            kind: {"type": kind, "searchable": is_searchable, "aggregatable": is_aggregatable}
-            | ({"indices": of} if len(own) > 1 else {})
-            for (kind, is_searchable, is_aggregatable), of in own.items()
-        }
+            own[_Capability("unmapped")] = sorted(lacking)
+        shown[name] = {kind: _merged(kind, own) for kind in sorted({it.type for it in own})}
         await pacer.pause()
     return {"indices": names, "fields": shown}
 

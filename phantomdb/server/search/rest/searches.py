@@ -46,7 +46,11 @@ _ERRORS_BYTES = 4 << 20
 _ATTEMPTS = 8
 _PAUSE_S = 0.005
 #: Parameters that choose among equal ways to the same result.
-HINTS = ("preference", "request_cache", "search_type", "max_concurrent_shard_requests")
+HINTS = (
+    *("preference", "request_cache", "search_type", "max_concurrent_shard_requests"),
+    *("batched_reduce_size", "pre_filter_shard_size", "ccs_minimize_roundtrips"),
+    "ignore_throttled",
+)
 _OF_MSEARCH = (*OF_PATTERNS, *HINTS, "routing", "allow_partial_search_results")
 
 
@@ -280,8 +284,8 @@ async def _first_page(call: Call, search: Search) -> Json:
 
 
 async def _scroll(call: Call) -> object:
-    given = call.parameters | call.json(("scroll", "scroll_id"))
-    scroll_id = call.name or values.text(values.required(given, "scroll_id", "scroll"), "scroll_id")
+    given = {"scroll_id": call.name or None} | call.parameters | call.json(("scroll", "scroll_id"))
+    scroll_id = values.text(values.required(given, "scroll_id", "scroll"), "scroll_id")
     keep_alive = values.text(given["scroll"], "scroll") if "scroll" in given else None
     call.allow(TIMEOUT_MAX_S + REQUEST_S)  # A page has the timeout of the scroll's search.
     call.status, body = await call.services.cursors.next_page(call.role, scroll_id, keep_alive)

@@ -31,7 +31,7 @@ from phantomdb.server.search.errors import SearchError, illegal, translated
 from phantomdb.server.search.indexes.catalog import Catalog
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
 from phantomdb.server.search.indexes.sessions import Sessions
-from phantomdb.server.search.query.source import SourceFilter
+from phantomdb.server.search.query.source import ReplyFilter
 from phantomdb.server.search.rest import (
     absent,
     aliases,
@@ -202,7 +202,7 @@ class SearchService:
         if isinstance(result, str):
             return result
         if paths := call.parameters.get("filter_path"):
-            result = await _filter_of(paths).select(result)
+            result = await ReplyFilter.of(paths).select(result)
         text = await encode(result)
         return await indent(text) if is_pretty else text
 
@@ -235,13 +235,6 @@ class SearchService:
         if inflater.unused_data or packed.read(1):
             raise illegal("the compressed body is followed by more bytes")
         call.body = bytes(body)
-
-
-def _filter_of(paths: str) -> SourceFilter:
-    patterns = [it.replace("**.", "*") for it in paths.split(",")]
-    excludes = [it[1:] for it in patterns if it.startswith("-")]
-    includes = [it for it in patterns if not it.startswith("-")]
-    return SourceFilter.read({"includes": includes, "excludes": excludes}, {})
 
 
 def _refusal(request: HttpRequest, error: SearchError) -> _Reply:

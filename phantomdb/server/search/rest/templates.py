@@ -75,10 +75,12 @@ async def _delete(kind: str, call: Call) -> Json:
 
 async def _simulate(call: Call) -> Json:
     call.json(())
-    definition = (await call.services.lifecycle.templates.load()).define(call.name, {})
+    templates = await call.services.lifecycle.templates.load()
+    definition = templates.define(call.name, {})
     parts = {
         "settings": settings.shown(definition.settings, is_flat=False),
         "mappings": mapping.shown(definition.mappings),
         "aliases": definition.aliases,
     }
-    return {"template": parts}
+    others = [{"name": name, "index_patterns": it} for name, it in templates.overlapping(call.name)]
+    return {"template": parts, "overlapping": others}
