@@ -157,9 +157,9 @@ def test_the_longest_bitmaps_and_strings_get_the_replies_of_redis(raw, redis_por
         peer("FLUSHALL")
         for words in [*map(str.split, lines.split(";")), ["EVAL", script, 1, "a"]]:
             # Pytest would take minutes to show a difference between such values.
-            is_same = raw(*words) == peer(*words)
-            assert is_same, words
-        assert "exceeds the limit" in raw("DEL", *"abcdef")
+            is_same = (reply := raw(*words)) == peer(*words)
+            assert is_same, (words, repr(reply)[:200])
+        assert "exceeds the limit" in raw("MGET", *"abcdef")
         assert raw("RESTORE", "e", 0, peer("DUMP", "c"), "REPLACE") == "+OK"
         assert peer("RESTORE", "f", 0, raw("DUMP", "c"), "REPLACE") == "+OK"
         assert [*map(hash, raw.pipeline(reads))] == [*map(hash, peer.pipeline(reads))]
