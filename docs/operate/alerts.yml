@@ -277,6 +277,27 @@ groups:
         annotations:
           summary: "Subscription {{ $labels.subscription }} is {{ $value | humanize1024 }}B behind"
           runbook: runbooks.md#a-subscription-is-behind
+      - alert: PhantomDBSlotLost
+        expr: max by (job, slot, database) (phantomdb_slot_state{state="lost"})
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Replication slot {{ $labels.slot }} is lost"
+          runbook: runbooks.md#a-replication-slot-is-behind-or-lost
+      - alert: PhantomDBSlotLag
+        expr: min by (job, slot, database) (phantomdb_slot_lag_bytes) > 2^30
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Replication slot {{ $labels.slot }} is {{ $value | humanize1024 }}B behind"
+          runbook: runbooks.md#a-replication-slot-is-behind-or-lost
+      - alert: PhantomDBDecodingLag
+        expr: min by (job) (phantomdb_slot_decoding_lag_seconds) > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Logical decoding is {{ $value | humanizeDuration }} behind"
+          runbook: runbooks.md#a-replication-slot-is-behind-or-lost
       - alert: PhantomDBCertificateExpires
         expr: phantomdb_certificate_left_seconds < 14 * 86400
         for: 5m

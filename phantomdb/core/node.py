@@ -455,6 +455,18 @@ class Node:
         """Answer a `CompileWanted` with the program."""
         self._core.resume(session, event, cbor2.dumps([8, program]))
 
+    def answer_replication(
+        self, session: int, event: int, output: bytes, snapshot: str | None, *, is_streaming: bool
+    ) -> None:
+        """Answer a `ReplicationWanted` with protocol messages, and a snapshot to import."""
+        self._core.resume(session, event, cbor2.dumps([10, output, is_streaming, snapshot]))
+
+    def answer_positions(
+        self, session: int, event: int, end: int | None, rows: Sequence[Sequence[str | None]]
+    ) -> None:
+        """Answer a `PositionsWanted` with the journal's end, and the rows of views."""
+        self._core.resume(session, event, cbor2.dumps([11, end, rows]))
+
     def fail_session(self, session: int, event: int, error: PhantomError) -> None:
         """Answer a session's request with an error."""
         self._core.resume(session, event, cbor2.dumps([2, _fields(error)]))

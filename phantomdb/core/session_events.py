@@ -73,8 +73,42 @@ class TwoPhaseWanted:
     participants: list[int]
 
 
+@dataclass(frozen=True, slots=True)
+class ReplicationWanted:
+    """The messages of a replication client (`rust_core/wire/src/pg/replication.rs`).
+
+    They are one command, or any that have arrived during a stream. The core has checked the role.
+    """
+
+    event: int
+    pid: int
+    role: str
+    database: str
+    is_in_block: bool
+    #: Whether its transaction is REPEATABLE READ, and has no snapshot yet.
+    may_import_snapshot: bool
+    #: Whether its `client_encoding` needs a conversion.
+    has_other_encoding: bool
+    messages: list[tuple[int, bytes]]
+
+
+@dataclass(frozen=True, slots=True)
+class PositionsWanted:
+    """A query shows replication slots, or with `needs_end` the position of the log."""
+
+    event: int
+    needs_end: bool
+
+
 SessionEvent = (
-    PlanWanted | SchemaWanted | CallWanted | PrefixesChanged | CompileWanted | TwoPhaseWanted
+    ReplicationWanted
+    | PositionsWanted
+    | PlanWanted
+    | SchemaWanted
+    | CallWanted
+    | PrefixesChanged
+    | CompileWanted
+    | TwoPhaseWanted
 )
 
 
@@ -91,6 +125,10 @@ def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
             return CompileWanted(event, body.decode())
         case "two_phase":
             return TwoPhaseWanted(event, *cbor2.loads(body))
+        case "replication":
+            return ReplicationWanted(event, *cbor2.loads(body))
+        case "positions":
+            return PositionsWanted(event, bool(body[0]))
         case "call":
             function, role, database, arguments = cbor2.loads(body)
             return CallWanted(event, function, role, database, dict(arguments))

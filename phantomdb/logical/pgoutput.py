@@ -6,10 +6,10 @@ since 2000. Messages are not frozen, because that would double the cost of decod
 
 import re
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from phantomdb.base.errors import NotSupported, UsageError
+from phantomdb.base.errors import NotSupported, UsageError, by_sqlstate
 
 #: A value for each column: its text in UTF-8, or one of these two, which are invalid in UTF-8.
 Row = list[bytes]
@@ -24,6 +24,7 @@ _BEGIN = struct.Struct(">QqI")
 _COMMIT = struct.Struct(">xQQq")
 _KEEPALIVE = struct.Struct(">xQq?")
 _FEEDBACK = struct.Struct(">cQQQq?")
+_TEXT_HEAD = struct.Struct(">cI").pack
 #: The size of the header of XLogData, which precedes each message of the plugin.
 _HEADER_BYTES = 25
 _TEXT, _NEW, _KEEPALIVE_TAG = b"tNk"
@@ -127,6 +128,67 @@ Message = Begin | Commit | Relation | Change | Truncate | Annotation | Keepalive
 def encode_feedback(lsn: int, time_us: int, *, needs_reply: bool) -> bytes:
     """Return the status update that lets the source discard its log below `lsn`."""
     return _FEEDBACK.pack(b"r", lsn, lsn, lsn, time_us, needs_reply)
+
+
+def decode_feedback(data: bytes) -> tuple[int, bool]:
+    """Return a status update's flushed LSN, and whether it requests a reply. Raises 08P01."""
+    if data[:1] != b"r" or len(data) < _FEEDBACK.size:
+        raise by_sqlstate("08P01", "invalid standby status update")
+    _, _, flushed, _, _, needs_reply = _FEEDBACK.unpack_from(data)
+    return flushed, needs_reply
+
+
+def encode_keepalive(lsn: int, time_us: int, *, needs_reply: bool) -> bytes:
+    """Encode a `Keepalive`."""
+    return b"k" + _KEEPALIVE.pack(lsn, time_us, needs_reply)[1:]
+
+
+def encode_begin(begin: Begin) -> bytes:
+    """Encode the start of a transaction."""
+    return b"B" + _BEGIN.pack(begin.commit_lsn, begin.time_us, begin.xid)
+
+
+def encode_commit(commit: Commit) -> bytes:
+    """Encode the end of a transaction."""
+    return b"C" + _COMMIT.pack(commit.commit_lsn, commit.end_lsn, commit.time_us)
+
+
+def encode_row(values: Sequence[str | None]) -> bytes:
+    """Encode the values of a row, which follow its tag."""
+    parts = [len(values).to_bytes(2)]
+    for value in values:
+        if value is None:
+            parts.append(b"n")
+        else:
+            text = value.encode()
+            parts += (_TEXT_HEAD(b"t", len(text)), text)
+    return b"".join(parts)
+
+
+def encode_relation(relation: Relation) -> bytes:
+    """Encode a table's description."""
+    names = f"{relation.schema}\0{relation.name}\0{relation.identity}".encode()
+    parts = [b"R", relation.oid.to_bytes(4), names, len(relation.columns).to_bytes(2)]
+    for it in relation.columns:
+        parts += (bytes([it.is_key]), it.name.encode(), struct.pack(">xIi", it.type_oid, it.typmod))
+    return b"".join(parts)
+
+
+def encode_type(oid: int, schema: str, name: str) -> bytes:
+    """Encode the name of a type that is not built in."""
+    shown = "" if schema == "pg_catalog" else schema
+    return b"Y" + oid.to_bytes(4) + f"{shown}\0{name}\0".encode()
+
+
+def encode_truncate(relations: Sequence[int], options: int) -> bytes:
+    """Encode a TRUNCATE. The options are 1 for CASCADE, and 2 for RESTART IDENTITY."""
+    return struct.pack(f">cIB{len(relations)}I", b"T", len(relations), options, *relations)
+
+
+def encode_message(lsn: int, prefix: str, content: bytes, *, is_transactional: bool) -> bytes:
+    """Encode an application's message."""
+    head = struct.pack(">c?Q", b"M", is_transactional, lsn)
+    return head + prefix.encode() + struct.pack(">xI", len(content)) + content
 
 
 def decode(data: bytes) -> Message:

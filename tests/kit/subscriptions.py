@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from pathlib import Path
 
 import psutil
 import psycopg
@@ -26,6 +27,10 @@ def children(node: NodeProcess) -> list[psutil.Process]:
         with suppress(psutil.Error):
             found += [child] if "phantomdb.server.node.subscriptions" in child.cmdline() else []
     return found
+
+
+def peak_mib(process) -> int:
+    return int(Path(f"/proc/{process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) >> 10
 
 
 def lines(db: Connection, table: str) -> list[bytes]:

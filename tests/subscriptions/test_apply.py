@@ -2,14 +2,13 @@
 
 import random
 from contextlib import suppress
-from pathlib import Path
 
 import psycopg
 import pytest
 from kit import typed_tables
 from kit.edge_values import ENUM
 from kit.gauges import reset_peak_memory, resident_mib
-from kit.subscriptions import children, lines
+from kit.subscriptions import children, lines, peak_mib
 
 LARGE = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, 500) n)"
 DISTRIBUTE = "SELECT create_distributed_table('{}', 'k', shard_count => 4)".format
@@ -305,10 +304,6 @@ def test_every_type_is_copied_and_applied_as_a_value_and_as_an_identity(pair):
                 pair.source.execute(f"UPDATE {table} SET k = k")
     pair.catch_up(300)
     pair.assert_equal(*tables)
-
-
-def peak_mib(process) -> int:
-    return int(Path(f"/proc/{process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) >> 10
 
 
 @pytest.mark.slow

@@ -12,6 +12,7 @@ from kit.cluster import running_cluster, session, wait_until
 from kit.console import fetch
 from kit.subscriptions import children, lines, paired
 from psycopg import errors
+from psycopg.conninfo import make_conninfo
 
 from phantomdb.tools.processes import COMMAND
 
@@ -226,6 +227,40 @@ def test_a_worker_needs_no_password_on_a_node_that_trusts_no_client(pair, tmp_pa
             db.execute(TABLE)
             db.execute(f"CREATE SUBSCRIPTION s CONNECTION '{pair.publisher.url}' PUBLICATION p")
             wait_until(node, "the row has arrived", lambda: lines(db, "t") == [b"1"])
+
+
+@pytest.mark.slow
+def test_pg_write_all_data_cannot_write_the_positions(pair):
+    pair.create("connect = false")
+    role = "CREATE ROLE loader IN ROLE pg_read_all_data, pg_write_all_data; SET LOCAL ROLE loader"
+    for write in (
+        "UPDATE phantom_subscription.positions SET lsn = 'F/0'",
+        "INSERT INTO phantom_subscription.tables VALUES (1, 1)",
+        "DELETE FROM phantom_subscription.tables",
+    ):
+        with pair.target.transaction(force_rollback=True):
+            pair.target.execute(f"{role}; TABLE phantom_subscription.positions")
+            with pytest.raises(errors.InsufficientPrivilege):
+                pair.target.execute(write)
+
+
+@pytest.mark.slow
+def test_a_cluster_follows_another_over_tls_and_verifies_its_certificate(pair, tmp_path):
+    made = made_certificates(tmp_path / "certs")
+    foreign = made_certificates(tmp_path / "foreign").client("postgres")["sslrootcert"]
+    with certified_cluster(tmp_path, made, "--distrust-loopback") as [source]:
+        url = make_conninfo(host="localhost", port=source.pg.port, **made.client("postgres"))
+        with psycopg.connect(url, autocommit=True) as db:
+            db.execute(f"{TABLE}; INSERT INTO t VALUES (1); CREATE PUBLICATION p FOR TABLE t")
+            pair.target.execute(TABLE)
+            with pytest.raises(psycopg.Error, match="certificate verify failed"):
+                pair.create(url=make_conninfo(url, sslrootcert=foreign))
+            pair.create(url=url)
+            pair.wait_for("streaming")
+            db.execute("INSERT INTO t VALUES (2)")
+            pair.wait("both rows", lambda: lines(pair.target, "t") == [b"1", b"2"])
+            pair.target.execute("DROP SUBSCRIPTION s")
+            assert not db.execute("TABLE pg_replication_slots").rowcount
 
 
 def connect_as_worker(node):

@@ -39,6 +39,7 @@ ALLOWED = {
     "server/node/serving/system.py": "starts and confines the serving process",
     "server/node/subscriptions/__main__.py": "is the program of a worker, not a node",
     "logical/subscriber": "runs in a worker, as a client of its node",
+    "control/publications/decoding/window.py": "runs in a child, and spills to a temporary file",
     "client": "stands outside of nodes and is none",
     "tools/backup": "is a program outside of nodes",
     "tools/extraction": "is a program outside of nodes",

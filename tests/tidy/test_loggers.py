@@ -47,6 +47,7 @@ NAMES = {
     "phantomdb.search.indexes.catalog",
     "phantomdb.search.rest.service",
     "phantomdb.search.shards.peers",
+    "phantomdb.publications",
     "phantomdb.serve.admin.dispatch",
     "phantomdb.serve.admin.patroni",
     "phantomdb.session.decisions",

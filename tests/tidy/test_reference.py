@@ -173,7 +173,10 @@ def metrics_page() -> list[str]:
         [a_group(1, leader=1)],
         replace(health.cluster(), members=(own, replace(own, name="n2"))),
         reported=Reported(
-            links=[link], prepared_ages_s={"a": 60}, subscriptions=[link | {"lag_bytes": 0}]
+            links=[link],
+            prepared_ages_s={"a": 60},
+            subscriptions=[link | {"lag_bytes": 0}],
+            slots=[link | {"lag_bytes": 0, "room_bytes": 0, "decoding_lag_s": 0}],
         ),
         certificate_left_s=0,
     )

@@ -481,6 +481,11 @@ class Table:
         return self.distribution if isinstance(self.distribution, Sharding) else None
 
     @property
+    def groups(self) -> Sequence[int]:
+        """The groups that store its rows."""
+        return self.sharding.groups if self.sharding else [self.colocation + 1]
+
+    @property
     def kind(self) -> str:
         """The SQL word for this kind of relation."""
         if self.view is not None:

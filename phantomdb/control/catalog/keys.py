@@ -47,6 +47,11 @@ WEEK_TRENDS = 42
 #: Subscriptions by database and name, and the last report of each by OID.
 SUBSCRIPTIONS = 52
 SUBSCRIPTION_REPORTS = 53
+#: Replication slots by name. Their journal's head and chunks, and logical messages, are in group 2.
+SLOTS = 60
+JOURNAL_HEAD = FIRST_SET << 32 | 61
+JOURNAL_CHUNKS = FIRST_SET << 32 | 62
+LOGICAL_MESSAGES = FIRST_SET << 32 | 63
 
 #: A shard's id is its table's OID times this, plus its index, as in `pg_dist_shard`.
 SHARD_ID_FACTOR = 1_000

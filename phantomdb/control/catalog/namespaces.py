@@ -33,7 +33,7 @@ from phantomdb.control.catalog.views import dependent_views
 #: The schema that every database has, and users may drop.
 PUBLIC = "public"
 #: Its OID, which is never that of its row.
-_PUBLIC_OID = 2200
+PUBLIC_OID = 2200
 
 
 class DuplicateSchema(PhantomError, sqlstate="42P06"):
@@ -155,16 +155,22 @@ class RenameSchema:
             made, is_dropped=False, comment=source.comment, access=self.access
         )
         objects |= _removal(old, row, numbers[1:])
-        oids = (_PUBLIC_OID, made.oid) if old == PUBLIC else (source.oid, _PUBLIC_OID)
-        return Decision(objects | _move_defaults(self.database, *oids))
+        oids = (PUBLIC_OID, made.oid) if old == PUBLIC else (source.oid, PUBLIC_OID)
+        return Decision(objects | _move_references(self.database, *oids))
 
 
-def _move_defaults(database: Database, old: int, new: int | None) -> dict[int, Descriptor | None]:
-    """Give a schema's default privileges to its new OID, or drop them. Returns any changed row."""
+def _move_references(database: Database, old: int, new: int | None) -> dict[int, Descriptor | None]:
+    """Give a schema's default privileges and publications to its new OID, or drop them."""
     defaults = [it for it in database.default_access if it.schema not in (old, new)]
     if new is not None:
         defaults += [replace(it, schema=new) for it in database.default_access if it.schema == old]
-    changed = replace(database, default_access=tuple(defaults))
+    publications = []
+    for publication in database.publications:
+        schemas = dict(publication.schemas)
+        if (membership := schemas.pop(old, None)) and new:
+            schemas[new] = membership
+        publications.append(replace(publication, schemas=tuple(sorted(schemas.items()))))
+    changed = replace(database, default_access=tuple(defaults), publications=tuple(publications))
     return {} if changed == database else updated(changed).objects
 
 
@@ -221,7 +227,7 @@ class DropSchema:
                 raise UndefinedSchema(f'schema "{name}" does not exist')
         if PUBLIC in gone:
             # The next schema of that name has the same OID.
-            dropped |= _move_defaults(self.database, _PUBLIC_OID, None)
+            dropped |= _move_references(self.database, PUBLIC_OID, None)
         inside = [table for table in self.related if table.schema in gone]
         draft = Draft(self.related)
         inside = list({it.oid: it for table in inside for it in draft.family(table)}.values())

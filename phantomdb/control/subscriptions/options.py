@@ -8,6 +8,7 @@ from typing import Any, TypeAlias
 from phantomdb.base.errors import UsageError
 from phantomdb.control.catalog.decisions import InvalidSyntax, unsupported
 from phantomdb.control.catalog.statements.databases import InvalidName
+from phantomdb.control.catalog.statements.syntax import BOOLEANS
 from phantomdb.logical.jobs import Subscription
 
 #: The fields of a syntax node, as CBOR has decoded them.
@@ -28,7 +29,6 @@ _CHOICES = {
     "origin": ("any", "none"),
     "synchronous_commit": ("off", "local", "remote_write", "on", "remote_apply", "true", "false"),
 }
-_BOOLEANS = {"true": True, "on": True, "1": True, "false": False, "off": False, "0": False}
 #: The options of ALTER SUBSCRIPTION .. SET, and of CREATE SUBSCRIPTION.
 SETTABLE = ("slot_name", *_CHOICES, *_FIXED)
 OF_CREATE = ("connect", "enabled", "create_slot", "copy_data", *SETTABLE)
@@ -61,7 +61,7 @@ class Options:
 
     def is_on(self, name: str) -> bool:
         """Return a Boolean option whose default is true."""
-        value = _BOOLEANS.get(self.words.get(name, "true").lower())
+        value = BOOLEANS.get(self.words.get(name, "true").lower())
         if value is None:
             raise InvalidSyntax(f"{name} requires a Boolean value")
         return value

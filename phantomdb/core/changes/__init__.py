@@ -8,6 +8,7 @@ The encoding is in `rust_core/node/src/core/effects/changes.rs`.
 import struct
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import groupby
 from typing import Any, Self
 
 import cbor2
@@ -17,6 +18,15 @@ from phantomdb.core.reactor import Reactor
 
 #: The head of a packed version: kind, flags, keyspace, and the lengths of key and value.
 _HEAD = struct.Struct("<BBHII")
+#: The keyspace that marks the row before a key's first change.
+_BEFORE = 0
+#: A timestamp is milliseconds, shifted by this many bits, plus a counter.
+COUNTER_BITS = 16
+
+
+def seconds(later: int, earlier: int) -> float:
+    """Return the time between two timestamps."""
+    return ((later >> COUNTER_BITS) - (earlier >> COUNTER_BITS)) / 1_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +49,11 @@ class KeyRange:
         start = (group - 1) << 32 | number
         return cls(group, start.to_bytes(8, "big"), (start + 1).to_bytes(8, "big"))
 
+    @classmethod
+    def of_system(cls, relation: int) -> Self:
+        """Return the keys of a system relation, whose ID includes its set."""
+        return cls.of_relation((relation >> 32) + 1, relation & 0xFFFF_FFFF)
+
 
 @dataclass(frozen=True, slots=True)
 class Page:
@@ -49,13 +64,30 @@ class Page:
 
     def rows(self) -> Iterator[bytes]:
         """Yield the rows of an uncompressed page. That of a deletion is empty."""
+        for _, key, packed in self._split():
+            yield packed[_HEAD.size + len(key) + 1 :]  # A value begins with a byte of flags.
+
+    def commits(self) -> Iterator[tuple[int, bytes, bytes]]:
+        """Yield the timestamp, key columns and row of each change in an uncompressed page."""
+        for keyspace, key, packed in self._split():
+            if keyspace != _BEFORE:
+                at = 2**64 - 1 - int.from_bytes(key[-8:], "big")
+                yield at, key[8:-8], packed[_HEAD.size + len(key) + 1 :]
+
+    def by_relation(self) -> Iterator[tuple[int, bytes]]:
+        """Yield the number and the packed versions of each relation in an uncompressed page."""
+        for number, versions in groupby(self._split(), lambda it: it[1][4:8]):
+            yield int.from_bytes(number, "big"), b"".join(it[2] for it in versions)
+
+    def _split(self) -> Iterator[tuple[int, bytes, bytes]]:
+        """Yield the keyspace, the key and all bytes of each version."""
         versions = bytes(self.versions)
-        end = 0
-        while end < len(versions):
-            *_, key_bytes, value_bytes = _HEAD.unpack_from(versions, end)
-            start = end + _HEAD.size + key_bytes
-            end = start + value_bytes
-            yield versions[start + 1 : end]  # A value begins with a byte of flags.
+        start = 0
+        while start < len(versions):
+            _, _, keyspace, key_bytes, value_bytes = _HEAD.unpack_from(versions, start)
+            packed = versions[start : start + _HEAD.size + key_bytes + value_bytes]
+            yield keyspace, packed[_HEAD.size : _HEAD.size + key_bytes], packed
+            start += len(packed)
 
 
 class Changes:
@@ -83,10 +115,15 @@ class Changes:
             versions, following and KeyRange(keys.group, following[0], keys.end, following[1])
         )
 
-    async def text(self, database: int, descriptor: bytes, page: Page) -> bytes:
-        """Return a table's page as JSON, or nothing if it is empty. `database` is an OID."""
+    async def text(
+        self, database: int, descriptor: bytes, page: Page, types: Sequence[bytes] | None = None
+    ) -> bytes:
+        """Return a table's page as JSON, or nothing if it is empty. `database` is an OID.
+
+        `types` are descriptors that replace the present ones. With them, names are qualified.
+        """
         versions = bytes(page.versions)
-        return versions and bytes(await self._ask("text", database, descriptor, versions))
+        return versions and bytes(await self._ask("text", database, descriptor, versions, types))
 
     async def entry_hashes(
         self, database: int | None, descriptor: bytes, indexes: Sequence[int], versions: bytes

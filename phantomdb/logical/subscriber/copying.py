@@ -18,7 +18,7 @@ from phantomdb.logical.subscriber.source import published_tables
 from phantomdb.logical.subscriber.tables import LocalTable
 
 #: A table that is rewritten or truncated after a snapshot looks empty to it. The snapshot then
-#: sees the table's former file in `pg_class`.
+#: sees the table's former file in `pg_class`. A cluster as the source fails the read instead.
 _REWRITTEN = """
     SELECT FROM pg_class WHERE relfilenode <> pg_relation_filenode(oid)
         AND oid IN (SELECT $1::regclass UNION SELECT relid FROM pg_partition_tree($1::regclass))
@@ -38,6 +38,7 @@ def copy_tables(
     with Connection.to_source(subscription.conninfo, subscription.name) as source:
         lsn = _take_snapshot(subscription, source)
         published = published_tables(source, subscription.publications)
+        is_postgres = "PhantomDB" not in source.query("SELECT version()")[0][0]
         progress.error = None
         for oid, table in tables.items():
             progress.copying_rows = 0
@@ -49,7 +50,7 @@ def copy_tables(
                 chunks = _counted(source.copy_out(original.query(columns)), progress)
                 local.run("BEGIN")
                 rows = local.copy_in(table.with_columns(columns), chunks)
-                if source.query(_REWRITTEN, original.name):
+                if is_postgres and source.query(_REWRITTEN, original.name):
                     raise SqlError(f"{table.shown} was rewritten on the publisher", "40001")
                 position.mark_copied(oid, lsn, rows)
                 local.run("COMMIT")

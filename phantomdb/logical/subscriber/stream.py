@@ -17,7 +17,8 @@ from phantomdb.logical.subscriber.connection import Connection, SqlError
 HEARTBEAT_S = 0.5
 #: A source is given up after this much silence, or after its `wal_sender_timeout` if that is more.
 _SILENT_S = 60.0
-_TIMEOUT = "SELECT setting FROM pg_settings WHERE name = 'wal_sender_timeout'"
+#: A cluster as the source has no such setting.
+_TIMEOUT = "SELECT coalesce(max(setting), '0') FROM pg_settings WHERE name = 'wal_sender_timeout'"
 
 
 @contextmanager

@@ -196,6 +196,7 @@ def exposition(
         *_of_scaling(cluster, stats.get("paused_policies", 0)),
         *(_of_reported(reported) if reported else ()),
         *(_of_subscriptions(reported) if reported else ()),
+        *(_of_slots(reported) if reported else ()),
         *(_of_prepared(reported.prepared_ages_s) if reported else ()),
     ]
     if math.isfinite(certificate_left_s):
@@ -389,6 +390,31 @@ def _of_subscriptions(reported: Reported) -> Iterator[Metric]:
         states.add_metric([*names, it["state"]], 1)
         lags.add_metric(names, math.nan if it["lag_bytes"] is None else it["lag_bytes"])
     yield from (states, lags)
+
+
+def _of_slots(reported: Reported) -> Iterator[Metric]:
+    labels = ["slot", "database"]
+    help_ = "Always 1; the label says whether a replication slot is `active`, `inactive` or `lost`."
+    states = GaugeMetricFamily("phantomdb_slot_state", help_, labels=[*labels, "state"])
+    for it in reported.slots:
+        states.add_metric([it["name"], it["database"], it["state"]], 1)
+    yield states
+
+    for name, key, help_ in (
+        ("lag_bytes", "lag_bytes", "Size of the changes that the consumer has not confirmed."),
+        ("room_bytes", "room_bytes", "Further lag at which the slot is lost; NaN without a limit."),
+        (
+            "decoding_lag_seconds",
+            "decoding_lag_s",
+            "Age of the last decoded moment; up to 5 when idle.",
+        ),
+    ):
+        family = GaugeMetricFamily(f"phantomdb_slot_{name}", help_, labels=labels)
+        for it in reported.slots:
+            family.add_metric(
+                [it["name"], it["database"]], math.nan if it[key] is None else it[key]
+            )
+        yield family
 
 
 def _by(name: str, help_: str, label: str, counts: Mapping[str, int]) -> CounterMetricFamily:

@@ -32,6 +32,7 @@ class Reported:
     #: The age of each prepared transaction by its name, oldest first.
     prepared_ages_s: Mapping[str, float] = field(default_factory=dict)
     subscriptions: Sequence[Mapping[str, Any]] = ()
+    slots: Sequence[Mapping[str, Any]] = ()
 
 
 class ReportedCopy:
@@ -44,8 +45,9 @@ class ReportedCopy:
         self._links: list[Row] = []
         #: Returns the node's copy of the prepared transactions, which is exported with the reports.
         self.prepared: Callable[[], list[Entry]] = list
-        #: The same for subscriptions.
+        #: The same for subscriptions, and for replication slots.
         self.subscriptions: Callable[[], list[Stored]] = list
+        self.slots: Callable[[], list[dict[str, object]]] = list
 
     async def follow(self) -> None:
         """Refresh the copy if the system group has changed. Raises as `Node.read_rows` does."""
@@ -66,6 +68,7 @@ class ReportedCopy:
             [link_status(row, now_s) for row in self._links],
             {it.name: now_s - it.prepared_ms / 1000 for it in self.prepared()},
             [it.summary(now_s) for it in self.subscriptions()],
+            self.slots(),
         )
 
 

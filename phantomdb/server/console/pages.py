@@ -69,6 +69,7 @@ class Page:
             for name, (_, find) in _STATUS.items():
                 yield from find(advisor, status[name]) if status[name] else ()
             yield from advisor.of_subscriptions(sources.subscriptions)
+            yield from advisor.of_slots(sources.slots)
             yield from advisor.of_cache(sources.cache_stats)
             yield from status.get("problems", ())
 
@@ -159,7 +160,11 @@ async def _replication(sources: Sources, _: Advisor) -> Json:
         return group["leader"] is None, max((it["lag"] for it in group["replicas"]), default=0)
 
     groups = sorted(sources.cluster["groups"], key=urgency, reverse=True)
-    return await _trends(sources) | {"groups": groups, "subscriptions": sources.subscriptions}
+    return await _trends(sources) | {
+        "groups": groups,
+        "subscriptions": sources.subscriptions,
+        "slots": sources.slots,
+    }
 
 
 async def _shards(sources: Sources, _: Advisor) -> Json:

@@ -231,6 +231,19 @@ class Advisor:
             elif it["state"] == "retrying":
                 yield Problem("warning", title, detail, steps)
 
+    def of_slots(self, slots: Sequence[Json]) -> Iterator[Problem]:
+        """Yield the replication slots that are lost, or have used half of their room."""
+        for it in slots:
+            title = f"The replication slot {it['name']} is"
+            drop = f"SELECT pg_drop_replication_slot('{it['name']}')"
+            if it["loss"]:
+                detail = f"Its consumer must copy the tables again, because {it['loss']}."
+                yield Problem("critical", f"{title} lost", detail, [("Drop it", drop)])
+            elif it["room_bytes"] is not None and it["room_bytes"] < it["lag_bytes"]:
+                detail = "It is lost once its lag exceeds max_slot_wal_keep_size."
+                steps = [("Start its consumer, or drop it", drop)]
+                yield Problem("warning", f"{title} far behind", detail, steps)
+
     def of_activity(self, sessions: Sequence[Json]) -> Iterator[Problem]:
         """Yield the sessions that block others, or that sit in an open transaction."""
         waits: dict[int, list[float]] = {}

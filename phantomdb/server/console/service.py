@@ -195,6 +195,7 @@ def _describe(page: str, call: Call, facts: NodeFacts, samples: Samples) -> dict
         "samples": [astuple(it) for it in samples.recent] if not page else [],
         "backup_ages_s": reported.backup_ages_s if reported else None,
         "subscriptions": reported.subscriptions if reported else [],
+        "slots": reported.slots if reported else [],
         "stats": call.services.node.stats(),
         "cache_stats": facts.cache_stats(),
     }

@@ -125,6 +125,7 @@ class Sources:
         #: The age of the newest backup of each kind; `None` until the node has read the reports.
         self.backup_ages_s: dict[str, float] | None = visit["backup_ages_s"]
         self.subscriptions: list[Json] = visit["subscriptions"]
+        self.slots: list[Json] = visit["slots"]
 
     def require_quorum(self) -> None:
         """Raise `NoLeader` at once, instead of waiting for the system group or the catalog."""

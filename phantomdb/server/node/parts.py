@@ -32,6 +32,7 @@ from phantomdb.control.consensus.snapshots import Snapshots
 from phantomdb.control.corrections.migration import Migration
 from phantomdb.control.planning.session.decisions import Decisions
 from phantomdb.control.planning.session.prefixes import PrefixBarrier
+from phantomdb.control.publications.service import SlotService
 from phantomdb.control.repair.record import Record
 from phantomdb.control.scaling.monitor import Monitor
 from phantomdb.control.scaling.operations import Operations as ScalingOperations
@@ -57,6 +58,7 @@ from phantomdb.server.node.serving.layouts import Layouts
 from phantomdb.server.node.serving.supervisor import Listening, Supervisor
 from phantomdb.server.node.sharding import ShardServices
 from phantomdb.server.node.stopping import Stopping
+from phantomdb.server.node.subscriptions.decoder import DecoderSupervisor
 from phantomdb.server.node.subscriptions.service import SubscriptionCalls
 from phantomdb.server.node.subscriptions.supervisor import Supervisor as SubscriptionSupervisor
 from phantomdb.server.search.shards.peers import Peers
@@ -154,12 +156,21 @@ class Parts:
         self.scaling = self._make_scaling(survey, world)
         self._activity = activity.Peers(node, partial(self.links.reading, RECOVERY))
         self.sessions = Sessions(self._activity)
-        self._subscriptions = self._make_subscriptions(listening)
+        self._make_logical_replication(listening, survey)
 
-    def _make_subscriptions(self, listening: Listening) -> SubscriptionSupervisor:
+    def _make_logical_replication(self, listening: Listening, survey: Survey) -> None:
         store = SubscriptionStore(self.node)
         self.health.reported.subscriptions = lambda: store.known
-        return SubscriptionSupervisor(self.node, listening.name, store, listening.children)
+        self._subscriptions = SubscriptionSupervisor(
+            self.node, listening.name, store, listening.children
+        )
+        self._slots = SlotService(survey)
+        self.health.reported.slots = self._slots.summaries
+        self._decoder = DecoderSupervisor(self._slots, listening.name)
+
+    async def _prepare_drop(self, database: int, name: str) -> None:
+        await self._subscriptions.store.check_none_in(database, name)
+        await self._slots.slots.drop_all_in(database, name)
 
     def _make_links(
         self, world: World, settings: NodeSettings, own: Self, software: str
@@ -257,6 +268,7 @@ class Parts:
             self._prepared,
         )
         functions.add(SubscriptionCalls(self._subscriptions, self.membership.has_feature).handlers)
+        functions.add(self._slots.handlers)
         control.on_repair_message = partial(self.repairs.peers.on_message, nursery)
         control.on_load_report = self.shards.loads.heard
         control.on_link_report = self._detours.on_report
@@ -275,7 +287,8 @@ class Parts:
                 prefixes,
                 decide=self._migration.decide,
                 prepared=self._prepared,
-                check_droppable=self._subscriptions.store.check_none_in,
+                check_droppable=self._prepare_drop,
+                replicate=self._slots.answer,
             ),
             self._elections,
             control,
@@ -328,6 +341,9 @@ class Parts:
         nursery.start_soon(house.keep, "save the history of figures", self.trends.save, SAVE_S)
         supervise = partial(self._subscriptions.step, nursery)
         nursery.start_soon(house.keep, "read the subscriptions", supervise)
+        nursery.start_soon(house.keep, "read the replication slots", self._slots.step)
+        nursery.start_soon(house.keep, "decode published changes", self._decoder.decode)
+        nursery.start_soon(house.keep, "remove logical messages", self._decoder.sweep)
         nursery.start_soon(self._migration.run)
         self.repairs.start_scrubbing(nursery, house)
         await self.serving.open()

@@ -46,6 +46,7 @@ _KEPT = (
     keys.AUDIT,
     keys.SUBSCRIPTIONS,
     keys.SUBSCRIPTION_REPORTS,
+    keys.SLOTS,
     keys.SHARD_RANGES,
     keys.PLACEMENTS,
     keys.CONFIGURATION,

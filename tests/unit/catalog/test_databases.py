@@ -20,7 +20,12 @@ CALLER = {"oid": 20_001, "is_superuser": False, "inherited": [20_001]}
 NAME = {"node": {"String": {"sval": "shop"}}}
 CREATE = {"CreatedbStmt": {"dbname": "shop", "options": []}}
 RENAME = {
-    "RenameStmt": {"rename_type": ObjectType.DATABASE.value, "subname": "shop", "newname": "other"}
+    "RenameStmt": {
+        "rename_type": ObjectType.DATABASE.value,
+        "object": None,
+        "subname": "shop",
+        "newname": "other",
+    }
 }
 
 
@@ -59,7 +64,8 @@ def test_altering_a_database_changes_only_the_given_field() -> None:
     renamed = decided(RENAME, SHOP)
     assert renamed.objects == {20_002: Database(20_002, 4, "other", "all", Access(20_001))}
     owner = {"roletype": RoleSpecType.CSTRING.value, "rolename": "postgres"}
-    owned = decided({"AlterOwnerStmt": {"object": NAME, "newowner": owner}}, SHOP)
+    node = {"object_type": ObjectType.DATABASE.value, "object": NAME, "newowner": owner}
+    owned = decided({"AlterOwnerStmt": node}, SHOP)
     assert owned.objects == {20_002: Database(20_002, 4, "shop", "all", Access(10))}
     comment = {"objtype": ObjectType.DATABASE.value, "object": NAME, "comment": ""}
     silent = decided({"CommentStmt": comment}, SHOP)

@@ -18,6 +18,7 @@ from phantomdb.control.catalog.alter.rules import (
     with_column,
     without_key,
 )
+from phantomdb.control.catalog.alter.truncation import with_truncation
 from phantomdb.control.catalog.decisions import (
     SUCCESS,
     WARNING,
@@ -128,6 +129,8 @@ class Truncate:
     sequences: tuple[Table, ...]
     existing: tuple[Table | None, ...]
     related: tuple[Table, ...] = ()
+    restarts: bool = False
+    has_publications: bool = False
 
     def _emptied(self) -> list[Table]:
         """Return the named tables, their partitions, and with CASCADE the referencing tables."""
@@ -173,13 +176,16 @@ class Truncate:
         tables: dict[int, Descriptor | None] = {}
         unused = iter(numbers)
         for table in (*emptied, *self._restarted(emptied)):
-            tables[table.oid] = replace(
+            new = replace(
                 table,
                 version=table.version + 1,
                 storage_id=next(unused),
                 indexes=tuple(replace(it, storage_id=next(unused)) for it in table.indexes),
                 sequence=table.sequence and replace(table.sequence, restart=None),
             )
+            if self.has_publications and not table.sequence:
+                new = with_truncation(new, cascades=self.cascades, restarts=self.restarts)
+            tables[table.oid] = new
         named = {it.oid for table in self.existing if table for it in draft.tree(table)}
         others = [table for table in emptied if table.oid not in named]
         notices = (Notice(SUCCESS, f'truncate cascades to table "{it.name}"') for it in others)

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from phantomdb.base.errors import NotSupported
 from phantomdb.control.catalog.decisions import InvalidDefinition, WrongObjectType
-from phantomdb.control.catalog.descriptors import TABLE_ITSELF, Hint, Index, Table
+from phantomdb.control.catalog.descriptors import PRIMARY_KEY, TABLE_ITSELF, Hint, Index, Table
 
 HINT = "REPLICA IDENTITY"
 
@@ -21,6 +21,15 @@ def with_identity(table: Table, letter: str, of: int) -> Table:
     kept = [hint for hint in table.hints if hint.name != HINT]
     marked = [] if letter == "d" else sorted({TABLE_ITSELF, of})
     return replace(table, hints=(*kept, *(Hint(it, 0, HINT, letter) for it in marked)))
+
+
+def identity_of(table: Table) -> tuple[str, frozenset[int]]:
+    """Return the letter of a table's identity, and the numbers of its index's columns."""
+    marked = {hint.of: hint.value for hint in table.hints if hint.name == HINT}
+    letter = marked.get(TABLE_ITSELF, "d")
+    if letter == "d" or PRIMARY_KEY in marked:
+        return letter, frozenset(table.primary_key)
+    return letter, next((it.columns for it in table.indexes if it.oid in marked), frozenset())
 
 
 def check_nullable(table: Table, attnum: int) -> None:

@@ -3,8 +3,10 @@
 `rust_core/query/src/catalog/roles` reads the same bytes.
 """
 
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import astuple, dataclass, replace
 from enum import IntFlag
+from typing import Any
 
 import cbor2
 
@@ -96,6 +98,29 @@ class DefaultAccess:
 
 
 @dataclass(frozen=True, slots=True)
+class Publication:
+    """A set of tables whose changes replication slots can send."""
+
+    oid: int
+    name: str
+    owner: int
+    has_all_tables: bool
+    #: The initials of the published commands.
+    actions: str = "IUDT"
+    is_via_root: bool = False
+    #: The OIDs of its tables and schemas, each with that of its membership, in order. Dropping an
+    #: object leaves its entry, since OIDs are not reused.
+    tables: tuple[tuple[int, int], ...] = ()
+    schemas: tuple[tuple[int, int], ...] = ()
+
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "Publication":
+        """Decode the stored form."""
+        tables, schemas = (tuple(map(tuple, it)) for it in fields[6:8])
+        return replace(cls(*fields[:6]), tables=tables, schemas=schemas)
+
+
+@dataclass(frozen=True, slots=True)
 class Database:
     """A database."""
 
@@ -109,20 +134,23 @@ class Database:
     default_access: tuple[DefaultAccess, ...] = ()
     #: The set that holds its new tables, unless their schemas have homes.
     home: int | None = None
+    publications: tuple[Publication, ...] = ()
 
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, DATABASE, "", self.name]
         defaults = [[it.oid, it.schema, it.kind, it.access.write()] for it in self.default_access]
-        more = [self.settings, defaults] if self.settings or defaults or self.home else []
-        home = [self.home] if self.home else []
-        return cbor2.dumps([*head, self.comment, self.access.write(), *more, *home])
+        later: list[object] = [self.home, [astuple(it) for it in self.publications]]
+        while later and not later[-1]:
+            later.pop()
+        more = [self.settings, defaults] if self.settings or defaults or later else []
+        return cbor2.dumps([*head, self.comment, self.access.write(), *more, *later])
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Database":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
-        _, oid, version, _, _, _, _, name, comment, access, *more = cbor2.loads(encoded)[:13]
-        settings, stored, *home = more or [(), ()]
+        _, oid, version, _, _, _, _, name, comment, access, *more = cbor2.loads(encoded)[:14]
+        settings, stored, *later = more or [(), ()]
         defaults = tuple(DefaultAccess(it[0], it[1], it[2], Access.read(it[3])) for it in stored)
         return cls(
             oid,
@@ -132,5 +160,6 @@ class Database:
             Access.read(access),
             tuple(map(tuple, settings)),
             defaults,
-            *home,
+            later[0] if later else None,
+            tuple(map(Publication.read, later[1])) if later[1:] else (),
         )

@@ -18,14 +18,34 @@ from phantomdb.control.catalog.statements import (
     extensions,
     grants,
     ownership,
+    publications,
     reindex,
     roles,
 )
 from phantomdb.control.catalog.statements.context import Context
-from phantomdb.control.catalog.statements.syntax import ObjectType
+from phantomdb.control.catalog.statements.syntax import ObjectType, RoleSpec, String
 
 
-def _rename(context: Context, *, rename_type: ObjectType, subname: str, newname: str) -> Change:
+def _drop(
+    context: Context, *, remove_type: ObjectType, objects: tuple[String, ...], missing_ok: bool
+) -> Change:
+    drop = publications.drop if remove_type is ObjectType.PUBLICATION else extensions.drop
+    return drop(context, objects=objects, missing_ok=missing_ok)
+
+
+def _set_owner(
+    context: Context, *, object_type: ObjectType, object_: String, newowner: RoleSpec
+) -> Change:
+    if object_type is ObjectType.PUBLICATION:
+        return publications.set_owner(context, object_.sval, newowner)
+    return databases.set_owner(context, object_=object_, newowner=newowner)
+
+
+def _rename(
+    context: Context, *, rename_type: ObjectType, object_: String | None, subname: str, newname: str
+) -> Change:
+    if rename_type is ObjectType.PUBLICATION and object_:
+        return publications.rename(context, object_.sval, newname)
     rename = {ObjectType.ROLE: roles.rename, ObjectType.DATABASE: databases.rename}[rename_type]
     return rename(context, subname, newname)
 
@@ -34,15 +54,17 @@ def _rename(context: Context, *, rename_type: ObjectType, subname: str, newname:
 _HANDLERS: dict[str, Callable[..., Change]] = {
     "AlterDatabaseSetStmt": databases.alter_setting,
     "AlterDefaultPrivilegesStmt": grants.alter_defaults,
-    "AlterOwnerStmt": databases.set_owner,
+    "AlterOwnerStmt": _set_owner,
+    "AlterPublicationStmt": publications.alter,
     "AlterRoleSetStmt": roles.alter_setting,
     "AlterRoleStmt": roles.alter,
     "CommentStmt": comments.comment_on,
     "CreateExtensionStmt": extensions.create,
+    "CreatePublicationStmt": publications.create,
     "CreateRoleStmt": roles.create,
     "CreatedbStmt": databases.create,
     "DropRoleStmt": roles.drop,
-    "DropStmt": extensions.drop,
+    "DropStmt": _drop,
     "DropdbStmt": databases.drop,
     "GrantRoleStmt": roles.grant,
     "GrantStmt": grants.grant,

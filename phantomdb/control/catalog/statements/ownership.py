@@ -10,6 +10,7 @@ from phantomdb.control.catalog.decisions import Change, DependentObjectsExist, u
 from phantomdb.control.catalog.descriptors import Descriptor, Namespace
 from phantomdb.control.catalog.roles.descriptor import Role
 from phantomdb.control.catalog.routines.descriptor import Routine
+from phantomdb.control.catalog.statements import publications
 from phantomdb.control.catalog.statements.context import Context, Variant
 from phantomdb.control.catalog.statements.syntax import RoleSpec
 
@@ -40,7 +41,10 @@ def reassign_owned(context: Context, *, roles: tuple[RoleSpec, ...], newrole: Ro
     others = sorted({it.schema for it in owned if isinstance(it, Routine)} - schemas)
     context.require(*({"gives": {"schema": name, "owner": new.name}} for name in others))
 
-    return updated(*(_with_owner(it, new) for it in owned))
+    changed = {it.oid: _with_owner(it, new) for it in owned}
+    if database := publications.reassigned(context, old, new):
+        changed[database.oid] = _with_owner(database, new) if database.oid in changed else database
+    return updated(*changed.values())
 
 
 def _with_owner(owned: Descriptor, owner: Role) -> Descriptor:

@@ -9,6 +9,9 @@ from enum import Enum
 
 from phantomdb.control.catalog.messages import SyntaxNode
 
+#: The words of a Boolean option.
+BOOLEANS = {"true": True, "on": True, "1": True, "false": False, "off": False, "0": False}
+
 
 class ObjectType(Enum):
     """The kind of object that a statement names."""
@@ -20,6 +23,7 @@ class ObjectType(Enum):
     INDEX = 21
     MATVIEW = 24
     PROCEDURE = 30
+    PUBLICATION = 31
     ROLE = 34
     ROUTINE = 35
     SCHEMA = 37
@@ -76,6 +80,31 @@ class RoleStmtType(Enum):
     GROUP = 3
 
 
+class AlterPublicationAction(Enum):
+    """The change of a publication's objects. The statement that sets options has none."""
+
+    UNDEFINED = 0
+    ADD = 1
+    DROP = 2
+    SET = 3
+
+
+class PublicationObjSpecType(Enum):
+    """The kind of a published object."""
+
+    TABLE = 1
+    SCHEMA = 2
+    CURRENT_SCHEMA = 3
+
+
+@dataclass(frozen=True, slots=True)
+class PublicationObjSpec(SyntaxNode):
+    """A published schema, or the place of a table, which the binder resolves."""
+
+    pubobjtype: PublicationObjSpecType
+    name: str
+
+
 @dataclass(frozen=True, slots=True)
 class String(SyntaxNode):
     """A name or a string literal."""
@@ -105,6 +134,13 @@ class Boolean(SyntaxNode):
 
 
 @dataclass(frozen=True, slots=True)
+class TypeName(SyntaxNode):
+    """A bare word in WITH, which the grammar reads as a type."""
+
+    names: tuple[String, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class RoleSpec(SyntaxNode):
     """A role, by name or by keyword."""
 
@@ -129,7 +165,7 @@ class DefElem(SyntaxNode):
     """An option. `location` is its byte offset in the statement."""
 
     defname: str
-    arg: String | Integer | Float | Boolean | List | None
+    arg: String | Integer | Float | Boolean | List | TypeName | None
     location: int
 
     @property
@@ -140,6 +176,8 @@ class DefElem(SyntaxNode):
                 return text
             case Integer(value) | Boolean(value):
                 return str(value).lower()
+            case TypeName(names):
+                return ".".join(it.sval for it in names)
         return ""
 
     @property

@@ -29,7 +29,9 @@ from phantomdb.core.session_events import (
     CallWanted,
     CompileWanted,
     PlanWanted,
+    PositionsWanted,
     PrefixesChanged,
+    ReplicationWanted,
     SchemaWanted,
     TwoPhaseWanted,
 )
@@ -75,13 +77,15 @@ class Decisions:
         decide: Callable[[Change, Sequence[int]], Decision],
         prepared: TwoPhaseCoordinator,
         check_droppable: Callable[[int, str], Awaitable[None]],
+        replicate: Callable[[int, ReplicationWanted | PositionsWanted], Awaitable[None]],
     ) -> None:
         """`nursery` has the decisions in progress. `place` finds shards; `call` runs functions.
 
         `decide` decides a schema change, given its fresh OIDs. `check_droppable` may refuse to
-        drop the database with an OID and a name.
+        drop the database with an OID and a name. `replicate` answers for replication slots.
         """
         self._check_droppable = check_droppable
+        self._replicate = replicate
         self._decide = decide
         self._call = call
         self._prepared = prepared
@@ -102,6 +106,8 @@ class Decisions:
                 self._nursery.start_soon(self._call, event.session, call)
             case TwoPhaseWanted() as step:
                 self._nursery.start_soon(self._prepared.answer, event.session, step)
+            case ReplicationWanted() | PositionsWanted() as request:
+                self._nursery.start_soon(self._replicate, event.session, request)
             case PrefixesChanged(number):
                 self._nursery.start_soon(self._prefixes.answer, event.session, number)
             case CompileWanted(number, source):

@@ -13,9 +13,10 @@ from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.holds import HEAD, encode_hold
 from phantomdb.control.catalog.keys import HOLDS
 from phantomdb.core import Node
+from phantomdb.core.changes import COUNTER_BITS, seconds
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 from phantomdb.server.admin.calls import Call, Response, taken
-from phantomdb.server.admin.changes.timestamps import COUNTER_BITS, now_from, seconds, timestamp
+from phantomdb.server.admin.changes.timestamps import now_from, timestamp
 
 _KINDS = ("backup", "feed", "region")
 #: The default and the longest time from a hold's last advance to its expiry.

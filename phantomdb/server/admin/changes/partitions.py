@@ -26,8 +26,7 @@ class Version:
     def ranges(self) -> list[KeyRange]:
         """Return the table's keys in each shard."""
         table = self.table
-        groups = table.sharding.groups if table.sharding else [table.colocation + 1]
-        return [KeyRange.of_relation(group, table.storage_id) for group in groups]
+        return [KeyRange.of_relation(group, table.storage_id) for group in table.groups]
 
 
 async def descriptor(changes: Changes, oid: int, at: int) -> tuple[int, bytes] | None:

@@ -7,10 +7,8 @@ import trio
 
 from phantomdb.base.errors import UsageError
 from phantomdb.core import Node
-from phantomdb.core.changes import Changes
+from phantomdb.core.changes import COUNTER_BITS, Changes
 
-#: A timestamp is milliseconds, shifted by this many bits, plus a counter.
-COUNTER_BITS = 16
 #: How long a request waits for a timestamp that a node with a faster clock has issued.
 _AHEAD_MS = 1_000
 
@@ -23,11 +21,6 @@ def timestamp(fields: Mapping[str, object], name: str) -> int | None:
     if not re.fullmatch(r"[0-9]{1,18}", str(value)):
         raise UsageError(f'"{name}" must be a timestamp of the cluster: up to 18 digits')
     return int(str(value))
-
-
-def seconds(later: int, earlier: int) -> float:
-    """Return the time between two timestamps."""
-    return ((later >> COUNTER_BITS) - (earlier >> COUNTER_BITS)) / 1_000
 
 
 async def now_from(node: Node, at: int | None) -> tuple[int, int]:

@@ -16,10 +16,9 @@ from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.holds import encode_hold
 from phantomdb.control.catalog.keys import HOLDS
 from phantomdb.core import Node
-from phantomdb.core.changes import Changes, KeyRange, Page
+from phantomdb.core.changes import COUNTER_BITS, Changes, KeyRange, Page
 from phantomdb.core.rows import RowWrite
 from phantomdb.server.admin.changes.partitions import descriptor
-from phantomdb.server.admin.changes.timestamps import COUNTER_BITS
 
 logger = logging.getLogger("phantomdb.repair")
 

@@ -1,8 +1,9 @@
-"""The child processes that talk to the sources of subscriptions.
+"""The child processes of logical replication: the workers of subscriptions, and the decoder.
 
 ```text
 in the node   service     answers statements and views
               supervisor  keeps a worker running for each enabled subscription
+              decoder     keeps the decoder running while there are slots
               child       starts one process, and watches it
 in the child  __main__    the entry point
 ```

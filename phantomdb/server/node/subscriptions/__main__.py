@@ -1,10 +1,9 @@
-"""The entry point of a subscription's process. Only a node runs it.
+"""The entry point of a subscription's process, and of the decoder. Only a node runs it.
 
 The arguments are the node's process id, a socket and the node's name. Connection strings arrive on
-the socket, because other users can read a command line. Frames are JSON.
+the socket, because other users can read a command line. Frames are CBOR.
 """
 
-import json
 import logging
 import os
 import sys
@@ -14,7 +13,10 @@ from contextlib import suppress
 from dataclasses import asdict
 from typing import Any
 
+import cbor2
+
 from phantomdb.base.errors import NotSupported, PhantomError
+from phantomdb.control.publications.decoding.window import Decoder
 from phantomdb.logical.jobs import Progress, Subscription
 from phantomdb.server.node.logs import to_stderr
 from phantomdb.server.node.serving import system
@@ -45,7 +47,7 @@ def _serve(node: system.Frames) -> None:
     def send(**message: object) -> None:
         with sending:
             message |= {"cpu_s": system.cpu_s(), "progress": asdict(progress)}
-            node.send(json.dumps(message).encode())
+            node.send(cbor2.dumps(message))
 
     def report() -> None:
         with suppress(EOFError, BlockingIOError):
@@ -54,12 +56,20 @@ def _serve(node: system.Frames) -> None:
                 send()
         os._exit(1)
 
-    node.limit_sends(_UNREAD_S)
+    def call(name: str, arguments: list[Any]) -> Any:
+        send(call=[name, arguments])
+        return cbor2.loads(node.read())
+
+    decoder = Decoder(call)
     threading.Thread(target=report, daemon=True).start()
     while True:
-        request = json.loads(node.read())
+        request = cbor2.loads(node.read())
         try:
-            send(result=_answer(request, progress))
+            if request["name"] == "decode":
+                send(result=decoder.decode(request))
+            else:
+                node.limit_sends(_UNREAD_S)
+                send(result=_answer(request, progress))
         except PhantomError as error:
             send(error=[error.sqlstate, error.message, error.hint])
 
@@ -77,7 +87,7 @@ def main() -> None:
     except EOFError:
         pass
     except Exception:
-        logging.getLogger("phantomdb.subscriptions").exception("a subscription's process failed")
+        logging.getLogger("phantomdb.subscriptions").exception("a replication process failed")
         sys.exit(1)
 
 

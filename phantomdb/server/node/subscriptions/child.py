@@ -1,13 +1,14 @@
-"""One child process that connects to sources. libpq blocks, so it never runs in the node."""
+"""One child process of logical replication. libpq and decoding block, so the node runs neither."""
 
-import json
 from collections.abc import Callable, Mapping
 from dataclasses import asdict
 from typing import Any, Self
 
+import cbor2
 import trio
 
 from phantomdb.base.errors import PhantomError, by_sqlstate
+from phantomdb.control.publications.rounds import Serve
 from phantomdb.logical.jobs import Progress, Subscription
 from phantomdb.server.node.serving.system import Process
 from phantomdb.server.node.serving.watchdog import SAMPLE_S, Watchdog
@@ -16,7 +17,8 @@ from phantomdb.server.node.serving.watchdog import SAMPLE_S, Watchdog
 class Child:
     """Starts with its first request, and is killed at the end of its block."""
 
-    def __init__(self, node_name: str) -> None:
+    def __init__(self, node_name: str, title: str = "the subscription's process") -> None:
+        self._title = title
         self._node_name = node_name
         self._process: Process | None = None
         self.on_progress: Callable[[Progress], None] = lambda _: None
@@ -31,20 +33,28 @@ class Child:
     async def ask(
         self, name: str, subscription: Subscription, login: Mapping[str, str] | None = None
     ) -> Any:
-        """Return the result of a request. Raises its error, or one for the process's end."""
-        request = {"name": name, "subscription": asdict(subscription), "login": login}
+        """Return the result of a request about a subscription."""
+        return await self.request(
+            {"name": name, "subscription": asdict(subscription), "login": login}
+        )
+
+    async def request(self, request: Mapping[str, object], serve: Serve | None = None) -> Any:
+        """Return the result of a request. Raises its error, or one for the process's end.
+
+        `serve` answers the calls that the child makes meanwhile.
+        """
         try:
             if self._process is None:
                 self._process = Process(__package__, core_sockets=0)
                 self._process.start([self._node_name])
-            await self._process.control.answer(json.dumps(request).encode())
-            return await self._result(self._process)
+            await self._process.control.answer(cbor2.dumps(request))
+            return await self._result(self._process, serve)
         except EOFError:
-            raise PhantomError("the subscription's process has ended") from None
+            raise PhantomError(f"{self._title} has ended") from None
         except OSError as error:
-            raise PhantomError(f"the subscription's process cannot be started: {error}") from None
+            raise PhantomError(f"{self._title} cannot be started: {error}") from None
 
-    async def _result(self, process: Process) -> Any:
+    async def _result(self, process: Process, serve: Serve | None) -> Any:
         watchdog = Watchdog()
         while True:
             frames = []
@@ -53,13 +63,15 @@ class Child:
             # A report may have come just before the sample.
             why = None if frames else watchdog.check(process.sample())
             if why and not (frames := process.control.poll()):
-                raise PhantomError(f"the subscription's process {why}")
+                raise PhantomError(f"{self._title} {why}")
 
-            for message in map(json.loads, frames):
+            for message in map(cbor2.loads, frames):
                 watchdog.heard(message["cpu_s"])
                 self.on_progress(Progress(**message["progress"]))
                 if "error" in message:
                     sqlstate, text, hint = message["error"]
                     raise by_sqlstate(sqlstate, text, hint=hint)
+                if "call" in message and serve:
+                    await process.control.answer(cbor2.dumps(await serve(*message["call"])))
                 if "result" in message:
                     return message["result"]

@@ -7,7 +7,7 @@
 
 use phantom_base::{Error, Nanos, Severity, sqlstate};
 use phantom_txn::gateway::{Input, Owner};
-use phantom_wire::pg::{Identity, Outcome};
+use phantom_wire::pg::{Identity, Outcome, ReplicationMode};
 
 use super::state::{Running, Stage};
 use super::{SessionId, Sessions, TxnServices};
@@ -61,7 +61,8 @@ impl Sessions {
     pub fn drain(&mut self, services: &mut TxnServices<'_>, id: SessionId, is_grace_over: bool) {
         let Some(session) = self.live.get_mut(id) else { return };
         session.is_leaving = true;
-        if is_grace_over || session.pg.is_idle() && !session.pg.is_in_block() {
+        let is_streaming = session.pg.replication == ReplicationMode::Streaming;
+        if is_grace_over || is_streaming || session.pg.is_idle() && !session.pg.is_in_block() {
             let message = "terminating connection due to administrator command";
             let error = Error::new(sqlstate::ADMIN_SHUTDOWN, message);
             self.cancel(services, id, error.with_severity(Severity::Fatal));

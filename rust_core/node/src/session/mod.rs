@@ -63,7 +63,7 @@ use phantom_base::{Clock, Map, Nanos, SecureRandom, SeededRandom, Set};
 use phantom_mvcc::Horizon;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_runtime::{Mailbox, Pool, Runtime};
-use phantom_sql::settings::REPAIR_AFTER;
+use phantom_sql::settings::CLUSTER_SETTINGS;
 use phantom_system::Usage;
 use phantom_txn::catalog::Catalog;
 use phantom_txn::commit::Commits;
@@ -265,10 +265,12 @@ impl Sessions {
 
     /// Sets the node's profile, as supplied by the control plane.
     pub fn describe(&mut self, profile: Arc<Profile>) {
-        let repair_after = profile.setting(REPAIR_AFTER);
-        if repair_after != self.profile.setting(REPAIR_AFTER) {
-            for session in self.live.values_mut() {
-                session.pg.follow_cluster(REPAIR_AFTER, repair_after);
+        for name in CLUSTER_SETTINGS {
+            let value = profile.setting(name);
+            if value != self.profile.setting(name) {
+                for session in self.live.values_mut() {
+                    session.pg.follow_cluster(name, value);
+                }
             }
         }
         self.profile = profile;
@@ -402,6 +404,7 @@ impl Sessions {
                 self.submit(id, plans::PreparePurpose::Nested(binding), false);
             }
             Request::Compile(source) => self.compile(services, id, &source),
+            Request::Replicate(messages) => decisions::replication::relay(self, id, messages),
             Request::Commit => self.commit(services, id),
             Request::TwoPhase(verb, name) => two_phase::begin(self, services, id, verb, name),
             Request::Rollback => session.roll_back(services, &self.catalog),

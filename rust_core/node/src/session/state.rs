@@ -17,6 +17,7 @@ use phantom_wire::pg::{Identity, Outcome, PgSession};
 
 use super::census::Census;
 use super::decisions::change::Change;
+use super::decisions::replication::SlotPositions;
 use super::directory::Directory;
 use super::internal_requests::InternalRequests;
 use super::internal_requests::locks::Locks;
@@ -57,6 +58,8 @@ pub struct Session {
     /// The storage ids of the `hnsw` indexes that it has created since its last committed schema change.
     pub new_indexes: Vec<u32>,
     pub event: Option<SessionEvent>,
+    /// The state of logical slots, for the last statement that showed it.
+    pub slot_positions: Option<Box<SlotPositions>>,
     /// Caches the finding that the session's role is a superuser.
     pub superuser_cache: SuperuserCache,
     /// A login that waits for the lookup of its role.
@@ -213,6 +216,8 @@ pub enum Procedure {
     Flush(Box<AfterFlush>, Arc<phantom_mvcc::Overlay>),
     /// The clock round before a statement (`run::order`).
     ClockRound(Box<PendingStatement>),
+    /// The request for the state of logical slots, and the statement that begins after it.
+    SlotPositions(Box<PendingStatement>),
     /// The request for a view's timestamp: the statement that begins after it, and the catalog from before it.
     ViewSnapshot(Box<PendingStatement>, Arc<CatalogSnapshot>),
     /// A LOCK TABLE, and the locks that it still needs.
@@ -352,6 +357,7 @@ impl Session {
             rebinding: None,
             new_indexes: Vec::new(),
             event: None,
+            slot_positions: None,
             superuser_cache: None,
             has_changed_prefixes: false,
             pending_login: None,
@@ -462,6 +468,7 @@ impl Session {
 }
 
 /// A statement that is to begin, for the first time or again.
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct PendingStatement {
     pub statement: Arc<Prepared>,
     pub parameters: Arc<[Datum]>,
@@ -477,6 +484,8 @@ pub struct PendingStatement {
     pub chosen: Option<Arc<Prepared>>,
     /// Whether it has had its clock round (`run::order`).
     pub is_ordered: bool,
+    /// Whether its session has the `SlotPositions` for it.
+    pub has_positions: bool,
 }
 
 impl PendingStatement {
@@ -491,6 +500,7 @@ impl PendingStatement {
             resumes: None,
             chosen: None,
             is_ordered: false,
+            has_positions: false,
         }
     }
 }

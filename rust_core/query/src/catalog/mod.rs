@@ -13,6 +13,7 @@ mod namespace;
 mod object;
 mod partition;
 mod policy;
+mod publication;
 mod roles;
 mod routine;
 mod rules;
@@ -40,6 +41,7 @@ pub use partition::{BoundValue, Partition, PartitionBound, Partitioning, Strateg
 pub use phantom_types::FIRST_USER_OID;
 pub use phantom_types::catalog::Volatility;
 pub use policy::{Policy, PolicyCondition, RowSecurity};
+pub use publication::Publication;
 pub use roles::access::{Access, Grant, PUBLIC_ROLE, rights_to};
 pub use roles::database::{Database, DefaultAccess, FIRST_DATABASE, PLACE_MARK, schema_shown};
 pub use roles::{Attribute, Membership, POSTGRES, Role};

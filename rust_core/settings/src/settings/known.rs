@@ -44,6 +44,7 @@ pub(super) enum Unit {
     None,
     Milliseconds,
     Kilobytes,
+    Megabytes,
     Pages,
 }
 
@@ -109,8 +110,14 @@ pub(super) const APPLIES_CHANGES: &str = "phantom.applies_changes";
 /// How many copies each shard gets when a table is distributed.
 const SHARD_COPIES: &str = "phantom.shard_copies";
 
-/// How long a node may be unreachable before its copies are replaced. Only ALTER SYSTEM sets it.
-pub const REPAIR_AFTER: &str = "phantom.repair_after";
+/// How long a node may be unreachable before its copies are replaced.
+const REPAIR_AFTER: &str = "phantom.repair_after";
+
+/// How far a replication slot may lag before it is lost.
+const SLOT_KEEP_SIZE: &str = "max_slot_wal_keep_size";
+
+/// The settings that only ALTER SYSTEM sets.
+pub const CLUSTER_SETTINGS: [&str; 2] = [REPAIR_AFTER, SLOT_KEEP_SIZE];
 
 impl super::Settings {
     /// Sets a setting; `None` resets it to its default.
@@ -119,8 +126,8 @@ impl super::Settings {
     /// `42704` for an unknown name, `22023` for a bad value, `55P02` for a read-only setting,
     /// `0A000` for a value whose effect on results is not implemented.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
-        if name.eq_ignore_ascii_case(REPAIR_AFTER) {
-            let message = format!("parameter \"{REPAIR_AFTER}\" can only be set for the cluster");
+        if let Some(name) = CLUSTER_SETTINGS.iter().find(|it| name.eq_ignore_ascii_case(it)) {
+            let message = format!("parameter \"{name}\" can only be set for the cluster");
             return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message)
                 .with_hint("Use ALTER SYSTEM SET."));
         }
@@ -217,6 +224,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("cpu_operator_cost", Kind::Real(0.0, f64::MAX), "0.0025"),
     setting("cpu_tuple_cost", Kind::Real(0.0, f64::MAX), "0.01"),
     setting("cursor_tuple_fraction", Kind::Real(0.0, 1.0), "0.1"),
+    setting("data_directory_mode", Kind::Fixed, "0700"),
     reported("DateStyle", Kind::DateStyle, "ISO, MDY"),
     setting("default_table_access_method", Kind::Word(&["heap"]), "heap"),
     setting("default_tablespace", Kind::Word(&[""]), ""),
@@ -275,6 +283,9 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("max_parallel_workers", Kind::Integer(0, 1024, Unit::None), "8"),
     setting("max_parallel_workers_per_gather", Kind::Integer(0, 1024, Unit::None), "2"),
     setting("max_prepared_transactions", Kind::Fixed, "1000"),
+    setting("max_replication_slots", Kind::Fixed, "64"),
+    setting(SLOT_KEEP_SIZE, Kind::Integer(-1, INT_MAX, Unit::Megabytes), "10240"),
+    setting("max_wal_senders", Kind::Fixed, "64"),
     setting("parallel_setup_cost", Kind::Real(0.0, f64::MAX), "1000"),
     setting("parallel_tuple_cost", Kind::Real(0.0, f64::MAX), "0.1"),
     // PhantomDB's own settings are hidden, as PostgreSQL hides such names until an extension
@@ -356,6 +367,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("transaction_deferrable", Kind::Bool, "off"),
     setting("transaction_isolation", Kind::Word(ISOLATIONS), "read committed"),
     setting("transaction_read_only", Kind::Bool, "off"),
+    setting("wal_level", Kind::Fixed, "logical"),
     setting("work_mem", Kind::Integer(64, INT_MAX, Unit::Kilobytes), "4096"),
     setting("xmloption", Kind::Word(&["content", "document"]), "content"),
 ];
@@ -382,7 +394,7 @@ const FOREIGN: &str = "
     checkpoint_completion_target checkpoint_flush_after checkpoint_timeout checkpoint_warning
     client_connection_check_interval cluster_name commit_delay commit_siblings
     composite_type_mismatch compute_query_id
-    config_file data_checksums data_directory data_directory_mode data_sync_retry db_user_namespace
+    config_file data_checksums data_directory data_sync_retry db_user_namespace
     deadlock_timeout debug_assertions debug_discard_caches debug_pretty_print debug_print_parse
     debug_print_plan debug_print_rewritten default_statistics_target
     default_toast_compression dynamic_library_path dynamic_shared_memory_type
@@ -404,9 +416,9 @@ const FOREIGN: &str = "
     logging_collector logical_decoding_work_mem maintenance_io_concurrency
     max_files_per_process max_function_args max_locks_per_transaction
     max_logical_replication_workers max_pred_locks_per_page max_pred_locks_per_relation
-    max_pred_locks_per_transaction max_replication_slots
-    max_slot_wal_keep_size max_stack_depth max_standby_archive_delay max_standby_streaming_delay
-    max_sync_workers_per_subscription max_wal_senders max_wal_size max_worker_processes
+    max_pred_locks_per_transaction
+    max_stack_depth max_standby_archive_delay max_standby_streaming_delay
+    max_sync_workers_per_subscription max_wal_size max_worker_processes
     min_dynamic_shared_memory min_parallel_index_scan_size min_parallel_table_scan_size min_wal_size
     old_snapshot_threshold output_plugin_libraries parallel_leader_participation port post_auth_delay
     pre_auth_delay primary_conninfo primary_slot_name promote_trigger_file recovery_end_command
@@ -429,7 +441,7 @@ const FOREIGN: &str = "
     vacuum_failsafe_age vacuum_freeze_min_age vacuum_freeze_table_age vacuum_multixact_failsafe_age
     vacuum_multixact_freeze_min_age vacuum_multixact_freeze_table_age wal_block_size wal_buffers
     wal_compression wal_consistency_checking wal_decode_buffer_size wal_init_zero wal_keep_size
-    wal_level wal_log_hints wal_receiver_create_temp_slot wal_receiver_status_interval
+    wal_log_hints wal_receiver_create_temp_slot wal_receiver_status_interval
     wal_receiver_timeout wal_recycle wal_retrieve_retry_interval wal_segment_size wal_sender_timeout
     wal_skip_threshold wal_sync_method wal_writer_delay wal_writer_flush_after xmlbinary
     zero_damaged_pages
@@ -469,6 +481,7 @@ pub fn facts() -> impl Iterator<Item = Facts> {
         let unit = match known.kind {
             Kind::Integer(_, _, Unit::Milliseconds) => Some("ms"),
             Kind::Integer(_, _, Unit::Kilobytes) => Some("kB"),
+            Kind::Integer(_, _, Unit::Megabytes) => Some("MB"),
             Kind::Integer(_, _, Unit::Pages) => Some("8kB"),
             _ => None,
         };

@@ -28,7 +28,7 @@ pub use descriptions::description;
 pub use encoding::Encoding;
 pub use freshness::Freshness;
 use freshness::Reads;
-pub use known::REPAIR_AFTER;
+pub use known::CLUSTER_SETTINGS;
 pub use known::facts;
 pub use known::is_foreign;
 use known::{IDEMPOTENCY_KEY, Kind, MAX_CONNECTIONS, SETTINGS, find};

@@ -136,6 +136,13 @@ fn units(unit: Unit) -> &'static [(&'static str, f64)] {
             ("kB", 1.0),
             ("B", 1.0 / 1_024.0),
         ],
+        Unit::Megabytes => &[
+            ("TB", 1_048_576.0),
+            ("GB", 1_024.0),
+            ("MB", 1.0),
+            ("kB", 1.0 / 1_024.0),
+            ("B", 1.0 / 1_048_576.0),
+        ],
         Unit::Pages => &[
             ("TB", 134_217_728.0),
             ("GB", 131_072.0),
@@ -179,6 +186,7 @@ fn integer(known: &Setting, value: &str, from: i64, to: i64, unit: Unit) -> Resu
     let shown = match unit {
         Unit::Milliseconds => " ms",
         Unit::Kilobytes => " kB",
+        Unit::Megabytes => " MB",
         Unit::Pages => " 8kB",
         Unit::None => "",
     };
@@ -236,7 +244,7 @@ fn units_hint(unit: Unit) -> &'static str {
         Unit::Milliseconds => {
             "Valid units for this parameter are \"us\", \"ms\", \"s\", \"min\", \"h\", and \"d\"."
         }
-        Unit::Kilobytes | Unit::Pages => {
+        Unit::Kilobytes | Unit::Megabytes | Unit::Pages => {
             "Valid units for this parameter are \"B\", \"kB\", \"MB\", \"GB\", and \"TB\"."
         }
         Unit::None => "",
@@ -350,10 +358,11 @@ pub(super) fn printed(known: &Setting, value: &str) -> String {
             &[(86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1_000, "s"), (1, "ms")]
         }
         Unit::Kilobytes => &[(1 << 30, "TB"), (1 << 20, "GB"), (1 << 10, "MB"), (1, "kB")],
+        Unit::Megabytes => &[(1 << 20, "TB"), (1 << 10, "GB"), (1, "MB")],
         Unit::Pages => &[(131_072, "GB"), (128, "MB")],
     };
-    if number == 0 {
-        return "0".into();
+    if number <= 0 {
+        return number.to_string();
     }
     match units.iter().find(|(size, _)| number % size == 0) {
         Some((size, name)) => format!("{}{name}", number / size),

@@ -1,5 +1,5 @@
 //! Functions that the control plane runs: Citus's functions for moving shards, `pg_stat_statements`,
-//! ALTER SYSTEM, and the statements and views of subscriptions.
+//! ALTER SYSTEM, the functions of replication slots, and the statements and views of subscriptions.
 //!
 //! A function's result is the system relation of the same name. The session sends the call to the control
 //! plane (`phantomdb/control/sharding/rebalancing/functions.py`), and then runs its query over the
@@ -55,6 +55,15 @@ const fn inquiry(name: &'static str, parameters: &'static [Parameter]) -> Cluste
     ClusterFunction { name, parameters, required: 0, is_action: false }
 }
 
+/// A function on a replication slot, for which the control plane checks the role.
+const fn of_slot(
+    name: &'static str,
+    parameters: &'static [Parameter],
+    required: usize,
+) -> ClusterFunction {
+    ClusterFunction { name, parameters, required, is_action: false }
+}
+
 /// `bigint[]`
 const BIGINTS: TypeId = TypeId(1016);
 const RELATION: Parameter = ("relation", TypeId::REGCLASS);
@@ -68,6 +77,7 @@ const STRATEGY: Parameter = ("rebalance_strategy", TypeId::TEXT);
 const SHARD: Parameter = ("shard_id", TypeId::INT8);
 const HOST: Parameter = ("nodename", TypeId::TEXT);
 const PORT: Parameter = ("nodeport", TypeId::INT4);
+const SLOT: Parameter = ("slot_name", TypeId::TEXT);
 
 /// ALTER SYSTEM. A NULL value resets the setting, and a NULL name resets all.
 pub static ALTER_SYSTEM: ClusterFunction =
@@ -86,7 +96,7 @@ pub static SUBSCRIPTIONS: ClusterFunction = inquiry("pg_subscription", &[]);
 
 /// A call means the first function of its name whose parameters fit its arguments.
 #[rustfmt::skip] // A line a function.
-static FUNCTIONS: [ClusterFunction; 17] = [
+static FUNCTIONS: [ClusterFunction; 20] = [
     action("citus_rebalance_start", &[STRATEGY, DRAIN_ONLY, MODE], 0),
     inquiry("citus_rebalance_status", &[("raw", TypeId::BOOL)]),
     inquiry("citus_rebalance_wait", &[]),
@@ -104,6 +114,9 @@ static FUNCTIONS: [ClusterFunction; 17] = [
     inquiry("pg_prepared_xacts", &[]),
     inquiry("pg_stat_statements", &[("showtext", TypeId::BOOL)]),
     action("pg_stat_statements_reset", &[], 0),
+    of_slot("pg_create_logical_replication_slot", &[SLOT, ("plugin", TypeId::TEXT), ("temporary", TypeId::BOOL), ("twophase", TypeId::BOOL)], 2),
+    of_slot("pg_drop_replication_slot", &[SLOT], 1),
+    of_slot("pg_replication_slot_advance", &[SLOT, ("upto_lsn", TypeId::PG_LSN)], 2),
 ];
 
 /// The functions of this name.
@@ -112,9 +125,10 @@ pub fn functions_named(name: &str) -> impl Iterator<Item = &'static ClusterFunct
 }
 
 impl ClusterFunction {
-    /// Whether it returns one value, and so can stand in a select list.
+    /// Whether it returns one value or record, and so can stand in a select list.
     pub fn is_scalar(&self) -> bool {
-        named("pg_catalog", self.name).is_some_and(|result| result.table.columns.len() == 1)
+        self.parameters.first() == Some(&SLOT)
+            || named("pg_catalog", self.name).is_some_and(|result| result.table.columns.len() == 1)
     }
 
     /// Whether it is a statement without a result. Its name is then the command tag.
@@ -188,14 +202,26 @@ impl ClusterCall {
                 eval,
             )?]);
         }
-        let of_view = |oid| {
-            let name = relation(oid).expect("the view is declared").table.name.as_str();
-            let tagged = rows.iter().filter_map(|row| row.split_first());
-            let own = tagged.filter(|(view, _)| view.as_deref() == Some(name));
-            encode_rows(name, own.map(|(_, values)| values), eval)
-        };
-        SUBSCRIPTION_VIEWS.into_iter().map(of_view).collect()
+        SUBSCRIPTION_VIEWS
+            .into_iter()
+            .map(|oid| Ok((oid, rows_of_view(oid, rows, eval)?)))
+            .collect()
     }
+}
+
+/// Encodes those rows that begin with the name of a view.
+///
+/// # Errors
+/// For texts that do not fit its columns.
+pub fn rows_of_view(
+    oid: u32,
+    rows: &[Vec<Option<String>>],
+    eval: &EvalContext,
+) -> Result<EncodedRows> {
+    let name = relation(oid).expect("the view is declared").table.name.as_str();
+    let tagged = rows.iter().filter_map(|row| row.split_first());
+    let own = tagged.filter(|(view, _)| view.as_deref() == Some(name));
+    Ok(encode_rows(name, own.map(|(_, values)| values), eval)?.1)
 }
 
 /// Reads texts as the rows of the system relation `name`.

@@ -31,7 +31,7 @@ pub struct AdvisoryKey {
 }
 
 /// An action that the session performs for a call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InternalRequest {
     /// Take a lock.
     Lock {
@@ -56,10 +56,23 @@ pub enum InternalRequest {
     UnlockAll,
     /// Sleep for this many microseconds.
     Sleep(u64),
+    /// Store a message for replication slots.
+    Emit(LogicalMessage),
+}
+
+/// The arguments of `pg_logical_emit_message`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LogicalMessage {
+    /// Whether it commits with the session's transaction, instead of at once.
+    pub is_transactional: bool,
+    /// The text by which consumers recognize it.
+    pub prefix: String,
+    /// Its content.
+    pub content: Arc<[u8]>,
 }
 
 /// The lock functions by OID: the variant for a bigint, then the one for two integers.
-const LOCKS: [([u32; 2], InternalRequest); 10] = [
+static LOCKS: [([u32; 2], InternalRequest); 10] = [
     ([2880, 2886], lock(false, true, false)),
     ([2881, 2887], lock(true, true, false)),
     ([2882, 2888], lock(false, false, false)),
@@ -73,6 +86,8 @@ const LOCKS: [([u32; 2], InternalRequest); 10] = [
 ];
 const UNLOCK_ALL: u32 = 2892;
 const SLEEP: u32 = 2626;
+const EMIT_TEXT: u32 = 3577;
+const EMIT_BYTES: u32 = 3578;
 /// A placeholder until the arguments supply the key.
 const NO_KEY: AdvisoryKey = AdvisoryKey { class: 0, object: 0, kind: 0 };
 
@@ -85,10 +100,11 @@ fn of_call(oid: u32) -> Option<InternalRequest> {
     match oid {
         UNLOCK_ALL => Some(InternalRequest::UnlockAll),
         SLEEP => Some(InternalRequest::Sleep(0)),
+        EMIT_TEXT | EMIT_BYTES => Some(InternalRequest::Emit(LogicalMessage::default())),
         _ => LOCKS
             .iter()
             .find(|(oids, _)| oids.contains(&oid))
-            .map(|(_, internal_request)| *internal_request),
+            .map(|(_, internal_request)| internal_request.clone()),
     }
 }
 
@@ -97,12 +113,15 @@ pub fn is_internal_request(expr: &Expr) -> bool {
     matches!(&expr.kind, ExprKind::Call(oid, _) if of_call(*oid).is_some())
 }
 
-/// Whether a query requests a lock that lasts until its transaction ends.
+/// Whether a query requests a lock that lasts until its transaction ends, as that of a message does.
 pub fn locks_for_transaction(query: &Query) -> bool {
     let mut found = false;
     let mut look = |expr: &Expr| {
         let ExprKind::Call(oid, _) = &expr.kind else { return false };
-        matches!(of_call(*oid), Some(InternalRequest::Lock { is_transactions: true, .. }))
+        matches!(
+            of_call(*oid),
+            Some(InternalRequest::Lock { is_transactions: true, .. } | InternalRequest::Emit(_))
+        )
     };
     query.for_each_expr(&mut |expr| found = found || expr.any(&mut look));
     query.for_each_query(&mut |inside| found = found || locks_for_transaction(inside));
@@ -114,6 +133,17 @@ impl InternalRequest {
     fn about(self, arguments: &[Datum]) -> Option<Self> {
         let about = match arguments {
             [] => NO_KEY,
+            [Datum::Bool(is_transactional), Datum::Text(prefix), content] => {
+                let content = match content {
+                    Datum::Bytes(bytes) => &bytes[..],
+                    text => text.as_str()?.as_bytes(),
+                };
+                return Some(Self::Emit(LogicalMessage {
+                    is_transactional: *is_transactional,
+                    prefix: prefix.to_string(),
+                    content: content.into(),
+                }));
+            }
             [Datum::Float8(seconds)] => return Some(Self::Sleep(micros(*seconds))),
             [Datum::Int8(number)] => {
                 let number = number.cast_unsigned();
@@ -131,15 +161,17 @@ impl InternalRequest {
                 Self::Lock { key: about, is_shared, waits, is_transactions }
             }
             Self::Unlock { is_shared, .. } => Self::Unlock { key: about, is_shared },
-            Self::UnlockAll | Self::Sleep(_) => self,
+            Self::UnlockAll | Self::Sleep(_) | Self::Emit(_) => self,
         })
     }
 
     /// The call's result, given whether the request succeeded.
-    pub fn value(self, is_done: bool) -> Datum {
+    pub fn value(&self, is_done: bool) -> Datum {
         match self {
             Self::Lock { waits: true, .. } | Self::UnlockAll | Self::Sleep(_) => Datum::text(""),
             Self::Lock { .. } | Self::Unlock { .. } => Datum::Bool(is_done),
+            // A message gets its position only after its commit.
+            Self::Emit(_) => Datum::Null,
         }
     }
 }

@@ -258,6 +258,8 @@ pub struct StateReads {
     pub session: bool,
     /// The catalog.
     pub catalog: bool,
+    /// A position in the log, such as `pg_current_wal_lsn()`.
+    pub position: bool,
 }
 
 impl Planned {
@@ -431,6 +433,7 @@ impl Calls {
 
     fn note(&mut self, expr: &Expr) {
         self.asks.session |= is_asked(expr);
+        self.asks.position |= session_calls::is_position(expr);
         self.asks.catalog |= matches!(&expr.kind, ExprKind::Call(oid, _) if asks_catalog(*oid));
         self.has_internal_requests |= is_internal_request(expr);
         self.signals_sessions |=

@@ -136,6 +136,11 @@ pub fn is_asked(expr: &Expr) -> bool {
         || *oid == NEXTVAL && is_looked_up()
 }
 
+/// Whether an expression is a call that returns a position in the log.
+pub(super) fn is_position(expr: &Expr) -> bool {
+    matches!(expr.kind, ExprKind::Call(oid, _) if fact(oid) == Some(Fact::Position))
+}
+
 fn fact(oid: u32) -> Option<Fact> {
     FACTS.iter().find(|(known, _)| *known == oid).map(|(_, fact)| *fact)
 }

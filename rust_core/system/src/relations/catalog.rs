@@ -101,6 +101,13 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
                 (self.0.routine(oid)?.granted_access(), Right::Execute as u16)
             }
             Securable::Relation(oid) => match self.0.table_by_oid(oid) {
+                // Like PostgreSQL's catalogs, the positions of subscriptions are closed to `pg_write_all_data`.
+                Some(table)
+                    if table.schema == "phantom_subscription"
+                        && !self.0.acts_for(role, table.access.owner) =>
+                {
+                    (self.0.access_of(table), Right::Select as u16)
+                }
                 Some(table) => (self.0.access_of(table), rights_to(table)),
                 // An index has no privileges.
                 None => self.name(oid).map(|_| (Access::default(), 0))?,
@@ -196,7 +203,13 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
             is_restricted: self.0.is_restricted(it, role),
             parent: it.partition.as_ref().map(|it| it.parent),
             partitions: it.partitioning.as_ref().map(|it| it.partitions.clone()),
+            identity_index: it.identity_index(),
         })
+    }
+
+    fn published_tables(&self, publication: &str) -> Option<Vec<u32>> {
+        let found = self.0.database().publications.iter().find(|it| it.name == publication)?;
+        Some(found.published(&self.0).iter().map(|it| it.oid).collect())
     }
 
     fn sequence(&self, oid: u32) -> Option<SequenceBounds> {

@@ -33,6 +33,7 @@ mod live;
 mod owners;
 mod partitions;
 mod policies;
+mod publications;
 #[cfg(test)]
 mod role_tests;
 mod routines;
@@ -58,7 +59,9 @@ use phantom_types::{CatalogView, Definition, EncodedRows, EvalContext, RowReques
 pub use catalog::{SystemCatalog, catalog_view};
 pub use live::databases::{ARCHIVER, BACKGROUND_WRITER, DATABASES, Usage, databases, idle_process};
 use live::labels;
-pub use live::replicas::{REPLICATION, SLOTS, ShownReplica, replication, slots};
+pub use live::replicas::{
+    REPLICATION, SLOT_STATISTICS, SLOT_VIEWS, SLOTS, ShownReplica, replication, slots,
+};
 pub use live::{ACTIVITY, Activity, LockedBy, ShownLock, activity, is_live, locks};
 pub use live::{progress, shards};
 
@@ -110,6 +113,10 @@ fn generate(
         "pg_partitioned_table" => partitions::pg_partitioned_table(catalog, rows),
         "pg_policy" => policies::pg_policy(catalog, rows),
         "pg_proc" => functions::pg_proc(catalog, rows),
+        "pg_publication" => publications::pg_publication(catalog, rows),
+        "pg_publication_namespace" => publications::pg_publication_namespace(catalog, rows),
+        "pg_publication_rel" => publications::pg_publication_rel(catalog, rows),
+        "pg_publication_tables" => publications::pg_publication_tables(catalog, rows),
         "pg_range" => types::pg_range(catalog, rows),
         "pg_rewrite" => classes::pg_rewrite(catalog, rows),
         "pg_seclabel" => labels::pg_seclabel(catalog, rows),

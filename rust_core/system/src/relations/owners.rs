@@ -47,6 +47,9 @@ pub fn pg_shdepend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for default in current.default_access.iter().filter(|it| it.described(catalog).is_some()) {
         add(DEFAULT_PRIVILEGES, default.oid, roles_of(&default.access))?;
     }
+    for it in &current.publications {
+        add(super::publications::RELATION, it.oid, roles_of(&Access::of(it.owner)))?;
+    }
     for (oid, name) in catalog.schemas() {
         let is_extension = EXTENSIONS.iter().any(|it| it.marker == name);
         let class = if is_extension { extensions::RELATION } else { SCHEMAS };

@@ -10,6 +10,7 @@ use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Map, Result, Timestamp};
 use phantom_mvcc::Reader;
 use phantom_mvcc::key::RelationId;
+use phantom_types::{Datum, codec};
 
 /// A hold's timestamp and its expiry.
 type Hold = (Timestamp, Timestamp);
@@ -35,6 +36,13 @@ impl Holds {
     /// The age of that hold in milliseconds; 0 without one.
     pub fn age_ms(&self, now: Timestamp) -> u64 {
         now.ms().saturating_sub(self.oldest(now).ms())
+    }
+
+    /// The timestamp of the hold with this name.
+    pub fn named(&self, name: &str) -> Option<Timestamp> {
+        let mut columns = Vec::new();
+        codec::key::encode_column(&Datum::text(name), &mut columns);
+        self.0.lock().get(&RelationId::HOLDS.key(&columns)).map(|(at, _)| *at)
     }
 
     /// Records a written or deleted row.

@@ -239,6 +239,10 @@ impl Relations for Catalog {
         self.relations().table_facts(table, role)
     }
 
+    fn published_tables(&self, publication: &str) -> Option<Vec<u32>> {
+        self.relations().published_tables(publication)
+    }
+
     fn sequence(&self, oid: u32) -> Option<SequenceBounds> {
         self.relations().sequence(oid)
     }

@@ -1,8 +1,8 @@
-//! The functions behind row security and partitions.
+//! The functions behind row security, partitions and publications.
 //!
 //! Partition bounds are spans of encoded keys (`codec::key`), so one binary search serves every type.
 
-use phantom_base::{Error, Result, SqlState};
+use phantom_base::{Error, Result, SqlState, sqlstate};
 
 use super::definition::{Function, function, set_function};
 use super::digest::lookup3;
@@ -231,6 +231,24 @@ const TREE: RowsFn = |types, arguments, cx| {
     Ok(Whole::of(rows.into_columns()))
 };
 
+/// `pg_get_replica_identity_index(regclass)`
+const IDENTITY_INDEX: Kernel = Kernel::scalar(|arguments, cx| {
+    Ok(regclass(cx.format.names.table_facts(oid_of(&arguments[0])?).identity_index))
+});
+
+/// `pg_get_publication_tables(text)`. No table has a column list or a row filter.
+const PUBLISHED: RowsFn = |types, arguments, cx| {
+    let name = arguments[0].as_str().unwrap_or_default();
+    let tables = cx.format.names.published_tables(name).ok_or_else(|| {
+        Error::new(sqlstate::UNDEFINED_OBJECT, format!("publication \"{name}\" does not exist"))
+    })?;
+    let mut rows = Batch::with_types(types);
+    for oid in tables {
+        rows.push_row(&[Datum::Oid(oid), Datum::Null, Datum::Null]);
+    }
+    Ok(Whole::of(rows.into_columns()))
+};
+
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("row_security_active(oid)", ROW_SECURITY_ACTIVE).since(Addition::RowSecurity).reads_catalog(),
@@ -241,6 +259,8 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     // Immutable in PostgreSQL, but it must not be folded without the catalog.
     function("pg_partition_root(regclass) -> regclass stable", ROOT).oid(3424).since(Addition::Partitions).reads_catalog(),
     set_function("pg_partition_ancestors(regclass)", ANCESTORS),
+    function("pg_get_replica_identity_index(regclass)", IDENTITY_INDEX).since(Addition::Level(1)).reads_catalog(),
+    set_function("pg_get_publication_tables(text)", PUBLISHED).since(Addition::Level(1)),
     function("row policy(bool, VARIADIC any) -> bool stable nonstrict", POLICY).oid(oids::POLICY).since(Addition::RowSecurity),
     function("row must satisfy(bool, VARIADIC any) -> bool stable nonstrict", REQUIRE).oid(oids::REQUIRE).since(Addition::RowSecurity),
     function("partition of(bytea[], oid[], VARIADIC any) -> oid nonstrict", PARTITION_OF).oid(oids::PARTITION_OF).since(Addition::Partitions),

@@ -86,6 +86,11 @@ pub enum Activity {
     CopyingIn,
     /// The query of a COPY runs.
     CopyingOut(Outgoing),
+    /// A replication command, or a piece of its stream.
+    Replicating {
+        /// Whether the client has left.
+        is_last: bool,
+    },
     /// The steps before a commit: deferred foreign keys and ON COMMIT actions.
     PreCommit {
         /// The command tag to send afterwards; may be empty.

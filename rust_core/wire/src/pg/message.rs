@@ -35,6 +35,8 @@ pub enum Request {
     Bind(Arc<Binding>),
     /// Compile the body of a DO; answered with `Outcome::Compiled`.
     Compile(Arc<str>),
+    /// Handle the messages of a replication client, each a type and a body; answered with `Outcome::Replicated`.
+    Replicate(Vec<(u8, Vec<u8>)>),
     /// Run a statement; answered with `Outcome::Rows` or `Outcome::Done`.
     Run {
         /// The statement.
@@ -136,6 +138,13 @@ pub enum Outcome {
     Bound(Bound),
     /// To `Compile`: the program.
     Compiled(String),
+    /// To `Replicate`.
+    Replicated {
+        /// Whole messages for the client.
+        output: Vec<u8>,
+        /// Whether the command goes on.
+        is_streaming: bool,
+    },
     /// To `Run`: the statement is staged, perhaps since it was bound again. The session must run it itself.
     Staged(Arc<Prepared>, Vec<Datum>),
     /// To `Login`.
@@ -192,6 +201,8 @@ pub struct Login {
     pub settings: Vec<(String, String)>,
     /// The OID of the requested database; `None` if it does not exist.
     pub database: Option<u32>,
+    /// Whether the role may open replication connections.
+    pub may_replicate: bool,
 }
 
 /// A statement of a text that holds several.

@@ -16,6 +16,7 @@ use super::conversion::{self, Conversion, LARGE_BYTES};
 use super::copy::Incoming;
 use super::message::{Outcome, Progress, Request};
 use super::portals::{ByName, Portals, Statements, cursor_bound};
+use super::replication::{self, ReplicationMode};
 use super::requests::Requests;
 use super::restart::unless_restarted;
 use super::startup::{Admission, Authentication};
@@ -71,6 +72,8 @@ pub struct PgSession {
     pub(super) identity: Identity,
     pub(super) admission: Admission,
     pub(super) phase: Phase,
+    /// Its part in replication.
+    pub replication: ReplicationMode,
     /// The startup parameters and SCRAM state, during authentication.
     pub(super) entering: Option<Box<Authentication>>,
     pub(super) role: String,
@@ -124,6 +127,7 @@ impl PgSession {
             identity,
             admission: Admission::Anyone,
             phase: Phase::Startup,
+            replication: ReplicationMode::Off,
             entering: None,
             role: String::new(),
             settings: Settings::new(""),
@@ -321,6 +325,9 @@ impl PgSession {
             self.sasl_response(&response)?;
             return Ok(true);
         }
+        if self.replication == ReplicationMode::Streaming {
+            return replication::continue_stream(self).map(|()| true);
+        }
         if let Some(message) = self.replay.pop_front() {
             self.message(message);
             return Ok(true);
@@ -357,6 +364,9 @@ impl PgSession {
             _ if self.skipping => {}
             Frontend::Wrong { error, is_extended, .. } => self.wrong(&error, is_extended),
             message if self.deferred.is_some() => self.hold(message),
+            Frontend::Query(text) if self.replication != ReplicationMode::Off => {
+                replication::query(self, text);
+            }
             Frontend::Query(text) => self.simple_query(text),
             Frontend::Parse { name, text, parameter_types } => {
                 self.parse_message(name, text, parameter_types);
@@ -422,6 +432,7 @@ impl PgSession {
             Activity::Naming { name, after } => self.prepare_outcome(name, after, outcome),
             Activity::Executing(fetch) => self.fetch_outcome(fetch, outcome),
             Activity::Keeping { portal, then } => self.keep_outcome(portal, then, outcome),
+            Activity::Replicating { is_last } => replication::on_outcome(self, outcome, is_last),
             Activity::CopyingIn => self.copying_in_outcome(outcome),
             Activity::CopyingOut(outgoing) => self.copying_out_outcome(outgoing, outcome),
             Activity::PreCommit { tag, after } => self.pre_commit_outcome(tag, after, outcome),
@@ -471,7 +482,10 @@ impl PgSession {
 
     /// Whether no statement runs and none has been begun.
     pub fn is_idle(&self) -> bool {
-        let is_waiting = self.awaiting || self.deferred.is_some() || self.incoming.is_some();
+        let is_waiting = self.awaiting
+            || self.deferred.is_some()
+            || self.incoming.is_some()
+            || self.replication == ReplicationMode::Streaming;
         matches!(self.activity, Activity::None) && !is_waiting && self.conversion.is_none()
     }
 
@@ -515,6 +529,7 @@ impl PgSession {
                 | Activity::Keeping { .. }
                 | Activity::CopyingIn
                 | Activity::CopyingOut(_)
+                | Activity::Replicating { .. }
                 | Activity::Committing { .. }
         );
         if self.conversion.take().is_some() || runs {

@@ -8,15 +8,13 @@
 
 use std::fmt::Write;
 
-use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_lsm::{OpKind, Ops};
 use phantom_mvcc::changes::BEFORE;
 use phantom_mvcc::key::{RelationId, row_of};
-use phantom_query::catalog::{CatalogSnapshot, Column, Table};
-use phantom_system::catalog_view;
+use phantom_query::catalog::{Column, Table};
 use phantom_types::codec::row::RowLayout;
-use phantom_types::{SessionFormat, format};
+use phantom_types::{CatalogView, SessionFormat, format};
 
 const WRITES: &str = "writing to a String cannot fail";
 /// The limit on a page's text beyond escapes. A few stored bytes can stand for a number of 100,000 digits.
@@ -28,8 +26,8 @@ const ESCAPED_BYTES_MAX: usize = 14;
 ///
 /// # Errors
 /// `XX001` for a row that does not decode, `54000` for too much text.
-pub fn json(table: &Table, catalog: Arc<CatalogSnapshot>, ops: &[u8]) -> Result<String> {
-    let writer = RowWriter::new(table, catalog);
+pub fn json(table: &Table, names: CatalogView, ops: &[u8]) -> Result<String> {
+    let writer = RowWriter::new(table, names);
     let (mut out, mut last_key, mut last_row) = (String::from("["), &[][..], None);
     for op in Ops::new(ops) {
         let op = op.map_err(|_| damaged())?;
@@ -77,11 +75,11 @@ struct RowWriter<'a> {
 }
 
 impl<'a> RowWriter<'a> {
-    fn new(table: &'a Table, catalog: Arc<CatalogSnapshot>) -> Self {
+    fn new(table: &'a Table, names: CatalogView) -> Self {
         let columns = table.columns.as_slice();
         let types: Vec<_> = columns.iter().map(|column| column.ty).collect();
         let defaults = columns.iter().map(Column::missing_value).collect();
-        let format = SessionFormat { names: catalog_view(catalog), ..SessionFormat::default() };
+        let format = SessionFormat { names, ..SessionFormat::default() };
         Self { columns, layout: RowLayout::new(&types).with_defaults(defaults), format }
     }
 

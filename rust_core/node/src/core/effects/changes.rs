@@ -7,26 +7,28 @@
 //!   row, relation, number, timestamp                     the same, for the system row with that key
 //!   size, group, timestamp                               an estimate of its stored bytes
 //!   split, group, timestamp, pieces                      keys that split it evenly
-//!   text, database | null, descriptor, versions          JSON (see `change_text.rs`)
+//!   text, database | null, descriptor, versions, types   JSON (see `change_text.rs`); `types` is null for a feed
 //!   entries, database, descriptor, [index..], versions   {storage id: hashes} (see `entry_hashes.rs`)
 //! ```
 
 use minicbor::Decoder;
+use minicbor::bytes::ByteVec;
 use minicbor::decode::Error as DecodeError;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Timestamp, sqlstate};
 use phantom_mvcc::changes::ChangeRead;
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
-use phantom_query::catalog::Table;
+use phantom_query::catalog::{CatalogSnapshot, Object, Table};
 use phantom_replication::features::CHANGES;
 use phantom_runtime::Pool;
+use phantom_system::catalog_view;
 use phantom_txn::catalog::number_key;
 use phantom_txn::cbor::Read;
 use phantom_txn::gateway::{Owner, wire};
 use phantom_txn::leader::work::{ReadKind, ShardRead, ShardWork, Work};
 use phantom_txn::span::Request;
-use phantom_types::QueryMemory;
+use phantom_types::{CatalogView, QueryMemory};
 
 use super::{change_text, entry_hashes};
 use crate::control::{encode_bytes, encode_failed, encode_ok};
@@ -78,10 +80,15 @@ impl NodeCore {
     fn start_text(&mut self, token: u64, input: &mut Decoder<'_>) -> Read<()> {
         let catalog = self.catalog.of_database(input.decode()?);
         let (descriptor, ops) = (input.bytes()?.to_vec(), input.bytes()?.to_vec());
+        let types: Option<Vec<ByteVec>> = input.decode()?;
         let results = self.rendered.clone();
         let render = move || {
             let json = contain("output of values", || {
-                change_text::json(&Table::decode(&descriptor)?, catalog, &ops)
+                let names = match &types {
+                    Some(types) => published_names(catalog, types)?,
+                    None => catalog_view(catalog),
+                };
+                change_text::json(&Table::decode(&descriptor)?, names, &ops)
             });
             let outcome =
                 json.map_or_else(|it| encode_failed(&it), |it| encode_bytes(it.as_bytes()));
@@ -112,6 +119,18 @@ impl NodeCore {
     pub(super) fn encode_now(&self, at: Timestamp) -> Vec<u8> {
         encode_ok(|out| out.encode((at.0, self.clock.wall_ns() / 1_000)).map(drop))
     }
+}
+
+/// The names in published values: by past descriptors of types, and qualified, since a subscriber has no search path.
+fn published_names(
+    mut catalog: Arc<CatalogSnapshot>,
+    types: &[ByteVec],
+) -> Result<CatalogView, Error> {
+    for encoded in types {
+        let object = Object::decode(encoded)?;
+        catalog = Arc::new(catalog.with(catalog.version() + 1, vec![(object.oid(), Some(object))]));
+    }
+    Ok(catalog_view(catalog).along(Some(Arc::from([]))))
 }
 
 fn row_at(relation: u64, number: u32, to: Timestamp) -> (GroupId, ShardWork) {

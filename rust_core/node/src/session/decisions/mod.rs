@@ -7,6 +7,7 @@
 //! change  the stages of a schema change
 //! lookups catalog look-ups of delegated statements
 //! cursors changes that open cursors forbid
+//! replication  replication connections, and the positions of slots
 //! ```
 
 mod backfill;
@@ -19,6 +20,7 @@ pub(super) mod homes;
 mod key_casts;
 mod key_types;
 pub(super) mod lookups;
+pub(super) mod replication;
 pub mod routes;
 mod rows;
 mod schema;
@@ -33,6 +35,7 @@ use phantom_query::catalog::{NO_COLOCATION, Object, Table};
 use phantom_sql::schema::message::{Lookup, decode_lookups};
 use phantom_sql::statement::Planned;
 use phantom_txn::catalog::OwnObjects;
+use phantom_wire::pg::Outcome;
 
 use self::routes::Route;
 
@@ -47,7 +50,7 @@ const HERE: GroupId = GroupId(0);
 pub struct SessionEvent {
     /// The event's id, which the answer repeats.
     pub id: u64,
-    /// `plan`, `schema`, `call`, `prefixes`, `two_phase` or `compile`.
+    /// `plan`, `schema`, `call`, `prefixes`, `two_phase`, `compile`, `replication` or `positions`.
     pub kind: &'static str,
     /// The request, as CBOR.
     pub body: Vec<u8>,
@@ -75,12 +78,17 @@ pub enum Answer {
     Called(calls::TextRows, Vec<Error>),
     /// The program of a DO.
     Compiled(String),
+    /// The output of a replication connection, and a snapshot for its transaction.
+    Replicated(Outcome, Option<String>),
+    /// The end of the journal if there are logical slots, and their rows in the views.
+    Positions(Option<i64>, calls::TextRows),
     /// The request was refused.
     Failed(Error),
 }
 
 /// Decodes an answer: [0, plan] | [1, [[oid, descriptor | null]..], [error..], [step..]?] | [2, error] |
-/// [7, [[text | null..]..], [error..]] | [8, program] | [9, look-ups]
+/// [7, [[text | null..]..], [error..]] | [8, program] | [9, look-ups] |
+/// [10, output, is streaming, snapshot | null] | [11, end | null, [[text | null..]..]]
 ///
 /// # Errors
 /// If the bytes are malformed.
@@ -101,6 +109,12 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
         7 => Answer::Called(input.decode()?, decode_notices(&mut input)?),
         8 => Answer::Compiled(input.str()?.to_owned()),
         9 => Answer::Lookups(decode_lookups(input.bytes()?)?),
+        10 => {
+            let output = input.bytes()?.to_vec();
+            let outcome = Outcome::Replicated { output, is_streaming: input.bool()? };
+            Answer::Replicated(outcome, input.decode()?)
+        }
+        11 => Answer::Positions(input.decode()?, input.decode()?),
         2 => Answer::Failed(decode_error(&mut input)?),
         other => {
             return Err(minicbor::decode::Error::message(format!("unknown answer kind {other}")));

@@ -279,6 +279,9 @@ fn roles_of(object: &Object) -> Set<u32> {
     let mut roles: Set<u32> = accesses.iter().map(|access| access.owner).collect();
     roles.extend(grants.map(|grant| grant.grantee));
     roles.extend(policies.flat_map(|policy| &policy.roles));
+    if let Object::Database(database) = object {
+        roles.extend(database.publications.iter().map(|it| it.owner));
+    }
     roles
 }
 

@@ -446,6 +446,9 @@ fn needs(objects: &OwnObjects) -> u64 {
             .iter()
             .filter_map(|it| it.ty.addition())
             .fold(phantom_replication::features::USER_TYPES, |bits, it| bits | it.bit()),
+        Object::Database(it) if !it.publications.is_empty() => {
+            phantom_types::Addition::Level(1).bit()
+        }
         Object::Database(it) if it.has_defaults() => {
             DATABASES | phantom_replication::features::DATABASE_DEFAULTS
         }
@@ -473,7 +476,7 @@ fn needs_barrier(catalog: &CatalogSnapshot, objects: &OwnObjects) -> bool {
             || catalog.routine(*oid).is_some()
             || catalog.role_by_oid(*oid).is_some()
                 && catalog.find(Term::RowSecurity).next().is_some()
-            || matches!(object, Some(Object::Database(it)) if it.has_defaults())
+            || matches!(object, Some(Object::Database(it)) if it.has_defaults() || !it.publications.is_empty())
             || matches!(object, Some(Object::Routine(_)))
     })
 }

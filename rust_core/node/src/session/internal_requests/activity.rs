@@ -18,6 +18,7 @@ use phantom_types::{EvalContext, SignalTargets, VolatileState};
 
 use crate::health::time_of;
 use crate::session::census::Census;
+use crate::session::decisions::replication::view_rows;
 use crate::session::roles::rights::role_of;
 use crate::session::state::Session;
 use crate::session::{SessionId, Sessions, TxnServices, progress};
@@ -99,8 +100,7 @@ impl Sessions {
         let others = if self.is_standby { &[] } else { self.profile.others.as_slice() };
         for table in &planned.tables {
             let rows = match table.oid {
-                system::REPLICATION => system::replication(others)?,
-                system::SLOTS => system::slots(others)?,
+                view if system::SLOT_VIEWS.contains(&view) => view_rows(session, view, others)?,
                 system::DATABASES => system::databases(
                     &catalog,
                     &census.usage(&self.catalog.snapshot()),
@@ -149,7 +149,10 @@ impl Sessions {
             Fact::Start => self.started.unwrap_or(services.wall_us),
             Fact::Token => self.live.get(id).map_or(0, |it| it.seen().0.cast_signed()),
             Fact::IsStandby => self.is_standby.into(),
-            Fact::Position => services.leaders.position().0.cast_signed(),
+            Fact::Position => {
+                let of_slots = self.live.get(id).and_then(|it| it.slot_positions.as_ref()?.end);
+                of_slots.unwrap_or_else(|| services.leaders.position().0.cast_signed())
+            }
             Fact::LastCommit => time_of(services.leaders.position().1).unwrap_or(0),
             Fact::Transaction => unreachable!("the transaction ID is handled earlier"),
         }

@@ -138,12 +138,12 @@ impl Session {
         &mut self,
         services: &mut TxnServices<'_>,
         catalog: &Catalog,
-        internal_request: InternalRequest,
+        internal_request: &InternalRequest,
     ) -> Option<Datum> {
         let suffix = self.key_suffix(services);
         let key_in_database = |key| [&short_key(key)[..], &suffix].concat();
 
-        let ask = match internal_request {
+        let ask = match *internal_request {
             InternalRequest::Lock { key, is_shared, waits, .. } => {
                 let key = key_in_database(key);
                 AdvisoryAsk::Take { key, mode: mode_of(is_shared), waits }
@@ -160,7 +160,9 @@ impl Session {
                     }
                 }
             }
-            InternalRequest::Sleep(_) => return Some(internal_request.value(true)),
+            InternalRequest::Sleep(_) | InternalRequest::Emit(_) => {
+                return Some(internal_request.value(true));
+            }
             InternalRequest::UnlockAll => {
                 let locks = self.locks.as_mut();
                 let Some(locks) = locks else { return Some(internal_request.value(true)) };
@@ -243,11 +245,11 @@ impl Session {
     pub(super) fn note_locks(
         &mut self,
         services: &mut TxnServices<'_>,
-        internal_request: Option<InternalRequest>,
+        internal_request: Option<&InternalRequest>,
         kept: UncommittedResult,
     ) -> Result<(), Error> {
         let is_done = kept.count > 0;
-        if let Some(InternalRequest::Lock { key, is_shared, is_transactions: true, .. }) =
+        if let Some(&InternalRequest::Lock { key, is_shared, is_transactions: true, .. }) =
             internal_request
         {
             let transaction = self.transaction.as_mut().expect("a transaction is open");
@@ -258,7 +260,7 @@ impl Session {
         }
         let locks = self.locks.as_mut().expect("the session has lock state");
         locks.grant = kept.grant;
-        if let Some(InternalRequest::Lock { key, is_shared, .. }) = internal_request
+        if let Some(&InternalRequest::Lock { key, is_shared, .. }) = internal_request
             && is_done
         {
             *locks.taken.entry(key).or_default().count(is_shared) += 1;

@@ -8,6 +8,7 @@
 //! locks     a session's advisory locks and their counts
 //! activity  `pg_stat_activity`, `pg_locks`, and signals between sessions
 //! tables    LOCK TABLE
+//! messages  `pg_logical_emit_message`
 //! notifications  LISTEN and NOTIFY
 //! keys      idempotency keys, which a transaction takes before it reads rows
 //! ```
@@ -15,6 +16,7 @@
 pub mod activity;
 mod keys;
 pub mod locks;
+pub mod messages;
 pub mod notifications;
 pub mod tables;
 
@@ -43,9 +45,9 @@ pub struct InternalRequests {
 
 impl Running {
     /// The internal request that is next or in progress, unless it is a call with a NULL argument.
-    fn internal_request(&self) -> Option<InternalRequest> {
+    fn internal_request(&self) -> Option<&InternalRequest> {
         let requests = self.procedure.internal_requests()?;
-        *requests.all.get(requests.values.len())?
+        requests.all.get(requests.values.len())?.as_ref()
     }
 
     /// The wait of an internal request, as the wait event type and name of `pg_stat_activity`.
@@ -121,7 +123,7 @@ impl Sessions {
             let running = session.running.as_mut().expect("a statement is running");
             let internal_requests =
                 running.procedure.internal_requests_mut().expect("requests are pending");
-            let Some(next) = internal_requests.all.get(internal_requests.values.len()).copied()
+            let Some(next) = internal_requests.all.get(internal_requests.values.len()).cloned()
             else {
                 let statement = running.statement.as_ref().expect("a statement is bound");
                 if has_locks && !internal_requests.is_sure {
@@ -135,12 +137,15 @@ impl Sessions {
             };
             let value = match next {
                 None => Some(Datum::Null),
+                Some(InternalRequest::Emit(message)) => {
+                    return messages::emit(self, services, id, &message);
+                }
                 Some(InternalRequest::Sleep(us)) if us > 0 => return self.sleep(services, id, us),
                 Some(internal_request @ InternalRequest::Sleep(_)) => {
                     Some(internal_request.value(true))
                 }
                 Some(internal_request) => {
-                    session.run_internal_request(services, &self.catalog, internal_request)
+                    session.run_internal_request(services, &self.catalog, &internal_request)
                 }
             };
             let running = session.running.as_mut();
@@ -212,8 +217,8 @@ impl Sessions {
             running.procedure.internal_requests_mut().expect("requests are pending");
         internal_requests.is_sure = true;
         let internal_request =
-            internal_requests.all.get(internal_requests.values.len()).copied().flatten();
-        if let Some(internal_request) = internal_request {
+            internal_requests.all.get(internal_requests.values.len()).cloned().flatten();
+        if let Some(internal_request) = &internal_request {
             internal_requests.values.push(internal_request.value(is_done));
         }
         if let Some(why) = running.cancelled.take() {
@@ -225,7 +230,7 @@ impl Sessions {
                 self.deadlines.remove(&(deadline, id));
             }
         }
-        match session.note_locks(services, internal_request, kept) {
+        match session.note_locks(services, internal_request.as_ref(), kept) {
             Ok(()) => self.go_on_internal_requests(services, id),
             Err(error) => self.fail_running(services, id, error),
         }

@@ -212,6 +212,8 @@ impl Sessions {
             refusal,
             settings,
             database,
+            may_replicate: role
+                .is_some_and(|it| it.has(Attribute::Replication) || catalog.is_superuser(it.oid)),
         };
         self.resume(id, Outcome::Login(Box::new(login)));
     }

@@ -47,9 +47,10 @@ use super::catalogs::SessionCatalogs;
 use super::census::Census;
 use super::decisions::change::Change;
 use super::decisions::routes::Route;
-use super::decisions::{Answer, decode_answer, encode_query};
+use super::decisions::{Answer, decode_answer, encode_query, replication};
 use super::slow::Wait;
 use super::state::{AfterFlush, PendingStatement, Running, Session, Stage};
+use super::transaction::{IMPORT_CHECK, import_snapshot};
 use super::{SessionId, Sessions, TxnServices, plans, progress};
 pub(super) use draws::SharedDraws;
 pub(super) use here::{LocalQuery, LocalRun};
@@ -71,6 +72,9 @@ impl Sessions {
 
         if order::lacks_round(session, services, &begun) {
             return order::await_round(self, services, id, begun);
+        }
+        if replication::lacks_positions(&begun) {
+            return replication::await_positions(self, services, id, begun);
         }
         if session.lacks_key(&begun) {
             return self.take_key(services, id, begun);
@@ -112,9 +116,7 @@ impl Sessions {
             SessionRequest::ExportSnapshot => {
                 self.live[id].export_snapshot(services, &self.directory.exports)
             }
-            SessionRequest::ImportSnapshot(name) => {
-                self.live[id].import_snapshot(services, &self.directory.exports, name)
-            }
+            SessionRequest::ImportSnapshot(name) => import_snapshot(self, services, id, name),
             request => self.live[id].pg.grant(request),
         };
         statement.with_settings(parameters, &eval, &mut grant).map(Arc::new)
@@ -451,8 +453,14 @@ impl Sessions {
                     self.on_call_answered(services, id, &rows, &notices);
                 }
             }
+            Answer::Replicated(outcome, snapshot) => {
+                replication::on_relayed(self, services, id, outcome, snapshot.as_deref());
+            }
+            Answer::Positions(end, rows) => {
+                replication::on_positions(self, services, id, end, rows)
+            }
             Answer::Compiled(program) => self.resume(id, Outcome::Compiled(program)),
-            // No statement runs while a DO is compiled.
+            // No statement runs while a DO is compiled, or during a replication command.
             Answer::Failed(error) if session.running.is_none() => {
                 self.resume(id, Outcome::Failed(error));
             }
@@ -576,10 +584,19 @@ fn begin_chosen(
     // Check privileges, and bind the statement again if it is out of date.
     let session = &mut sessions.live[id];
     let allowed = match failed {
-        Some(error) if error.place.routine == Settings::ROLE_CHECK => Err(error),
+        Some(error) if [Settings::ROLE_CHECK, IMPORT_CHECK].contains(&&*error.place.routine) => {
+            Err(error)
+        }
         Some(error) => return sessions.fail_running(services, id, error),
         None => session.check_needs(&mut sessions.catalogs, &plan.needs),
     };
+    let allowed = allowed.and_then(|()| {
+        if is_current {
+            replication::check_identities(session, &mut sessions.catalogs, plan)
+        } else {
+            Ok(())
+        }
+    });
     if let Err(error) = allowed {
         if rebound > 0 {
             return sessions.fail_running(services, id, error);

@@ -1,7 +1,8 @@
 //! COMMIT: finds the groups that must take part, and commits with one entry or across groups.
 
 use phantom_base::sync::Arc;
-use phantom_base::{GroupId, Set};
+use phantom_base::{GroupId, Set, Timestamp};
+use phantom_query::catalog::CatalogSnapshot;
 use phantom_replication::entry::BoundTable;
 use phantom_txn::commit::Commit;
 use phantom_txn::gateway::{self, Gateway, Input, Owner, Start};
@@ -10,7 +11,9 @@ use phantom_txn::leader::work::{Level, Prepare, ShardWork, Work};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
+use crate::session::decisions::WRITES;
 use crate::session::decisions::change::Change;
+use crate::session::internal_requests::messages;
 use crate::session::state::{AfterFlush, Procedure, Running, Session, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
@@ -28,6 +31,21 @@ impl Transaction {
             all.insert(GroupId::ROWS);
         }
         all.into_iter().collect()
+    }
+
+    /// Adds the row from which the decoder of publications learns that a rewrite has changed no values.
+    fn list_modified_tables(&mut self, catalog: &CatalogSnapshot) {
+        let database = catalog.database();
+        let (name, columns) = messages::key_of(self.id());
+        let written = self.state.groups.get_mut(&GroupId::ROWS).filter(|it| it.has_rows());
+        if let Some(written) = written.filter(|_| !database.publications.is_empty()) {
+            let oids: Vec<u32> = self.modified.iter().copied().collect();
+            let mut row = Vec::new();
+            minicbor::encode((name, database.oid, oids), &mut row).expect(WRITES);
+            // No other transaction has this key, so it needs no lock.
+            let key = messages::RELATION.key(&columns);
+            Arc::make_mut(&mut written.overlay).write(key, Some(row.into()), Timestamp::MIN);
+        }
     }
 
     /// The request that ends the transaction in a group.
@@ -78,6 +96,11 @@ impl Sessions {
             return self.resume(id, done);
         };
         transaction.leave_unused_keys();
+        if transaction.changes_catalog {
+            transaction.list_modified_tables(
+                &self.catalog.of_database(session.pg.settings().other_database()),
+            );
+        }
 
         // Find the participants, and end the transaction in all other groups.
         let (txn, held) = (transaction.id(), session.held());

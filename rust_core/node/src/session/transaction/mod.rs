@@ -29,7 +29,7 @@ use phantom_txn::leader::work::{Level, UncommittedResult};
 use phantom_types::CatalogView;
 use phantom_wire::pg::Outcome;
 
-pub(super) use self::exports::Exports;
+pub(super) use self::exports::{Exports, IMPORT_CHECK, import_snapshot};
 pub use self::views::{Renewal, ViewRead, has_stored_table};
 pub use self::writes::{Snapshot, Transaction};
 use super::TxnServices;
@@ -63,7 +63,8 @@ impl Session {
         let may_wait = |planned: &Planned| {
             planned.takes_locks() || !planned.sequences.is_empty() && self.transaction.is_some()
         };
-        let takes_locks = running.query().is_none_or(|planned| may_wait(planned));
+        let takes_locks =
+            running.query().is_none_or(|planned| may_wait(planned)) || running.is_emitting();
         let has_written = self.transaction.as_ref().is_some_and(|it| match group {
             Some(group) => {
                 it.state.groups.get(&group).is_some_and(phantom_txn::gateway::Written::has_rows)
@@ -126,6 +127,11 @@ impl Session {
         let transaction = transaction.as_mut().expect("a transaction is open");
         let tables = running.query().map_or(&[][..], |planned| &planned.tables);
         let is_analysis = running.statement.as_ref().is_some_and(|it| it.is_analysis());
+        let is_step = running.statement.as_ref().is_some_and(|it| it.step_kind().is_some());
+        let has_rows = kept.iter().any(|(_, it)| !it.writes.is_empty() || !it.intents.is_empty());
+        if has_rows && !is_step && !is_analysis && running.procedure.change().is_none() {
+            transaction.modified.extend(tables.iter().map(|it| it.oid));
+        }
         if kept.iter().any(|(_, it)| !it.intents.is_empty()) {
             transaction.note_intents(count);
         }

@@ -38,6 +38,8 @@ pub struct Transaction {
     pub(super) exported: Option<super::exports::Export>,
     /// The tables that it has written, by the group of the writes.
     pub(super) tables: Vec<(GroupId, BoundTable)>,
+    /// The OIDs of the tables that its own statements may have written, as opposed to its schema changes.
+    pub(super) modified: phantom_base::Set<u32>,
     /// The transaction-level advisory locks.
     pub locks: OwnLocks,
     /// Whether it may have changed the catalog.
@@ -122,6 +124,7 @@ impl Transaction {
             kept_versions: None,
             exported: None,
             tables: Vec::new(),
+            modified: phantom_base::Set::new(),
             locks: OwnLocks::default(),
             changes_catalog: false,
             uses_temporary: false,

@@ -171,6 +171,10 @@ impl CatalogSnapshot {
             let described = how(&default.access).zip(default.described(self));
             all.extend(described.map(|(how, it)| (default.oid, format!("{how} {it}"))));
         }
+        let publications = self.databases().flat_map(|it| &it.publications);
+        for owned in publications.filter(|it| it.owner == role) {
+            all.push((owned.oid, format!("owner of publication {}", owned.name)));
+        }
 
         // List them in the order of their OIDs.
         all.sort_unstable();

@@ -13,10 +13,10 @@ use phantom_base::sync::Arc;
 use phantom_types::{Right, is_temporary};
 
 use super::access::{Access, Grant, PUBLIC_ROLE};
-use crate::catalog::CatalogSnapshot;
 use crate::catalog::descriptor::{counted, skip};
 use crate::catalog::namespace::CATALOG_SET;
 use crate::catalog::object::{DATABASE, Object};
+use crate::catalog::{CatalogSnapshot, Publication};
 
 /// The OID of the database that every cluster has.
 pub const FIRST_DATABASE: u32 = 5;
@@ -42,6 +42,8 @@ pub struct Database {
     pub default_access: Vec<DefaultAccess>,
     /// The set that holds its new tables, unless their schemas have homes.
     pub home: Option<u32>,
+    /// Its publications.
+    pub publications: Vec<Publication>,
 }
 
 /// The result of ALTER DEFAULT PRIVILEGES for one creating role, schema and kind of object.
@@ -111,6 +113,7 @@ impl Database {
                 settings,
                 default_access,
                 home: None,
+                publications: Vec::new(),
             })
         });
         &FIRST
@@ -164,10 +167,10 @@ impl Database {
         &self,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        let writes_defaults = self.has_defaults() || self.home.is_some();
-        out.array(
-            8 + Self::OWN_FIELDS + 2 * u64::from(writes_defaults) + u64::from(self.home.is_some()),
-        )?;
+        let has_publications = !self.publications.is_empty();
+        let appended = if has_publications { 2 } else { u64::from(self.home.is_some()) };
+        let writes_defaults = self.has_defaults() || appended > 0;
+        out.array(8 + Self::OWN_FIELDS + 2 * u64::from(writes_defaults) + appended)?;
         out.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
         out.u32(CATALOG_SET)?.u8(DATABASE)?.str("")?.str(&self.name)?;
         match &self.comment {
@@ -177,6 +180,9 @@ impl Database {
         out.encode(&self.access)?;
         if writes_defaults {
             out.encode(&self.settings)?.encode(&self.default_access)?;
+        }
+        if has_publications {
+            return out.encode(self.home)?.encode(&self.publications).map(drop);
         }
         self.home.map_or(Ok(()), |set| out.u32(set).map(drop))
     }
@@ -202,11 +208,26 @@ impl Database {
             settings = input.decode()?;
             default_access = input.decode()?;
         }
-        let home = (fields > 10 + Self::OWN_FIELDS)
-            .then(|| crate::catalog::distribution::read_home(input))
-            .transpose()?;
-        skip(input, fields, 11 + Self::OWN_FIELDS)?;
-        Ok(Self { oid, version, name, comment, access, settings, default_access, home })
+        let has_publications = fields > 11 + Self::OWN_FIELDS;
+        let mut home = None;
+        if has_publications && input.datatype()? == Type::Null {
+            input.null()?;
+        } else if fields > 10 + Self::OWN_FIELDS {
+            home = Some(crate::catalog::distribution::read_home(input)?);
+        }
+        let publications = if has_publications { input.decode()? } else { Vec::new() };
+        skip(input, fields, 12 + Self::OWN_FIELDS)?;
+        Ok(Self {
+            oid,
+            version,
+            name,
+            comment,
+            access,
+            settings,
+            default_access,
+            home,
+            publications,
+        })
     }
 }
 

@@ -43,6 +43,18 @@ fn describe(node: &Node) -> Option<(&'static str, Scope)> {
         }
         Node::DropdbStmt(_) => ("DROP DATABASE", ClusterOutsideTransaction),
 
+        Node::CreatePublicationStmt(_) => ("CREATE PUBLICATION", Database),
+        Node::AlterPublicationStmt(_) => ("ALTER PUBLICATION", Database),
+        Node::RenameStmt(it) if it.rename_type() == O::ObjectPublication => {
+            ("ALTER PUBLICATION", Database)
+        }
+        Node::AlterOwnerStmt(it) if it.object_type() == O::ObjectPublication => {
+            ("ALTER PUBLICATION", Database)
+        }
+        Node::DropStmt(it) if it.remove_type() == O::ObjectPublication => {
+            ("DROP PUBLICATION", Database)
+        }
+
         Node::ReindexStmt(_) => ("REINDEX", Database),
         Node::CreateExtensionStmt(_) => ("CREATE EXTENSION", Database),
         Node::DropStmt(it) if it.remove_type() == O::ObjectExtension => {
@@ -97,6 +109,10 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
         }) => {
             bound.names = take_granted(binder, grant)?;
         }
+        Node::CreatePublicationStmt(it) => {
+            bound.names = take_published(binder, &mut it.pubobjects)?
+        }
+        Node::AlterPublicationStmt(it) => bound.names = take_published(binder, &mut it.pubobjects)?,
         Node::CommentStmt(it) => bound.names.extend(commented_relation(binder, it)?),
         Node::ReindexStmt(it) => {
             let reindex = bound.reindex.insert(super::reindex::bind(binder, it)?);
@@ -218,6 +234,34 @@ fn take_granted(
         (other, _) => Err(Error::unsupported(words::of(other.as_ref()))),
     };
     std::mem::take(&mut grant.objects).into_iter().map(resolve).collect()
+}
+
+/// Resolves the tables of a publication with their children, and removes them from its syntax tree.
+fn take_published(
+    binder: &mut Binder<'_>,
+    listed: &mut [protobuf::Node],
+) -> Result<Vec<TableName>> {
+    binder.dependencies.is_single_use = true;
+    let mut names = Vec::new();
+    for object in listed {
+        let Some(Node::PublicationObjSpec(object)) = &mut object.node else { continue };
+        let Some(published) = object.pubtable.take() else { continue };
+        if published.where_clause.is_some() {
+            return Err(Error::unsupported("a row filter in a publication"));
+        }
+        if !published.columns.is_empty() {
+            return Err(Error::unsupported("a column list in a publication"));
+        }
+        let range = published.relation.expect("a published table has a name");
+        let mut parts = vec![&*range.catalogname, &range.schemaname, &range.relname];
+        parts.retain(|it| !it.is_empty());
+        let table = objects::existing_relation(binder, &parts)?;
+        let has_children = range.inh && table.partitioning.is_none();
+        let family =
+            if has_children { binder.context.catalog.family(&table) } else { vec![&table] };
+        names.extend(family.iter().map(|it| (it.schema.clone(), it.name.clone())));
+    }
+    Ok(names)
 }
 
 /// The table that stores a comment, if its object is a relation or a part of one.

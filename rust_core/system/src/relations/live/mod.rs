@@ -102,8 +102,8 @@ pub struct Activity<'a> {
 
 /// Whether a relation shows live state.
 pub fn is_live(table: &Table) -> bool {
-    [ACTIVITY, LOCKS, databases::DATABASES, replicas::REPLICATION, replicas::SLOTS]
-        .contains(&table.oid)
+    [ACTIVITY, LOCKS, databases::DATABASES].contains(&table.oid)
+        || replicas::SLOT_VIEWS.contains(&table.oid)
         || [databases::ARCHIVER, databases::BACKGROUND_WRITER].contains(&table.oid)
         || progress::VIEWS.contains(&table.oid)
         || shards::is_live(table.oid)

@@ -9,6 +9,10 @@ use phantom_types::EncodedRows;
 pub const REPLICATION: u32 = 12_227;
 /// The OID of `pg_replication_slots`.
 pub const SLOTS: u32 = 12_257;
+/// The OID of `pg_stat_replication_slots`.
+pub const SLOT_STATISTICS: u32 = 12_262;
+/// The views to which the control plane adds the rows of logical slots.
+pub const SLOT_VIEWS: [u32; 3] = [REPLICATION, SLOTS, SLOT_STATISTICS];
 
 /// Another node, as it last reported itself.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -201,6 +201,9 @@ pub trait Relations: Send + Sync {
     /// The row security and the partitions of a table, as they apply to a role.
     fn table_facts(&self, table: u32, role: u32) -> TableFacts;
 
+    /// The OIDs of the tables that a publication sends; `None` if it does not exist.
+    fn published_tables(&self, publication: &str) -> Option<Vec<u32>>;
+
     /// A sequence's name and bounds; `None` if `oid` is not a sequence.
     fn sequence(&self, oid: u32) -> Option<SequenceBounds>;
 
@@ -467,6 +470,10 @@ impl CatalogView {
         self.relations.as_ref().map(|it| it.table_facts(table, role)).unwrap_or_default()
     }
 
+    pub(crate) fn published_tables(&self, publication: &str) -> Option<Vec<u32>> {
+        self.relations.as_ref()?.published_tables(publication)
+    }
+
     /// Replaces the numbers of sequences, user-defined types and labels in a stored expression with
     /// their names.
     pub fn named(&self, text: &str) -> String {
@@ -694,4 +701,6 @@ pub struct TableFacts {
     pub parent: Option<u32>,
     /// Its partitions, if it is partitioned.
     pub partitions: Option<Vec<u32>>,
+    /// The index that is its replica identity.
+    pub identity_index: Option<u32>,
 }

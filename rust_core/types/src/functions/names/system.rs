@@ -607,6 +607,8 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_ts_config_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
     function("pg_ts_template_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
     function("pg_tablespace_location(oid)", TABLESPACE_LOCATION).reads_catalog(),
+    function("pg_logical_emit_message(bool, text, text)", INTERNAL_REQUEST).since(Addition::Level(1)),
+    function("pg_logical_emit_message(bool, text, bytea)", INTERNAL_REQUEST).since(Addition::Level(1)),
     function("pg_export_snapshot()", SETTING),
     function("pg_is_in_recovery()", SETTING),
     function("pg_collation_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),

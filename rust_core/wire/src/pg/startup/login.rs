@@ -159,6 +159,7 @@ pub(super) mod tests {
                 verifier,
                 nonce: [0; 18],
                 refusal: None,
+                may_replicate: false,
                 settings: Vec::new(),
                 database: Some(5),
             }
@@ -203,7 +204,7 @@ pub(super) mod tests {
             assert_eq!(role, "ada");
             let (verifier, nonce) = (Verifier::of("pencil", [3; 16]), [4; 18]);
             let settings = vec![("application_name".to_owned(), "hers".to_owned())];
-            let login = Login { verifier, nonce, refusal, settings, database: Some(5) };
+            let login = Login { verifier, nonce, refusal, settings, ..Login::trusted() };
             asked.session.resume(Outcome::Login(Box::new(login)));
             assert_eq!(asked.session.step(0), Progress::Idle);
             assert_eq!(asked.heard(), "R\0\0\0\u{17}\0\0\0\u{a}SCRAM-SHA-256\0\0");

@@ -107,11 +107,9 @@ impl PgSession {
             let message = format!("database \"{name}\" does not exist");
             return Err(fatal(sqlstate::INVALID_CATALOG_NAME, message));
         };
-        let replicates = find(&parameters, "replication")
-            .is_some_and(|value| !matches!(value, "0" | "false" | "off" | "no"));
-        if replicates {
-            return Err(fatal(sqlstate::FEATURE_NOT_SUPPORTED, "replication is not supported"));
-        }
+        let mode =
+            super::replication::mode_of(find(&parameters, "replication"), login.may_replicate);
+        self.replication = mode.map_err(make_fatal)?;
 
         // Apply the stored settings, and then those of the startup packet.
         self.begin_as(&role);

@@ -1,0 +1,154 @@
+"""The published tables of some databases, as of a timestamp that moves forward.
+
+`rust_core/query/src/catalog/publication.rs` applies the same rules to the present catalog.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
+from functools import cache, partial
+
+from phantomdb.base.oids import FIRST_USER_OID, shown_type_oid
+from phantomdb.control.catalog.descriptors import (
+    DOMAIN,
+    Column,
+    Descriptor,
+    Namespace,
+    Table,
+    UserType,
+    decode_any,
+)
+from phantomdb.control.catalog.keys import FORMER_TABLES, TABLES
+from phantomdb.control.catalog.namespaces import PUBLIC, PUBLIC_OID
+from phantomdb.control.catalog.roles.descriptor import Database, Publication
+from phantomdb.control.catalog.statements.publications import is_publishable
+from phantomdb.control.publications.decoding.source import Source
+from phantomdb.control.publications.decoding.tables import Published, Target
+
+_FIRST_DATABASE = 5
+
+
+def _place(stored: str) -> tuple[int, str]:
+    """Split a stored schema name into its database and its own name."""
+    name, _, database = stored.partition("\x01")
+    return int(database or _FIRST_DATABASE), name
+
+
+class Catalog:
+    """Its owner applies the result of `advance` to `published`."""
+
+    def __init__(self, source: Source, databases: Collection[int], at: int) -> None:
+        self.databases = databases
+        self.at = at
+        self._type_names = cache(source.type_names)
+        self._oids: dict[bytes, int] = {}
+        self._objects: dict[int, Descriptor] = {}
+        self._encoded: dict[int, bytes] = {}
+        self._schemas: dict[tuple[int, str], int] = {}
+        #: Each database's publications, with the OIDs of their tables and schemas.
+        self._publications: dict[int, list[tuple[Publication, set[int]]]] = {}
+        #: The former descriptor of each table that the last commit has altered.
+        self.altered: dict[int, Table] = {}
+
+        rows = (it for of in (FORMER_TABLES, TABLES) for it in source.system_rows(of, None, at))
+        found = self.advance({key: row for _, key, row in rows})
+        self.published = {oid: it for oid, it in found.items() if it}
+
+    def publication_names(self) -> set[tuple[int, str]]:
+        """Return the database and the name of each publication."""
+        return {(oid, it.name) for oid, own in self._publications.items() for it, _ in own}
+
+    def advance(self, rows: Mapping[bytes, bytes]) -> dict[int, Published | None]:
+        """Apply one commit's descriptors. Returns the state of each table that it may concern."""
+        changed: list[Descriptor] = []
+        self.altered = {}
+        for key, row in rows.items():
+            if old := self._objects.pop(self._oids.pop(key, 0), None):
+                del self._encoded[old.oid]
+                changed.append(old)
+                if isinstance(old, Table):
+                    self.altered[old.oid] = old
+            if row and self._is_relevant(new := decode_any(row)):
+                self._oids[key] = new.oid
+                self._objects[new.oid] = new
+                self._encoded[new.oid] = row
+                changed.append(new)
+
+        if not all(isinstance(it, Table) for it in changed):
+            self._index()
+            changed += self._objects.values()
+        oids = {oid for it in changed if isinstance(it, Table) for oid in self._tree(it.oid)}
+        return {oid: self._describe(oid) for oid in sorted(oids)}
+
+    def _is_relevant(self, descriptor: Descriptor) -> bool:
+        match descriptor:
+            case Database(oid=oid):
+                return oid in self.databases
+            case Table(kind="table", schema=name) | UserType(schema=name) | Namespace(name=name):
+                database, schema = _place(name)
+                return database in self.databases and is_publishable(schema)
+        return False
+
+    def _index(self) -> None:
+        objects = self._objects.values()
+        self._schemas = {_place(it.name): it.oid for it in objects if isinstance(it, Namespace)}
+        self._schemas |= {(database, PUBLIC): PUBLIC_OID for database in self.databases}
+        self._publications = {
+            database.oid: [
+                (it, {*dict(it.tables), *dict(it.schemas)}) for it in database.publications
+            ]
+            for database in objects
+            if isinstance(database, Database)
+        }
+
+    def _tree(self, oid: int) -> Iterator[int]:
+        yield oid
+        if isinstance(table := self._objects.get(oid), Table):
+            for partition in table.partitions:
+                yield from self._tree(partition)
+
+    def _lineage(self, oid: int) -> Iterator[Table]:
+        while isinstance(table := self._objects.get(oid), Table):
+            yield replace(table, schema=_place(table.schema)[1])
+            oid = table.partition[0] if table.partition else 0
+
+    def _describe(self, oid: int) -> Published | None:
+        table = self._objects.get(oid)
+        if not isinstance(table, Table) or table.partitioning:
+            return None
+        database, _ = _place(table.schema)
+        lineage = list(self._lineage(oid))
+        places = [{it.oid, self._schemas.get((database, it.schema))} for it in lineage]
+
+        routes = []
+        for it, members in self._publications.get(database, ()):
+            if levels := [at for at, of in enumerate(places) if it.has_all_tables or of & members]:
+                routes.append((it.name, levels[-1] if it.is_via_root else 0, it.actions))
+        if not routes:
+            return None
+
+        type_name = partial(self._type_name, database)
+        levels = sorted({level for _, level, _ in routes})
+        targets = tuple(Target.of(lineage, it, routes, type_name) for it in levels)
+        types = tuple(self._encoded[it] for it in sorted(set(self._types_in(table.columns))))
+        return Published(database, table, self._encoded[oid], types, targets)
+
+    def _user_type(self, oid: int) -> UserType | None:
+        # The OID of an array type is that of its elements with the lowest bit set.
+        found = self._objects.get(oid & ~1) if oid >= FIRST_USER_OID else None
+        return found if isinstance(found, UserType) else None
+
+    def _types_in(self, columns: Iterable[Column]) -> Iterator[int]:
+        for column in columns:
+            if found := self._user_type(column.type_oid):
+                yield found.oid
+                yield from self._types_in(found.columns)
+
+    def _type_name(self, database: int, oid: int) -> tuple[str, str]:
+        """Return a type's schema and name. A domain has those of its base type."""
+        if found := self._user_type(oid):
+            if found.kind == DOMAIN and found.oid == oid:
+                return self._type_name(database, shown_type_oid(found.columns[0].type_oid))
+            return _place(found.schema)[1], found.name if found.oid == oid else f"_{found.name}"
+        if oid not in self._type_names(database):
+            self._type_names.cache_clear()  # Its extension may be new.
+        return self._type_names(database).get(oid, ("pg_catalog", "unknown"))

@@ -1,0 +1,65 @@
+"""Finds the writes of a transaction that has also rewritten their table.
+
+Such a commit leaves a new version of every row, so the rows before and after it are compared.
+"""
+
+import json
+import sqlite3
+from collections.abc import Iterator
+from contextlib import closing
+
+from phantomdb.control.publications.decoding.source import Source
+from phantomdb.control.publications.decoding.tables import Published, Row, positions_of
+
+#: The types and modifiers of integers, whose texts a change among them keeps.
+_INTEGERS = {(20, -1), (21, -1), (23, -1)}
+_SCHEMA = """
+    PRAGMA journal_mode = OFF;
+    CREATE TABLE old (key TEXT, row TEXT);
+    CREATE INDEX by_key ON old (key);
+"""
+
+
+def differences(
+    source: Source, before: Published, after: Published, at: int
+) -> Iterator[tuple[Row | None, Row | None]]:
+    """Yield the old and the new row of each change, both with the new columns."""
+    former = positions_of(before.table)
+    present = positions_of(after.table)
+    key = [present[number] for number in after.table.primary_key] or list(present.values())
+    with closing(sqlite3.connect("")) as db:
+        db.executescript(_SCHEMA)
+        for *_, stored in source.changes([before], None, at - 1):
+            assert stored is not None, "a read of all rows has no deletions"
+            old = [stored[former[number]] if number in former else None for number in present]
+            db.execute("INSERT INTO old VALUES (?, ?)", (_text(old, key), json.dumps(old)))
+
+        for *_, new in source.changes([after], None, at):
+            assert new is not None, "a read of all rows has no deletions"
+            query = "SELECT rowid, row FROM old WHERE key = ? LIMIT 1"
+            if found := db.execute(query, [_text(new, key)]).fetchone():
+                db.execute("DELETE FROM old WHERE rowid = ?", found[:1])
+                # An equal row may have been updated back from the value that the rewrite gave it.
+                yield json.loads(found[1]), new
+            else:
+                yield None, new
+        for (text,) in db.execute("SELECT row FROM old"):
+            yield json.loads(text), None
+
+
+def keeps_identities(before: Published, after: Published) -> bool:
+    """Whether a consumer that has repeated the rewrite can find rows by their former values."""
+    old, new = before.table.columns, after.table.columns
+    identifying = {at for it in after.targets for at in it.key or it.positions}
+    for number, at in positions_of(after.table).items():
+        if at in identifying:
+            if number > len(old):
+                return False
+            types = {(it[number - 1].type_oid, it[number - 1].typmod) for it in (old, new)}
+            if len(types) > 1 and not types <= _INTEGERS:
+                return False
+    return True
+
+
+def _text(row: Row, positions: list[int]) -> str:
+    return json.dumps([row[at] for at in positions])

@@ -1,0 +1,196 @@
+"""Answers replication connections, the functions on slots, and the queries that show slots."""
+
+import logging
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+from itertools import count
+
+import trio
+
+from phantomdb.base.errors import NotSupported, PhantomError, Refused, UsageError
+from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.control.catalog.decisions import unsupported
+from phantomdb.control.catalog.roles.changes import Denied
+from phantomdb.control.publications import views
+from phantomdb.control.publications.commands import check_plugin
+from phantomdb.control.publications.connections import Connection
+from phantomdb.control.publications.holder import Holder
+from phantomdb.control.publications.journal import Journal
+from phantomdb.control.publications.slots import Slots
+from phantomdb.control.sharding.rebalancing.functions import Result
+from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.core.messages import LEVEL_1
+from phantomdb.core.profile import check_setting
+from phantomdb.core.session_events import CallWanted, PositionsWanted, ReplicationWanted
+from phantomdb.logical.pgoutput import format_lsn, parse_lsn
+
+logger = logging.getLogger("phantomdb.publications")
+
+_KEEP_SIZE = "max_slot_wal_keep_size"
+_KEEP_SIZE_DEFAULT = "10GB"
+#: How long `pg_current_wal_lsn()` waits for the decoder.
+CATCH_UP_S = 120
+#: After this long, a node that knows of no slots answers without its quorum.
+_NO_QUORUM_S = 0.5
+#: A connection without a request for this long may have ended.
+_QUIET_S = 0.3
+_CALLER = """
+    SELECT d.oid, r.rolsuper OR r.rolreplication
+    FROM pg_catalog.pg_database d, pg_catalog.pg_roles r
+    WHERE d.datname = $1 AND r.rolname = $2
+"""
+_SESSIONS = "SELECT pid, state FROM pg_catalog.pg_stat_activity WHERE pid = ANY ($1::int[])"
+
+
+class SlotService:
+    """The slots, as the sessions of one node use them."""
+
+    def __init__(self, survey: Survey) -> None:
+        self.survey = survey
+        self.node = survey.node
+        self.slots = Slots(self.node)
+        self.journal = Journal(self.node)
+        self._connections: dict[int, Connection] = {}
+        self._holder_numbers = count()
+        #: The handlers, by the names in `rust_core/statements/src/statement/cluster_calls.rs`.
+        self.handlers: dict[str, Callable[[CallWanted], Awaitable[Result]]] = {
+            "pg_create_logical_replication_slot": self._create,
+            "pg_drop_replication_slot": self._drop,
+            "pg_replication_slot_advance": self._advance,
+        }
+
+    def limit_bytes(self) -> int | None:
+        """Return the value of `max_slot_wal_keep_size`, unless it is unlimited."""
+        given = {name.lower(): it for name, it in self.survey.configured.known.parameters.items()}
+        megabytes = int(check_setting(_KEEP_SIZE, given.get(_KEEP_SIZE, _KEEP_SIZE_DEFAULT)))
+        return None if megabytes < 0 else megabytes << 20
+
+    def summaries(self) -> list[dict[str, object]]:
+        """Return the status of each slot, from this node's copy."""
+        head = self.journal.head
+        return [
+            views.summary(it, head, self.limit_bytes(), self.node.hlc()) for it in self.slots.known
+        ]
+
+    async def step(self) -> None:
+        """Renew the leases of open connections, end those of closed ones, and refresh the copy."""
+        await self._check_quiet_connections()
+        for connection in list(self._connections.values()):
+            await connection.holder.renew()
+        await self.slots.follow()
+        if self.slots.known:
+            await self.journal.follow()
+
+    async def _check_quiet_connections(self) -> None:
+        since = trio.current_time() - _QUIET_S
+        quiet = {id_: it for id_, it in self._connections.items() if it.requested_at < since}
+        if not quiet:
+            return
+        with await self.node.connect() as db:
+            states = dict(
+                (await db.execute(_SESSIONS, [it.holder.pid for it in quiet.values()])).rows
+            )
+        for session, connection in quiet.items():
+            if connection.holder.pid not in states:
+                await self._connections.pop(session).close()
+            elif states[connection.holder.pid] != "active" and connection.requested_at < since:
+                await connection.on_idle()
+
+    async def answer(self, session: int, wanted: ReplicationWanted | PositionsWanted) -> None:
+        """Give a session the result of its request, or its error."""
+        try:
+            if isinstance(wanted, PositionsWanted):
+                await self._show_positions(session, wanted)
+                return
+            if session not in self._connections:
+                holder = await self._holder(wanted.database, wanted.role, wanted.pid)
+                self._connections.setdefault(session, Connection(holder))
+            reply = await self._connections[session].answer(wanted)
+            self.node.answer_replication(
+                session, wanted.event, reply.output, reply.snapshot, is_streaming=reply.is_streaming
+            )
+        except PhantomError as error:
+            self.node.fail_session(session, wanted.event, error)
+        except Exception:
+            # A bug here costs its statement, and not the node.
+            logger.exception("a request on replication slots failed")
+            self.node.fail_session(
+                session, wanted.event, PhantomError("logical replication failed")
+            )
+
+    async def _show_positions(self, session: int, wanted: PositionsWanted) -> None:
+        if self.slots.may_exist:
+            await self.slots.read()
+        else:
+            with trio.move_on_after(_NO_QUORUM_S), suppress(PhantomError):
+                await self.slots.read()
+        if not (slots := self.slots.known):
+            self.node.answer_positions(session, wanted.event, None, [])
+            return
+
+        if wanted.needs_end and any(not it.loss for it in slots):
+            head = await self.journal.catch_up(CATCH_UP_S)
+            await self.node.barrier(ROWS_GROUP)  # A replica claims to have replayed this much.
+        else:
+            head = await self.journal.read()
+        with await self.node.connect() as db:
+            names = dict((await db.execute("SELECT oid, datname FROM pg_catalog.pg_database")).rows)
+        rows = []
+        for stored in slots:
+            slot = replace(stored, database_name=names.get(stored.database, stored.database_name))
+            own = views.view_rows(slot, head, self.limit_bytes(), self.node.hlc())
+            rows += [[None if it is None else str(it) for it in row] for row in own]
+        self.node.answer_positions(session, wanted.event, head.end_lsn, rows)
+
+    async def _holder(self, database: str, role: str, pid: int | None) -> Holder:
+        if not self.survey.membership.has_feature(LEVEL_1):
+            raise NotSupported("replication slots are not supported until all nodes are upgraded")
+        with await self.node.connect() as db:
+            rows = (await db.execute(_CALLER, database, role)).rows
+        if not rows or not rows[0][1]:
+            raise Denied("must be superuser or replication role to use replication slots")
+        identifier = f"{self.node.id} {self.node.incarnation} {next(self._holder_numbers)}"
+        return Holder(self.node, self.slots, self.journal, identifier, pid, rows[0][0], database)
+
+    @asynccontextmanager
+    async def _calling(self, call: CallWanted, *required: str) -> AsyncIterator[Holder]:
+        holder = await self._holder(call.database, call.role, None)
+        for name in ("slot_name", *required):
+            if name not in call.arguments:
+                raise UsageError(f"{name} of {call.function}() must not be null")
+        try:
+            yield holder
+        finally:
+            await holder.close()
+
+    async def _create(self, call: CallWanted) -> Result:
+        async with self._calling(call, "plugin") as holder:
+            check_plugin(call.arguments["plugin"])
+            if call.arguments.get("twophase") == "t":
+                raise unsupported("two-phase decoding")
+            if call.arguments.get("temporary") == "t":
+                hint = "Use CREATE_REPLICATION_SLOT on a replication connection."
+                raise unsupported("a temporary slot from SQL", hint=hint)
+            name = call.arguments["slot_name"]
+            slot = await holder.create(name, is_temporary=False, has_snapshot=False)
+        return Result([[name, format_lsn(slot.confirmed_lsn)]])
+
+    async def _drop(self, call: CallWanted) -> Result:
+        async with self._calling(call) as holder:
+            await holder.drop(call.arguments["slot_name"])
+        return Result()
+
+    async def _advance(self, call: CallWanted) -> Result:
+        async with self._calling(call, "upto_lsn") as holder:
+            head = await self.journal.catch_up(CATCH_UP_S)
+            slot = await holder.acquire(call.arguments["slot_name"])
+            holder.check_readable(slot)
+            lsn = min(parse_lsn(call.arguments["upto_lsn"]), head.end_lsn)
+            if lsn < slot.confirmed_lsn:
+                least = format_lsn(slot.confirmed_lsn)
+                raise Refused(
+                    f"cannot advance replication slot to {format_lsn(lsn)}, minimum is {least}"
+                )
+            await holder.confirm(slot, lsn)
+        return Result([[slot.name, format_lsn(lsn)]])

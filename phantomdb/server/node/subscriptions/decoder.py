@@ -1,0 +1,78 @@
+"""Runs the decoder while there are replication slots, on the node that leads the local tables."""
+
+import logging
+
+import trio
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.control.publications.rounds import Rounds, sweep
+from phantomdb.control.publications.service import SlotService
+from phantomdb.core.messages import LEVEL_1
+from phantomdb.server.node.subscriptions.child import Child
+
+logger = logging.getLogger("phantomdb.publications")
+
+#: The pause between two rounds, which grows while nothing is published.
+_PAUSE_S_MIN, _PAUSE_S_MAX = 0.02, 0.2
+_SWEEP_S = 60
+#: The longest pause before a decoder that keeps failing is started again.
+_BACKOFF_S_MAX = 5.0
+
+
+class DecoderSupervisor:
+    """Its two tasks are repeated by the housekeeper."""
+
+    def __init__(self, service: SlotService, node_name: str) -> None:
+        self._service = service
+        self._node = service.node
+        self._node_name = node_name
+        self._swept_index = 0
+        self._backoff_s = 0.0
+
+    def _is_primary(self) -> bool:
+        group = self._node.find_group(ROWS_GROUP)
+        return group is not None and group.leader == self._node.id
+
+    async def decode(self) -> None:
+        """Run rounds until no slot needs them, or another node leads. Raises `PhantomError`."""
+        service = self._service
+        head = service.journal.head
+        has_slots = any(it.is_temporary or not it.loss for it in service.slots.known)
+        if not (has_slots or head.mark or head.first_chunk < head.end_chunk):
+            return
+        if not self._is_primary():
+            return
+        await trio.sleep(self._backoff_s)
+        self._backoff_s = min(2 * self._backoff_s + _PAUSE_S_MAX, _BACKOFF_S_MAX)
+        try:
+            async with Child(self._node_name, "the decoder's process") as child:
+                await self._repeat(Rounds(service, child.request))
+        except PhantomError:
+            raise
+        except Exception:
+            # Nothing that the process sends may end the node.
+            logger.exception("the decoder cannot be supervised")
+
+    async def _repeat(self, rounds: Rounds) -> None:
+        pause_s = 0.0
+        while self._is_primary():
+            started_at = trio.current_time()
+            has_work = await rounds.step()
+            self._backoff_s = 0.0
+            if has_work is None:
+                return
+            pause_s = _PAUSE_S_MIN if has_work else min(pause_s + _PAUSE_S_MIN, _PAUSE_S_MAX)
+            # A round without results is slow if it scans the rows of a large open transaction.
+            wasted_s = 0.0 if has_work else min(trio.current_time() - started_at, _BACKOFF_S_MAX)
+            await trio.sleep(max(pause_s, wasted_s))
+
+    async def sweep(self) -> None:
+        """After a pause, remove the leftovers of messages, snapshots and a former primary."""
+        await trio.sleep(_SWEEP_S)
+        if self._is_primary() and self._service.survey.membership.has_feature(LEVEL_1):
+            applied = self._node.group(ROWS_GROUP).applied
+            if applied != self._swept_index:
+                await self._service.journal.read()
+                await sweep(self._node)
+                self._swept_index = applied

@@ -1,0 +1,106 @@
+//! `pg_logical_emit_message`. A message is a system row, so it commits, rolls back and reaches the read of changes
+//! like any other. The control plane deletes it afterwards.
+//!
+//! ```text
+//! row   [its key, database, is transactional, prefix, content]      CBOR; a session's keys ascend
+//!     | [its key, database, [table..]]        of a commit with schema changes: the tables that its statements wrote
+//! ```
+
+use minicbor::bytes::ByteSlice;
+use phantom_base::{Error, GroupId, sqlstate};
+use phantom_mvcc::key::{FIRST_SET, RelationId};
+use phantom_query::catalog::FIRST_DATABASE;
+use phantom_replication::entry::TxnId;
+use phantom_replication::require_features;
+use phantom_sql::statement::internal_requests::{InternalRequest, LogicalMessage};
+use phantom_txn::gateway::Input;
+use phantom_txn::leader::work::{Expected, RowPut, UncommittedResult, Work};
+use phantom_types::{Addition, Datum, codec};
+
+use crate::session::decisions::WRITES;
+use crate::session::state::{Running, Stage};
+use crate::session::{SessionId, Sessions, TxnServices};
+
+/// The relation of these rows, as in `phantomdb/control/catalog/keys.py`.
+pub const RELATION: RelationId = RelationId { set: FIRST_SET, number: 63 };
+/// The limit on a message with its prefix.
+const BYTES_MAX: usize = 2 << 20;
+
+impl Running {
+    /// Whether the statement waits for the write of a message.
+    pub(in crate::session) fn is_emitting(&self) -> bool {
+        matches!(self.internal_request(), Some(InternalRequest::Emit(_)))
+    }
+}
+
+/// The key of a row: as text, and encoded.
+pub fn key_of(id: TxnId) -> (String, Vec<u8>) {
+    let name = format!("{:032x}", u128::from_be_bytes(id));
+    let mut columns = Vec::new();
+    codec::key::encode_column(&Datum::text(&name), &mut columns);
+    (name, columns)
+}
+
+/// Sends a message's row to its leader.
+pub(super) fn emit(
+    sessions: &mut Sessions,
+    services: &mut TxnServices<'_>,
+    id: SessionId,
+    message: &LogicalMessage,
+) {
+    let LogicalMessage { is_transactional, prefix, content } = message;
+    if let Err(refused) =
+        require_features(Addition::Level(1).bit(), services.leaders.common_features())
+    {
+        return sessions.fail_running(services, id, refused.to_client_error());
+    }
+    if prefix.len() + content.len() > BYTES_MAX {
+        let text = format!("a logical message can have at most {BYTES_MAX} bytes");
+        return sessions.fail_running(
+            services,
+            id,
+            Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, text),
+        );
+    }
+
+    let session = &mut sessions.live[id];
+    let database = session.pg.settings().other_database().unwrap_or(FIRST_DATABASE);
+    let (name, key) = key_of(services.gateway.next_txn(services.leaders));
+    let mut row = Vec::new();
+    let content: &ByteSlice = content[..].into();
+    minicbor::encode((name, database, is_transactional, prefix, content), &mut row).expect(WRITES);
+    let relation = u64::from(FIRST_SET) << 32 | u64::from(RELATION.number);
+    let work = Work::WriteRows(vec![RowPut {
+        relation,
+        key,
+        value: Some(row),
+        expected: Expected::Anything,
+    }]);
+
+    if *is_transactional {
+        return sessions.send_work(services, id, GroupId::ROWS, work);
+    }
+    session.running.as_mut().expect("a statement is running").stage = Stage::Submitted;
+    services.send(Input::Start(session.request(GroupId::ROWS, work)));
+}
+
+/// Continues a statement whose message is written. `kept` is absent if the message has committed by itself.
+pub fn on_written(
+    sessions: &mut Sessions,
+    services: &mut TxnServices<'_>,
+    id: SessionId,
+    kept: Option<UncommittedResult>,
+) {
+    let session = &mut sessions.live[id];
+    let running = session.running.as_mut().expect("a statement is running");
+    running.stage = Stage::Local;
+    let value = running.internal_request().map(|it| it.value(true));
+    running.procedure.internal_requests_mut().expect("requests are pending").values.extend(value);
+    let cancelled = running.cancelled.take();
+    let failure =
+        kept.and_then(|kept| session.transaction(services).keep(GroupId::ROWS, &[], kept).err());
+    match failure.or(cancelled) {
+        Some(error) => sessions.fail_running(services, id, error),
+        None => sessions.go_on_internal_requests(services, id),
+    }
+}

@@ -1,0 +1,136 @@
+//! Publications, which are part of their database's descriptor, and the replica identity of tables.
+//!
+//! `phantomdb/control/publications/decoding/catalog.py` applies the same rules to past versions of the catalog.
+
+use minicbor::{Decode, Encode};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Set, sqlstate};
+
+use super::system::numbers;
+use super::{CatalogSnapshot, FIRST_USER_OID, Hint, Table};
+
+/// A set of tables whose changes replication slots can send.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Publication {
+    /// Its OID; never reused.
+    #[n(0)]
+    pub oid: u32,
+    /// Its name.
+    #[n(1)]
+    pub name: String,
+    /// The OID of its owner.
+    #[n(2)]
+    pub owner: u32,
+    /// FOR ALL TABLES.
+    #[n(3)]
+    pub has_all_tables: bool,
+    /// The initials of the published commands, of `IUDT`.
+    #[n(4)]
+    pub actions: String,
+    /// `publish_via_partition_root`.
+    #[n(5)]
+    pub is_via_root: bool,
+    /// The OIDs of its tables, each with that of its membership, in order. A table may have been dropped.
+    #[n(6)]
+    pub tables: Vec<(u32, u32)>,
+    /// The same for its schemas.
+    #[n(7)]
+    pub schemas: Vec<(u32, u32)>,
+}
+
+impl Publication {
+    /// Whether it includes a table itself, rather than through an ancestor.
+    fn includes(&self, catalog: &CatalogSnapshot, table: &Table) -> bool {
+        let has =
+            |members: &[(u32, u32)], oid| members.binary_search_by_key(&oid, |it| it.0).is_ok();
+        table.is_publishable()
+            && (self.has_all_tables
+                || has(&self.tables, table.oid)
+                || catalog.schema_oid(&table.schema).is_some_and(|oid| has(&self.schemas, oid)))
+    }
+
+    fn includes_ancestor(&self, catalog: &CatalogSnapshot, table: &Table) -> bool {
+        catalog.ancestors(table).any(|it| self.includes(catalog, it))
+    }
+
+    /// The tables under whose names it sends changes.
+    pub fn published<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Arc<Table>> {
+        let mut included: Vec<_> = if self.has_all_tables || !self.schemas.is_empty() {
+            catalog.tables().collect()
+        } else {
+            self.tables.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid)).collect()
+        };
+        included.retain(|it| self.includes(catalog, it) && !self.includes_ancestor(catalog, it));
+        if self.is_via_root {
+            return included;
+        }
+        let all = included.into_iter().flat_map(|it| catalog.partition_tree(it));
+        all.filter(|it| it.partitioning.is_none()).collect()
+    }
+}
+
+impl Table {
+    /// Whether a publication can include it. The positions of subscriptions count as a system catalog.
+    fn is_publishable(&self) -> bool {
+        self.oid >= FIRST_USER_OID
+            && self.view.is_none()
+            && self.sequence.is_none()
+            && !self.schema.starts_with("pg_")
+            && self.schema != "phantom_subscription"
+    }
+
+    /// The OID of the index that is its replica identity.
+    pub fn identity_index(&self) -> Option<u32> {
+        let is_marked = |of| self.hint((of, 0), Hint::REPLICA_IDENTITY).is_some();
+        if !is_marked(Hint::TABLE) || is_marked(Hint::PRIMARY_KEY) {
+            return (!self.primary_key.is_empty()).then(|| numbers::index_of(self.oid));
+        }
+        self.indexes.iter().map(|it| it.oid).find(|oid| is_marked(*oid))
+    }
+
+    /// Whether a subscriber can identify its rows.
+    pub fn has_replica_identity(&self) -> bool {
+        self.identity_index().is_some()
+            || self.hint((Hint::TABLE, 0), Hint::REPLICA_IDENTITY) == Some("f")
+    }
+}
+
+impl CatalogSnapshot {
+    /// Checks an UPDATE (`U`) or DELETE (`D`) of `target`, and of its partitions and children among `tables`.
+    ///
+    /// # Errors
+    /// `55000` if the command is published for a table without a replica identity.
+    pub fn check_replica_identity(
+        &self,
+        target: &Arc<Table>,
+        tables: &[Arc<Table>],
+        action: char,
+    ) -> Result<()> {
+        let publications = &self.database().publications;
+        let is_refused = |table: &&Arc<Table>| {
+            let mut publishing = publications.iter().filter(|it| it.actions.contains(action));
+            table.partitioning.is_none()
+                && !table.has_replica_identity()
+                && publishing
+                    .any(|it| it.includes(self, table) || it.includes_ancestor(self, table))
+        };
+        let mut refused = tables.iter().filter(is_refused).peekable();
+        if refused.peek().is_none() {
+            return Ok(());
+        }
+        let written: Set<u32> = self.family(target).iter().map(|it| it.oid).collect();
+        let Some(table) = refused.find(|it| written.contains(&it.oid)) else { return Ok(()) };
+
+        let (verb, noun, gerund) = match action {
+            'U' => ("update", "updates", "updating"),
+            _ => ("delete from", "deletes", "deleting from"),
+        };
+        let message = format!(
+            "cannot {verb} table \"{}\" because it does not have a replica identity and publishes {noun}",
+            table.name
+        );
+        Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_hint(format!(
+            "To enable {gerund} the table, set REPLICA IDENTITY using ALTER TABLE."
+        )))
+    }
+}
