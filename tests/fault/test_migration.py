@@ -1,4 +1,4 @@
-"""A database moves to three nodes under pgbench, while nodes, workers and commands are killed."""
+"""A database moves to three nodes and back under pgbench, while processes are killed."""
 
 import subprocess
 import time
@@ -7,8 +7,9 @@ from contextlib import contextmanager
 import psutil
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_until
-from kit.migrating import pair_of, run
+from kit.migrating import contents, pair_of, run
 from kit.servers import has_postgres, postgres
+from kit.subscriptions import children
 
 pytestmark = [
     pytest.mark.skipif(not has_postgres(), reason="needs PostgreSQL 15"),
@@ -91,7 +92,7 @@ def wait_for_new_writes(cluster, pair):
     wait_for_row(cluster, pair.source, passed)
 
 
-def test_a_database_under_pgbench_arrives_whole_despite_kills(tmp_path):
+def test_a_database_under_pgbench_arrives_whole_and_returns_despite_kills(tmp_path):
     with (
         postgres(wal_level="logical") as port,
         running_cluster(tmp_path) as cluster,
@@ -119,17 +120,34 @@ def test_a_database_under_pgbench_arrives_whole_despite_kills(tmp_path):
             assert "still being written" in pair.command("finish", code=3)
 
         # The command's own node dies during the cut-over.
-        with launched(pair, "finish") as finish:
+        with launched(pair, "finish", "--keep-way-back") as finish:
             comparing = "SELECT 1 FROM pg_stat_activity WHERE query LIKE 'SELECT count(*), sum(%'"
             wait_for_row(cluster, pair.source, comparing)
             assert finish.poll() is None, finish.communicate()
             restart(first)
             said = finish.communicate(timeout=280)
             assert finish.returncode == 0, said
-        pair.assert_moved()
+        assert contents(pair.source).items() <= contents(pair.target).items()
 
         [(before,)] = run(pair.target, RECEIPTS)
         subprocess.run(
             ["pgbench", "-nt5", "--max-tries=9", pair.target.url], check=True, timeout=120
         )
         assert run(pair.target, RECEIPTS) == [(before + 5,)]
+
+        # Each kill may end pgbench's session, or its transaction.
+        for node in cluster.nodes:
+            [(before,)] = run(pair.target, RECEIPTS)
+            command = ["pgbench", "-nR4", "-T900", "--max-tries=9", pair.target.url]
+            with subprocess.Popen(command) as process:
+                try:
+                    wait_for_row(cluster, pair.source, f"{RECEIPTS} HAVING count(*) > {before + 3}")
+                    for decoder in children(leader_of(cluster, ROWS_GROUP)):
+                        decoder.kill()
+                    restart(node)
+                finally:
+                    process.kill()
+        wait_for_row(cluster, pair.target, "SELECT 1 FROM pg_locks HAVING count(*) = 0")
+        pair.command("back")
+        pair.assert_moved()
+        subprocess.run(["pgbench", "-nt5", pair.source.url], check=True, timeout=120)

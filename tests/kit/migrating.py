@@ -24,7 +24,7 @@ _TABLES = """
         AND nspname NOT IN ('pg_catalog', 'information_schema')"""
 _LEFTOVERS = """
     SELECT slot_name FROM pg_replication_slots WHERE NOT temporary
-    UNION ALL SELECT pubname FROM pg_publication"""
+    UNION ALL SELECT pubname FROM pg_publication UNION ALL SELECT subname FROM pg_subscription"""
 
 
 def run(database, text):

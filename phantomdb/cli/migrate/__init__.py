@@ -25,6 +25,15 @@ _DATABASE = click.option(
     help="The database in the cluster. The default is that of --dsn, or the source's name if that"
     " is postgres.",
 )
+_TIMEOUT = click.option(
+    "--timeout",
+    "timeout_s",
+    type=click.FloatRange(min=0),
+    default=300,
+    show_default=True,
+    metavar="SECONDS",
+    help="How long to wait for the last commit.",
+)
 _SCHEMA_FILE = click.option(
     "--schema-file",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
@@ -135,20 +144,23 @@ def status(output: TerminalOutput, **options: object) -> None:
 @_SOURCE
 @_DSN
 @_DATABASE
-@click.option(
-    "--timeout",
-    "timeout_s",
-    type=click.FloatRange(min=0),
-    default=300,
-    show_default=True,
-    metavar="SECONDS",
-    help="How long to wait for the source's last commit.",
-)
+@_TIMEOUT
 @click.option(
     "--accept-schema-changes",
     "accepts_changes",
     is_flag=True,
     help="Confirm that you have repeated the source's schema changes in the cluster.",
+)
+@click.option(
+    "--keep-way-back",
+    "keeps_way_back",
+    is_flag=True,
+    help="Have the source follow the cluster from now on, until back or abandon.",
+)
+@click.option(
+    "--cluster-for-source",
+    metavar="DSN",
+    help="The cluster as the source reaches it, if its addresses or certificates differ there.",
 )
 @local
 def finish(output: TerminalOutput, **options: object) -> None:
@@ -160,6 +172,21 @@ def finish(output: TerminalOutput, **options: object) -> None:
     _run("finish", output, options)
 
 
+@migrate.command(epilog="Example: phantomdb migrate back postgresql://old/shop --dsn n1,n2,n3")
+@_SOURCE
+@_DSN
+@_DATABASE
+@_TIMEOUT
+@local
+def back(output: TerminalOutput, **options: object) -> None:
+    """Return to the source after finish --keep-way-back. Stop the application's writes first.
+
+    Waits for the cluster's last commit, copies sequences, refreshes materialised views, compares
+    every table, and drops the slot. If it refuses, the source keeps following.
+    """
+    _run("back", output, options)
+
+
 @migrate.command(epilog="Example: phantomdb migrate abandon postgresql://old/shop --dsn n1,n2,n3")
 @_SOURCE
 @_DSN
@@ -167,7 +194,7 @@ def finish(output: TerminalOutput, **options: object) -> None:
 @click.option("--source-is-lost", is_flag=True, help="Do not connect to the source.")
 @local
 def abandon(output: TerminalOutput, **options: object) -> None:
-    """Give up a move: drop its subscription, slot and publication. Both databases stay."""
+    """Give up a move or its way back: drop the stream. Both databases stay."""
     _run("abandon", output, options)
 
 

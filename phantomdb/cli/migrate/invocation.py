@@ -11,12 +11,13 @@ from tempfile import TemporaryDirectory
 
 import click
 
+from phantomdb.base.errors import UsageError
 from phantomdb.cli.backups.local import size
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.extraction.scratch import serving
 from phantomdb.tools.extraction.transfer import check_name
-from phantomdb.tools.migration import finishing, readiness, starting
+from phantomdb.tools.migration import finishing, readiness, record, starting
 from phantomdb.tools.migration.endpoints import Endpoint, route_at, server_at, source_at
 from phantomdb.tools.migration.findings import Blocked, Finding, has_refusal
 from phantomdb.tools.migration.roles import INITIAL
@@ -29,6 +30,7 @@ _NEXT_STEPS = {
     "copying": "The cluster is copying the rows.",
     "streaming": "When the lag is small, stop the application and run phantomdb migrate finish.",
     "retrying": "The cluster keeps trying.",
+    "reversed": "The source follows the cluster, until phantomdb migrate back or abandon.",
     "finishing": "If phantomdb migrate finish was interrupted, run it again.",
     "abandoning": "If phantomdb migrate abandon was interrupted, run it again.",
 }
@@ -52,6 +54,8 @@ class Invocation:
     source_for_nodes: str | None = None
     timeout_s: float = 0
     accepts_changes: bool = False
+    keeps_way_back: bool = False
+    cluster_for_source: str | None = None
     source_is_lost: bool = False
     findings: list[Finding] = field(default_factory=list)
 
@@ -61,6 +65,7 @@ class Invocation:
             "start": self._start,
             "status": self._status,
             "finish": self._finish,
+            "back": self._back,
             "abandon": self._abandon,
         }
         server = source_at(self.source)
@@ -115,28 +120,44 @@ class Invocation:
     def _status(self, source: Endpoint, target: Endpoint) -> None:
         status = starting.status(source, target)
         self._show(status, target)
-        if status.remedy or status.state == "retrying":
+        if status.remedy or status.state in ("retrying", "stalled"):
             sys.exit(1)
 
     def _finish(self, source: Endpoint, target: Endpoint) -> None:
+        dsn = self.cluster_for_source
+        if dsn and not self.keeps_way_back:
+            raise UsageError("--cluster-for-source needs --keep-way-back")
+        route = route_at(dsn, "--cluster-for-source") if dsn else None
+        way_back = target.conninfo_for_nodes(route) if self.keeps_way_back else None
         cut = finishing.CutOver(source, target, self.output, accepts_changes=self.accepts_changes)
-        outcome = cut.run(self.timeout_s)
+        sentence = (
+            f'The move is finished. Point the application at the cluster\'s "{target.database}".'
+        )
+        if way_back:
+            sentence += f"\n{_NEXT_STEPS['reversed']}"
+        self._show_outcome(cut.run(self.timeout_s, way_back), sentence, target)
+
+    def _back(self, source: Endpoint, target: Endpoint) -> None:
+        outcome = finishing.go_back(source, target, self.output, self.timeout_s)
+        self._show_outcome(
+            outcome, "The source has all changes. Point the application at it.", source
+        )
+
+    def _show_outcome(self, outcome: finishing.Outcome, sentence: str, used: Endpoint) -> None:
         self._report(outcome.findings)
         if not self.as_json:
             rows = list(outcome.tables.items())
             self.output.table(["table", "equal rows"], rows, rows_max=_TABLES_SHOWN)
-        self._conclude(
-            f'The move is finished. Point the application at the cluster\'s "{target.database}".',
-            database=target.database,
-            tables=outcome.tables,
-        )
+        self._conclude(sentence, database=used.database, tables=outcome.tables)
 
     def _abandon(self, source: Endpoint, target: Endpoint) -> None:
-        self._report(finishing.abandon(None if self.source_is_lost else source, target))
-        self._conclude(
-            f'The move is abandoned. The cluster keeps its unverified copy, "{target.database}".',
-            database=target.database,
+        sentence = (
+            f'The move is abandoned. The cluster keeps its unverified copy, "{target.database}".'
         )
+        if record.require(target, None).has_way_back:
+            sentence = "The way back is ended. The source no longer follows the cluster."
+        self._report(finishing.abandon(None if self.source_is_lost else source, target))
+        self._conclude(sentence, database=target.database)
 
     def _show(self, status: Status, target: Endpoint) -> None:
         if not self.as_json and status.lag_bytes is not None:
@@ -148,6 +169,8 @@ class Invocation:
                 "lag": size(status.lag_bytes),
                 "log retained": size(status.retained_bytes or 0),
             }
+            if status.state in ("reversed", "stalled"):
+                del row["tables copied"], row["rows copied"]
             self.output.table(list(row), [list(row.values())])
         cause = f"The stream is {status.state}: {status.error}\n" if status.error else ""
         advice = status.remedy or _NEXT_STEPS.get(status.state, "")

@@ -17,6 +17,7 @@ quiescence   detects writes to the source during the cut-over
 contents     copies what the stream omits, and compares the tables
 starting     the commands `check` and `start`
 finishing    the commands `finish` and `abandon`
+returning    the stream from the cluster to the source, and the command `back`
 ```
 
 Each step can be repeated. The record names each change to the source before that change is made.

@@ -4,7 +4,7 @@ Each server computes its own digests, in one scan without a sort. The admin API'
 stored bytes, which PostgreSQL could not reproduce.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass
@@ -59,6 +59,26 @@ def digests(source: Endpoint, target: Endpoint, table: Table) -> tuple[Digest, D
             raise
 
 
+def compare(
+    source: Endpoint, target: Endpoint, tables: Sequence[Table], progress: Progress
+) -> tuple[dict[str, Digest], list[Finding]]:
+    """Return the digests of the source's tables, and their differences from the target's."""
+    found = {}
+    findings = list(compare_parents(source, target))
+    with progress.gauge("tables") as show:
+        for done, table in enumerate(tables):
+            show(done, len(tables), f"comparing {table.name}")
+            theirs, ours = digests(source, target, table)
+            found[table.name] = theirs
+            subject = f"table {table.name}"
+            if theirs.rows != ours.rows:
+                message = f"the source has {theirs.rows:,} rows, and the cluster {ours.rows:,}"
+                findings.append(refused(subject, message))
+            elif theirs != ours:
+                findings.append(refused(subject, "the row counts are equal, but values differ"))
+    return found, findings
+
+
 def compare_parents(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
     """Refuse rows that a parent shows at only one server. A digest covers no child's rows."""
     theirs = set(source.run(_PARENTS))
@@ -88,7 +108,7 @@ def copy_sequences(target: Endpoint, sequences: Sequences) -> Iterator[Finding]:
         if target.read(KIND, name):
             target.read("SELECT setval($1::regclass, $2::int8, $3)", name, value, is_called)
         else:
-            yield differs(f"sequence {name}", "the cluster lacks it")
+            yield differs(f"sequence {name}", f"the {target.label} lacks it")
 
 
 def refresh_views(source: Endpoint, target: Endpoint, progress: Progress) -> Iterator[Finding]:

@@ -95,9 +95,9 @@ def source_at(dsn: str) -> Server:
     return server
 
 
-def route_at(dsn: str) -> Server:
-    """Read the nodes' DSN of the source. Without a role, they use that of SOURCE."""
-    parameters = dict(server_at(dsn, "--source-for-nodes").parameters)
+def route_at(dsn: str, argument: str = "--source-for-nodes") -> Server:
+    """Read the DSN by which one server reaches the other. The default role is this command's."""
+    parameters = dict(server_at(dsn, argument).parameters)
     if not _has_parameter(dsn, "user"):
         parameters.pop("user", None)
     return Server(parameters)
@@ -228,6 +228,8 @@ class Endpoint:
         """Return a connection string that needs neither this environment nor its password file."""
         info = self._session().info
         used = info.get_parameters()
+        if used.get("sslcertmode") == "allow":
+            del used["sslcertmode"]  # It is the default, and PostgreSQL 15 does not know it.
         login = {"user": info.user, "password": info.password}
         security = {name: it for name, it in used.items() if name.startswith(_SECURITY_PREFIXES)}
         place = {"host": info.host, "port": str(info.port)} | dict(self.server.parameters)

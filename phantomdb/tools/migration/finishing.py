@@ -15,6 +15,7 @@ from phantomdb.tools.migration import (
     inventory,
     readiness,
     record,
+    returning,
     roles,
     schema,
     script,
@@ -33,6 +34,7 @@ from phantomdb.tools.migration.findings import (
 from phantomdb.tools.migration.inventory import Table
 from phantomdb.tools.migration.quiescence import Watch, require_no_writers, written
 from phantomdb.tools.migration.record import Move
+from phantomdb.tools.migration.suspended import resume
 
 #: Reading the status costs the cluster several queries, while it applies the backlog.
 _POLL_S = 0.5
@@ -61,14 +63,20 @@ class CutOver:
         self._tables: list[Table] = []
         self._digests: dict[str, Digest] = {}
 
-    def run(self, timeout_s: float) -> Outcome:
-        """Verify the copy and remove the stream. `timeout_s` limits the wait for the marker."""
+    def run(self, timeout_s: float, way_back: str | None = None) -> Outcome:
+        """Verify the copy and remove the stream. `timeout_s` limits the wait for the marker.
+
+        With `way_back`, the source then follows the cluster, through that connection string.
+        """
         move = self._move
+        move.require_unfinished()
         if move.phase == "schema":
             raise Refused("no rows have been copied", hint="Run phantomdb migrate start.")
         if move.phase == "abandoning":
             raise Refused("this move is being ended", hint="Run phantomdb migrate abandon again.")
 
+        if way_back:
+            returning.check_route(self._source, move, way_back)
         findings = self._verify(timeout_s) if move.phase == "rows" else self._verify_again()
         # Changes to roles refuse nothing, since they are a usual way to stop writes.
         changed = script.changes(move.roles, roles.statements(self._source, self._target.database))
@@ -76,7 +84,9 @@ class CutOver:
 
         move.phase = "finishing"
         try:
-            findings += _dismantle(self._source, self._target, move)
+            findings += _dismantle(self._source, self._target, move, keeps_record=bool(way_back))
+            if way_back:
+                findings += returning.turn_around(self._source, self._target, move, way_back)
         except PhantomError as error:
             error.hint = (
                 "The copy is verified, but the cleanup may be incomplete. Run finish again."
@@ -184,18 +194,9 @@ class CutOver:
                 )
 
     def _compare(self) -> list[Finding]:
-        findings = list(contents.compare_parents(self._source, self._target))
-        with self._progress.gauge("tables") as show:
-            for done, table in enumerate(self._tables):
-                show(done, len(self._tables), f"comparing {table.name}")
-                theirs, ours = contents.digests(self._source, self._target, table)
-                self._digests[table.name] = theirs
-                subject = f"table {table.name}"
-                if theirs.rows != ours.rows:
-                    message = f"the source has {theirs.rows:,} rows, and the cluster {ours.rows:,}"
-                    findings.append(refused(subject, message))
-                elif theirs != ours:
-                    findings.append(refused(subject, "the row counts are equal, but values differ"))
+        self._digests, findings = contents.compare(
+            self._source, self._target, self._tables, self._progress
+        )
         return findings
 
 
@@ -204,9 +205,10 @@ def abandon(source: Endpoint | None, target: Endpoint) -> list[Finding]:
     if source:
         record.lock(source, target)
     move = record.require(target, source)
+    has_slot = not move.has_way_back
     move.phase = "abandoning"
     findings = _dismantle(source, target, move)
-    if source is None:
+    if source is None and has_slot:
         drop = f"SELECT pg_drop_replication_slot('{move.name}'); DROP PUBLICATION {move.name};"
         message = "it remains at the source, whose disk it will fill"
         findings.append(
@@ -215,22 +217,39 @@ def abandon(source: Endpoint | None, target: Endpoint) -> list[Finding]:
     return findings
 
 
-def _dismantle(source: Endpoint | None, target: Endpoint, move: Move) -> list[Finding]:
+def go_back(source: Endpoint, target: Endpoint, progress: Progress, timeout_s: float) -> Outcome:
+    """Verify that the source has all of the cluster's changes, and remove the way back."""
+    record.lock(source, target)
+    move = record.require(target, source)
+    if move.phase == "abandoning":
+        raise Refused("this move is being ended", hint="Run phantomdb migrate abandon.")
+    if move.phase != "reversed":
+        hint = "phantomdb migrate finish --keep-way-back creates it."
+        raise Refused("this move has no way back", hint=hint)
+    tables, findings = returning.verify(source, target, move, progress, timeout_s)
+    move.phase = "abandoning"
+    return Outcome(tables, findings + _dismantle(source, target, move))
+
+
+def _dismantle(
+    source: Endpoint | None, target: Endpoint, move: Move, *, keeps_record: bool = False
+) -> list[Finding]:
     target.retried(lambda: move.save(target))
     target.retried(lambda: stream.unsubscribe(target, move.name))
     if source:
         stream.unpublish(source, move.name, move.identities)
-
-    failures = {}
+    findings = returning.dismantle(source, target, move)
+    move.identities = {}
+    move.suspended = []
 
     def forget() -> None:
         with target.transaction():
-            if record.find(target):
-                for statement in move.suspended:
-                    # The user may have dropped or renamed the object.
-                    if error := target.attempt(statement):
-                        failures[statement] = differs(statement, f"it failed: {error.message}")
-                record.remove(target)
+            if stored := record.find(target):
+                findings.extend(resume(target, stored.suspended))
+                if keeps_record:
+                    move.save(target)
+                else:
+                    record.remove(target)
 
     target.retried(forget)
-    return list(failures.values())
+    return list(dict.fromkeys(findings))

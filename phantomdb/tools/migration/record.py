@@ -31,11 +31,27 @@ class Move:
     skips_large_objects: bool
     sets_identity: bool
     #: In the last two phases, any part of the stream may be gone.
-    phase: Literal["schema", "rows", "finishing", "abandoning"] = "schema"
+    phase: Literal["schema", "rows", "reversed", "finishing", "abandoning"] = "schema"
     #: The former replica identities of the source's tables, by their OIDs.
     identities: dict[str, str] = field(default_factory=dict)
     #: The statements that restore the target's suspended triggers and constraints.
     suspended: list[str] = field(default_factory=list)
+    #: Whether any part of the way back may exist.
+    has_way_back: bool = False
+    #: Like `identities` and `suspended`, for the way back. So they are of the other server.
+    back_identities: dict[str, str] = field(default_factory=dict)
+    back_suspended: list[str] = field(default_factory=list)
+
+    @property
+    def back_name(self) -> str:
+        """The name of the publication, slot and subscription of the way back."""
+        return f"{self.name}_back"
+
+    def require_unfinished(self) -> None:
+        """Raise `Refused` if only the way back is left."""
+        if self.phase == "reversed":
+            hint = "phantomdb migrate back returns to the source, and abandon ends the way back."
+            raise Refused("this move is finished", hint=hint)
 
     def create(self, target: Endpoint) -> None:
         """Store a new move, in the open transaction."""

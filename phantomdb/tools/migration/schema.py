@@ -83,14 +83,15 @@ def _check_bodies(target: Endpoint, statements: Sequence[Statement]) -> Iterator
 
 def check_columns(target: Endpoint, tables: Sequence[Table]) -> Iterator[Finding]:
     """Check that the target has a place for all values, since users may edit its schema."""
+    place = "the source" if target.label == "source" else "the cluster"
     for table in tables:
         subject = f"table {table.name}"
         if (kind := target.run(KIND, table.name)) != [("r",)]:
-            message = "it is not a plain table in the cluster" if kind else "the cluster lacks it"
+            message = f"it is not a plain table in {place}" if kind else f"{place} lacks it"
             yield refused(subject, message)
             continue
         # The servers' versions have different keywords, and so quote different names.
         present = {it for name, quoted in target.run(_COLUMNS, table.name) for it in (name, quoted)}
         for column in table.columns:
             if not {column, column.strip('"')} & present:
-                yield refused(subject, f"the cluster lacks its column {column}")
+                yield refused(subject, f"{place} lacks its column {column}")

@@ -59,6 +59,7 @@ def copy_schema(
         move = record.find(target, source)
         if move is None:
             return _create_schema(source, target, options, progress)
+        move.require_unfinished()
         if move.phase in ("finishing", "abandoning"):
             hint = f"Run phantomdb migrate {move.phase.removesuffix('ing')} again."
             raise Refused("this move is being ended", hint=hint)
@@ -195,4 +196,6 @@ def status(source: Endpoint, target: Endpoint) -> stream.Status:
     move = record.require(target, source)
     if move.phase == "rows":
         return stream.status(source, target, move.name)
+    if move.phase == "reversed":
+        return stream.status_back(target, move.back_name)
     return stream.Status(move.name, move.phase)

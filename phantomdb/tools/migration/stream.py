@@ -1,7 +1,7 @@
 """The publication and the slot at one server, and the subscription at the other.
 
 All three have one name. The functions here use PostgreSQL's statements, and take a publisher and a
-subscriber. Only `status` needs the subscriber to be PhantomDB.
+subscriber. `status` needs the subscriber to be PhantomDB, and `status_back` the publisher.
 
 A publication lists its tables. FOR ALL TABLES would fail the updates of a later keyless table.
 """
@@ -46,7 +46,8 @@ class Status:
     """The progress of a stream."""
 
     subscription: str
-    #: The subscription's state; `lost` without it or its slot; or a phase of the move.
+    #: The subscription's state; `lost` without it or its slot; or a phase of the move. The way
+    #: back is `reversed`, `stalled` or `broken`.
     state: str
     error: str | None = None
     tables: int = 0
@@ -66,6 +67,8 @@ class Status:
         """The instruction for the operator, if the stream cannot go on by itself."""
         if self.state in ("paused", "disabled"):
             return f"Remove the cause, and run: ALTER SUBSCRIPTION {self.subscription} ENABLE"
+        if self.state == "broken":
+            return "Run phantomdb migrate abandon. A return to PostgreSQL now takes a pg_dump."
         return START_OVER if self.state == "lost" else ""
 
     def require_running(self) -> None:
@@ -86,6 +89,17 @@ def status(publisher: Endpoint, subscriber: Endpoint, name: str) -> Status:
     return Status(name, *subscription[0], *slot[0])
 
 
+def status_back(cluster: Endpoint, name: str) -> Status:
+    """Ask the cluster about the way back."""
+    if not (slot := cluster.read(_LAG, name)):
+        return Status(name, "broken", "the cluster has dropped or invalidated its slot")
+    [(lag, retained)] = slot
+    if cluster.read(f"SELECT 1 {_SLOT} AND active", name):
+        return Status(name, "reversed", lag_bytes=lag, retained_bytes=retained)
+    error = "the source is not reading the cluster's changes; its log has the reason"
+    return Status(name, "stalled", error, lag_bytes=lag, retained_bytes=retained)
+
+
 def has_confirmed(publisher: Endpoint, name: str, position: str) -> bool:
     """Whether the subscriber has committed all transactions before a position."""
     return publisher.holds(f"SELECT confirmed_flush_lsn >= $2::pg_lsn {_SLOT}", name, position)
@@ -104,7 +118,7 @@ def set_identity(publisher: Endpoint, table: str, clause: str) -> None:
     except PhantomError as error:
         if error.sqlstate not in LOCK_TIMEOUT:
             raise
-        message = f"a long transaction or a vacuum at the source blocks {statement}"
+        message = f"a long transaction or a vacuum at the {publisher.label} blocks {statement}"
         raise Refused(message, hint="Run this command again when that has ended.") from None
 
 
@@ -135,13 +149,15 @@ def unpublish(publisher: Endpoint, name: str, identities: Mapping[str, str]) -> 
 
 def drop_slot(publisher: Endpoint, name: str) -> None:
     """Drop the slot, if it exists. The sender of a dead node may still hold it."""
-    end_sender = f"SELECT pg_terminate_backend(active_pid, 10000) {_SLOT}"
-    drop = f"SELECT pg_drop_replication_slot(slot_name) {_SLOT}"
+    # A cluster itself waits for the sender's end.
+    wait = "" if publisher.is_phantomdb else ", 10000"
+    end_sender = f"SELECT pg_terminate_backend(active_pid{wait}) {_SLOT}"
     # A worker may connect again until it learns that its subscription is gone.
     for attempts_left in reversed(range(5)):
-        publisher.run(end_sender, name)
+        if not publisher.run(end_sender, name):
+            return
         try:
-            publisher.run(drop, name)
+            publisher.run("SELECT pg_drop_replication_slot($1)", name)
         except PhantomError as error:
             if error.sqlstate != "55006" or not attempts_left:
                 raise

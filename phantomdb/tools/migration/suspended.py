@@ -4,9 +4,12 @@ A trigger that fires in the replica role would repeat its effects. A NOT VALID c
 old rows, which is why pg_dump adds it after them.
 """
 
+from collections.abc import Sequence
+
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.tools.extraction.transfer import literal
 from phantomdb.tools.migration.endpoints import Endpoint
+from phantomdb.tools.migration.findings import Finding, differs
 
 _TRIGGERS = """
     SELECT tgrelid::regclass::text, tgname::text, tgenabled = 'A' FROM pg_trigger
@@ -36,3 +39,9 @@ def suspend(target: Endpoint) -> list[str]:
             on = owner if is_table else f"DOMAIN {owner}"
             restoring.append(f"COMMENT ON {constraint} ON {on} IS {literal(comment)}")
     return restoring
+
+
+def resume(target: Endpoint, restoring: Sequence[str]) -> list[Finding]:
+    """Run the result of `suspend`. The user may have dropped or renamed an object since."""
+    errors = ((it, target.attempt(it)) for it in restoring)
+    return [differs(it, f"it failed: {error.message}") for it, error in errors if error]

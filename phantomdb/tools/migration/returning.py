@@ -1,0 +1,181 @@
+"""The way back: after the cut-over, the source follows the cluster.
+
+Both databases are equal at the cut-over, so the subscription copies nothing.
+"""
+
+import time
+from collections.abc import Sequence
+from functools import partial
+
+from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.tools.extraction.transfer import literal
+from phantomdb.tools.migration import contents, inventory, schema, stream
+from phantomdb.tools.migration.endpoints import PAUSE_S, Endpoint
+from phantomdb.tools.migration.findings import Blocked, Finding, Progress, differs, has_refusal
+from phantomdb.tools.migration.inventory import Table
+from phantomdb.tools.migration.record import Move
+from phantomdb.tools.migration.suspended import resume, suspend
+
+_WRITERS = """
+    SELECT relation::regclass::text FROM pg_locks
+    WHERE locktype = 'relation' AND relation = ANY ($1::oid[]) AND mode <> 'AccessShareLock'"""
+_KEY = """
+    SELECT FROM pg_index
+    WHERE indrelid = $1::regclass AND indimmediate AND (indisprimary OR indisreplident)"""
+#: PostgreSQL logs a failed statement whole, and CREATE SUBSCRIPTION has the cluster's password.
+_NO_LOGGING = """
+    SET log_min_error_statement = panic; SET log_statement = 'none';
+    SET log_min_duration_statement = -1"""
+_STAY = "The source keeps following. Keep the application on the cluster."
+
+
+def _subscribe(source: Endpoint, name: str, conninfo: str, option: str) -> None:
+    source.run(_NO_LOGGING)
+    source.run(
+        f"CREATE SUBSCRIPTION {name} CONNECTION {literal(conninfo)} PUBLICATION {name}"
+        f" WITH (copy_data = false, create_slot = false, {option})"
+    )
+
+
+def check_route(source: Endpoint, move: Move, conninfo: str) -> None:
+    """Raise `Refused` unless the source can subscribe to the cluster. This changes nothing."""
+    try:
+        with source.transaction(keep=False):
+            _subscribe(source, f"{move.name}_trial", conninfo, "enabled = false")
+    except PhantomError as error:
+        hint = "It needs a superuser of the source. --cluster-for-source gives another address."
+        raise Refused(f"there can be no way back: {error.message}", hint=hint) from None
+
+
+def _tables(source: Endpoint, target: Endpoint, move: Move) -> list[Table]:
+    """Return the cluster's tables, without PhantomDB's own and those that the move has skipped."""
+    known, moved = (
+        {it.name for it in inventory.tables(source, of)} for of in ((), move.skipped_tables)
+    )
+    return [
+        it
+        for it in target.retried(lambda: inventory.tables(target, ()))
+        if it.name in moved or not (it.name in known or it.name.startswith("phantom_"))
+    ]
+
+
+def _obstacle(source: Endpoint, table: Table) -> str:
+    """Return why the source cannot apply a table's changes, if so."""
+    if not source.run(inventory.KIND, table.name):
+        return "the source lacks it"
+    # PostgreSQL finds a row without a key by comparing all columns.
+    has_key = source.run(_KEY, table.name)
+    if not has_key and source.attempt(f"SELECT DISTINCT * FROM {table.name} LIMIT 0"):
+        return "it has no key, and PostgreSQL cannot compare its rows"
+    return table.obstacle
+
+
+def turn_around(source: Endpoint, target: Endpoint, move: Move, conninfo: str) -> list[Finding]:
+    """Make the source follow the cluster. After a failure, `dismantle` must run first."""
+    name = move.back_name
+    streamed = []
+    findings = []
+    for table in _tables(source, target, move):
+        if obstacle := _obstacle(source, table):
+            findings.append(
+                differs(f"table {table.name}", f"{obstacle}, so only migrate back copies it")
+            )
+        else:
+            streamed.append(table)
+
+    # Record each change before it is made.
+    keyless = [it for it in streamed if it.needs_identity]
+    move.has_way_back = True
+    move.back_identities = {str(it.oid): it.identity_clause for it in keyless}
+    with source.transaction():
+        move.back_suspended = suspend(source)
+        target.retried(lambda: move.save(target))
+    for table in keyless:
+        stream.set_identity(target, table.name, "FULL")
+
+    def publish() -> None:
+        stream.drop_slot(target, name)
+        stream.publish(target, name, streamed)
+        target.run("SELECT pg_create_logical_replication_slot($1, 'pgoutput')", name)
+
+    target.retried(publish)
+    _subscribe(source, name, conninfo, "enabled = true")
+    move.phase = "reversed"
+    target.retried(lambda: move.save(target))
+    return findings
+
+
+def dismantle(source: Endpoint | None, target: Endpoint, move: Move) -> list[Finding]:
+    """Remove all parts of the way back. The caller saves or removes the record."""
+    if not move.has_way_back:
+        return []
+    name = move.back_name
+    if source:
+        stream.unsubscribe(source, name)
+        findings = resume(source, move.back_suspended)
+    else:
+        statements = "; ".join([f"ALTER SUBSCRIPTION {name} DISABLE", *move.back_suspended])
+        hint = f"If the source returns, run: {statements}"
+        findings = [differs(f"subscription {name}", "it remains at the source", hint)]
+    target.retried(lambda: stream.unpublish(target, name, move.back_identities))
+    move.has_way_back = False
+    return findings
+
+
+def verify(
+    source: Endpoint, target: Endpoint, move: Move, progress: Progress, timeout_s: float
+) -> tuple[dict[str, int], list[Finding]]:
+    """Bring the source up to date. Returns each table's row count, and the differences."""
+    tables = _tables(source, target, move)
+    if findings := list(schema.check_columns(source, tables)):
+        hint = "Make the same changes at the source."
+        raise Blocked("the cluster's schema has changed", findings, hint=hint)
+    _require_no_writers(target, tables)
+    sequences = target.retried(lambda: inventory.sequences(target))
+    _wait_for_last_commit(target, move.back_name, timeout_s)
+
+    published = target.retried(lambda: stream.published(target, move.back_name))
+    for table in tables:
+        if table.oid not in published:
+            target.retried(partial(contents.copy_table, target, source, table))
+    findings += contents.copy_sequences(source, sequences)
+    findings += contents.refresh_views(target, source, progress)
+    digests, differences = contents.compare(source, target, tables, progress)
+    findings += differences
+    if has_refusal(findings):
+        raise Blocked("the source failed verification", findings, hint=_STAY)
+
+    # A write during the comparison shows in a second reading.
+    _require_no_writers(target, tables)
+    for table in tables:
+        if target.retried(partial(contents.digest, target, table)) != digests[table.name]:
+            raise _written(f"table {table.name} has changed")
+    if target.retried(lambda: inventory.sequences(target)) != sequences:
+        raise _written("a sequence has changed")
+    return {name: it.rows for name, it in digests.items()}, findings
+
+
+def _written(evidence: str) -> Refused:
+    hint = "Stop the application's writes, and run back again."
+    return Refused(f"the cluster is still being written: {evidence}", hint=hint)
+
+
+def _require_no_writers(target: Endpoint, tables: Sequence[Table]) -> None:
+    for (table,) in target.read(_WRITERS, [it.oid for it in tables]):
+        raise _written(f"table {table} has uncommitted changes")
+
+
+def _wait_for_last_commit(target: Endpoint, name: str, timeout_s: float) -> None:
+    deadline = time.monotonic() + timeout_s
+    [(end,)] = target.read("SELECT pg_current_wal_lsn()::text")
+    while True:
+        status = stream.status_back(target, name)
+        status.require_running()
+        if target.retried(lambda: stream.has_confirmed(target, name, end)):
+            return
+        if time.monotonic() >= deadline:
+            cause = f": {status.error}" if status.error else ""
+            raise Refused(
+                f"the last commit has not arrived after {timeout_s:g} s{cause}", hint=_STAY
+            )
+        time.sleep(PAUSE_S)

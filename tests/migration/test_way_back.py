@@ -1,0 +1,77 @@
+"""After `finish --keep-way-back` the source follows the cluster, and `back` returns to it."""
+
+from pathlib import Path
+
+import pytest
+from kit.cluster import wait_until
+from kit.migrating import run
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
+
+SCHEMA = """
+    CREATE TABLE items (id serial PRIMARY KEY, name text);
+    CREATE TABLE audit (name text);
+    CREATE TABLE documents (body json);
+    CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql
+        AS $$ BEGIN INSERT INTO public.audit VALUES (NEW.name); RETURN NEW; END $$;
+    CREATE TRIGGER note AFTER INSERT ON items FOR EACH ROW EXECUTE FUNCTION note();
+    ALTER TABLE items ENABLE ALWAYS TRIGGER note;
+    INSERT INTO items (name) VALUES ('a'); INSERT INTO documents VALUES ('1');
+    CREATE MATERIALIZED VIEW counted AS SELECT count(*) FROM items
+"""
+SETTINGS = """
+    SELECT tgenabled::text, relreplident::text, (SELECT count(*) FROM pg_publication),
+        (SELECT count(*) FROM pg_subscription)
+    FROM pg_trigger, pg_class WHERE tgname = 'note' AND relname = 'audit'
+"""
+
+
+def assert_dismantled(pair):
+    for database in (pair.source, pair.target):
+        assert run(database, SETTINGS) == [("A", "d", 0, 0)]
+        assert run(database, "TABLE pg_replication_slots") == []
+
+
+def test_the_application_returns_with_all_that_it_wrote_to_the_cluster(pair, node):
+    run(pair.source, SCHEMA)
+    pair.start()
+    assert "has no way back" in pair.command("back", code=3)
+    assert "only migrate back copies it" in pair.command("finish", "--keep-way-back")
+    assert "this move is finished" in pair.command("finish", code=3)
+
+    run(pair.target, "INSERT INTO items (name) VALUES ('b'); UPDATE audit SET name = 'c'")
+    run(pair.target, "UPDATE documents SET body = '2'; REFRESH MATERIALIZED VIEW counted")
+    wait_until(node, "the source follows", lambda: run(pair.source, "TABLE audit") == [("c",)] * 2)
+    assert pair.command("status", "--json")["state"] == "reversed"
+
+    run(pair.target, "CREATE TABLE later AS SELECT 1 AS n")
+    assert "public.later: the source lacks it" in pair.command("back", code=3)
+    run(pair.source, "CREATE TABLE later (n int); INSERT INTO audit VALUES ('stray')")
+    assert "the source has 3 rows, and the cluster 2" in pair.command("back", code=3)
+    run(pair.source, "DELETE FROM audit WHERE name = 'stray'")
+    with pair.target.begun() as writer:
+        writer.execute("UPDATE items SET name = 'd'")
+        assert "still being written" in pair.command("back", code=3)
+
+    pair.command("back")
+    pair.assert_moved()
+    assert_dismantled(pair)
+    assert run(pair.source, "INSERT INTO items DEFAULT VALUES RETURNING id") == [(3,)]
+
+
+def test_a_way_back_is_checked_first_and_can_be_abandoned(pair):
+    run(pair.source, SCHEMA)
+    pair.start()
+    run(pair.source, "ALTER DATABASE moved SET log_min_messages = error")
+    wrong = pair.target.url.replace("postgres@", "stranger:zebra4711@")
+    said = pair.command("finish", "--keep-way-back", "--cluster-for-source", wrong, code=3)
+    assert "there can be no way back" in said
+    [(data,)] = run(pair.source, "SHOW data_directory")
+    log = Path(data).with_name("log").read_text()
+    assert "could not connect to the publisher" in log
+    assert "zebra" not in said + log
+    assert pair.command("status", "--json")["state"] == "streaming"
+
+    pair.command("finish", "--keep-way-back")
+    assert "way back is ended" in pair.command("abandon")
+    assert_dismantled(pair)
