@@ -22,7 +22,9 @@ class Follower(Peers):
 
     def __init__(self):
         self.groups = {
-            it: Mock(id=it, leader=2, is_installing=False, membership=Mock(nodes=(1, 2)))
+            it: Mock(
+                id=it, leader=2, voters=(2,), is_installing=False, membership=Mock(nodes=(1, 2))
+            )
             for it in (3, 4)
         }
         node = AsyncMock(id=1, incarnation=1, members={2: ("n2", "")})
@@ -119,6 +121,54 @@ async def test_no_files_are_verified_in_a_group_that_never_had_a_dispute(followe
     del autojump_clock
     follower.answers = {"was_disputed": [False]}
     assert await follower.purged(Record()) == [3, 4]
+
+
+async def test_a_sender_that_dies_is_not_taken_for_an_older_release(follower):
+    replicas = follower.healer(Record()).disputed
+
+    async def die(*_):
+        replicas.reads_calls = lambda _: False
+        raise Refused("the link is down")
+
+    follower.call = die
+    with pytest.raises(Refused, match="link is down"):
+        await replicas.verify_sender(follower.groups[3], 2)
+
+
+async def test_a_leader_of_an_older_release_is_asked_nothing(follower):
+    replicas = follower.healer(Record(judged_at={"3": 9})).disputed
+    replicas.reads_calls = lambda _: False
+    follower.answers = {}
+    assert not await replicas.verify_sender(follower.groups[3], 2)
+
+
+@pytest.mark.parametrize(("members", "progress"), [((1, 3), [0, 0]), ((1, 2, 3), [1, 0])])
+async def test_a_node_without_a_copy_is_no_substitute_for_a_damaged_leader(
+    follower, members, progress, autojump_clock
+):
+    del autojump_clock
+    record, consent = Record(), follower.answers
+    follower.answers = consent | {"files": DAMAGED}
+    assert await follower.purged(record) == []
+    for group in follower.groups.values():
+        group.leader, group.membership = 3, Mock(nodes=members, voters=members, learners=())
+    follower.answers = consent | {"was_disputed": [False], "progress": progress}
+    assert await follower.purged(record) == []
+
+
+async def test_maintenance_does_not_delay_a_replica_that_the_majority_needs(
+    follower, autojump_clock
+):
+    del autojump_clock
+    follower.groups[3].voters = (1, 2, 3)
+    follower.answers["hindrance"] = ["maintenance mode is on"]
+    assert await follower.purged(disputed()) == [3]
+
+
+async def test_a_leader_that_is_only_suspect_fills_its_follower(follower, autojump_clock):
+    del autojump_clock
+    follower.roster.member = lambda _: Mock(damaged_groups={3, 4}, suspect_groups={3})
+    assert await follower.purged(Record()) == [3]
 
 
 async def test_a_long_verification_holds_up_no_other_group(follower, autojump_clock):

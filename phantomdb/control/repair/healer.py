@@ -211,7 +211,7 @@ class Healer:
         if not await self.disputed.verify_sender(status, sender):
             return
         async with self._turn:
-            await self.disputed.check_hindrance(sender)
+            await self.disputed.check_hindrance(status)
             # The claim names no source, or two rejected replicas would refuse each other.
             await self._claim({}, rejected=[status.id])
             now = self._node.find_group(status.id)

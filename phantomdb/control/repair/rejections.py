@@ -23,6 +23,8 @@ COMMIT_S = 10.0
 COMMIT_LOOK_S = 0.02
 #: A disputed replica that passes no barrier for this long may have been rejected.
 BARRIER_S = 3.0
+#: How long the verification of a sender's files holds, while another replica has the claim.
+VERIFIED_S = 30.0
 
 
 async def reject(node: Node, group: int, absent: list[int]) -> bool:
@@ -59,6 +61,8 @@ class DisputedReplicas:
         self._stored = stored
         #: Returns whether a linked peer's release has the procedures of repairs.
         self.reads_calls: Callable[[int], bool] = lambda _: True
+        #: By group: the sender and term whose files were verified, and until when that holds.
+        self._verified: dict[int, tuple[tuple[int, int], float]] = {}
         for group in stored.record.disputed:
             self._suspect(int(group))
 
@@ -121,31 +125,50 @@ class DisputedReplicas:
 
         Returns whether its replacement is a repair, since it has missed the end of a dispute.
         """
-        group, name = status.id, self._peers.name_of(sender)
+        group = status.id
         is_disputed = str(group) in self._stored.record.disputed
         if is_disputed and not await self._has_ended(status):
             raise Refused(DISPUTED)
-        if not (is_disputed or status.applied):
+        # An empty replica has nothing to lose, and none is rejected beside an older release.
+        if not (is_disputed or (status.applied and self.reads_calls(sender))):
             return False
         is_repair = group in self._watched()
         if is_repair:
             if sender != status.leader:
                 raise Refused("the group has no reachable leader")
-            await self.check_hindrance(sender)
+            await self.check_hindrance(status)
         elif not await self._was_disputed(status, sender):
             return False
+        await self._check_copy(status, sender)
+        return is_repair
 
-        if group in self._roster.member(sender).damaged_groups:
+    async def _check_copy(self, status: GroupStatus, sender: int) -> None:
+        """Raise `PhantomError` unless a sender has a whole copy that is not in dispute."""
+        group, name, seen = status.id, self._peers.name_of(sender), self._roster.member(sender)
+        leads = sender == status.leader
+        if not leads and (
+            sender not in status.membership.nodes
+            or any(await self._peers.call(sender, "progress", group))
+        ):
+            raise Refused(f"{name} has no whole copy")
+        # A suspect leader may need this replica for the barrier that clears it.
+        if group in seen.damaged_groups and not (leads and group in seen.suspect_groups):
             raise Refused(f"the copy on {name} is damaged too")
         [newer_dispute] = await self._peers.call(sender, "dispute", group)
         if newer_dispute:
             raise Refused(DISPUTED)
-        await verify_files(self._peers, sender, [group])
-        return is_repair
 
-    async def check_hindrance(self, leader: int) -> None:
+        source, until = self._verified.get(group, (None, 0.0))
+        if source != (sender, status.term) or trio.current_time() >= until:
+            await verify_files(self._peers, sender, [group])
+            self._verified[group] = (sender, status.term), trio.current_time() + VERIFIED_S
+
+    async def check_hindrance(self, status: GroupStatus) -> None:
         """Raise `Refused` if no repair may begin. A rejected replica's own settings may be old."""
-        [hindrance] = await self._peers.call(leader, "hindrance")
+        others = [it for it in status.voters if it != self._node.id and self._peers.reaches(it)]
+        if 2 * len(others) <= len(status.voters):
+            return  # Without this replica the group commits nothing, not even the end of a pause.
+        [hindrance] = await self._peers.call(status.leader, "hindrance")
         if hindrance:
             raise Refused(hindrance)
 
@@ -153,6 +176,10 @@ class DisputedReplicas:
         """Ask the members, since a witness may have stopped before it recorded the dispute."""
         asked = {sender, *filter(self._peers.reaches, status.membership.nodes)}
         answers, errors = await self._peers.call_all(asked, "was_disputed", status.id)
-        if sender in errors and self.reads_calls(sender):
+        if sender in errors:
             raise errors[sender]
-        return any(was_disputed for [was_disputed] in answers.values())
+        judged_at = self._stored.record.judged_at
+        if any(was_disputed for [was_disputed] in answers.values()):
+            # The member that knows of it may be away at the next attempt.
+            judged_at.setdefault(str(status.id), 0)
+        return str(status.id) in judged_at
