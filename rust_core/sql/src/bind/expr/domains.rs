@@ -111,8 +111,13 @@ fn may_convert(routine: &Routine) -> bool {
 }
 
 /// Whether a routine may call one that converts values to the domains of its arguments.
-pub(in crate::bind) fn reaches_conversion(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
+fn reaches_conversion(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
     reaches(catalog, routine, |it| it.is_polymorphic() && may_convert(it))
+}
+
+/// Whether the domains of NEW and OLD may matter to a trigger's function. Only the interpreter knows them.
+pub(in crate::bind) fn matter_to_trigger(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
+    may_ask_for_type(&routine.source) || reaches_conversion(catalog, routine)
 }
 
 /// Whether a cast to a domain can change a value, and not only refuse it.

@@ -6,9 +6,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Command, Expr, ExprKind, Insert, Query};
-use phantom_query::catalog::{
-    CatalogSnapshot, Firing as Enabled, Formula, Table, Timing, Trigger, may_ask_for_type,
-};
+use phantom_query::catalog::{CatalogSnapshot, Firing as Enabled, Formula, Table, Timing, Trigger};
 use phantom_types::TypeId;
 
 use super::cascades::{add_cascades, late_checks};
@@ -16,6 +14,7 @@ use super::inline::{Symbolic, either, is_repeatable};
 use super::pure::pure_trigger;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
+use crate::bind::expr::domains::matter_to_trigger;
 use crate::bind::expr::fold::fold_query;
 use crate::bind::stored::constants::bind_stored;
 use crate::bind::stored::generation;
@@ -308,14 +307,9 @@ impl Binder<'_> {
         // Run each trigger symbolically, on the NEW that the previous one returned.
         let (given, mut new) = (row(NEW), row(NEW));
         for firing in watched.before_rows() {
-            firing
-                .callee
-                .routine()
-                .filter(|it| it.settings.is_empty() && !may_ask_for_type(&it.source))
-                .filter(|it| {
-                    watched.table.columns.iter().all(|it| it.domain.is_none())
-                        || !crate::bind::expr::domains::reaches_conversion(self.context.catalog, it)
-                })?;
+            firing.callee.routine().filter(|it| {
+                it.settings.is_empty() && !matter_to_trigger(self.context.catalog, it)
+            })?;
             let values = self.try_inlining(&firing.callee, |binder, loaded| {
                 let mut body = Symbolic::new(loaded);
                 for (slot, variable) in loaded.program.variables.iter().enumerate() {

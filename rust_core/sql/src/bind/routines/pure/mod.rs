@@ -18,6 +18,7 @@ use super::inline::{always_evaluates, expression_of, is_repeatable, may_fail, ne
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
 use crate::bind::calls::builtin::call_by_name;
+use crate::bind::expr::domains::matter_to_trigger;
 use crate::bind::expr::{collation, fold, is_null_test};
 use crate::bind::{Binder, Context};
 use crate::routine::program::{Op, Over, Query, Raise, Sql, Target};
@@ -272,12 +273,11 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             Some(_) if !rows.contains(&Some(slot)) => Err(not_pure()),
             _ => Ok(None),
         };
-        // Only the interpreter knows the domains of a trigger's fields.
         if rows[1].is_some()
             && loaded
                 .callee
                 .routine()
-                .is_some_and(|it| phantom_query::catalog::may_ask_for_type(&it.source))
+                .is_some_and(|it| matter_to_trigger(binder.context.catalog, it))
         {
             return Err(not_pure());
         }
