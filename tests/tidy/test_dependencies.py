@@ -49,6 +49,8 @@ OPTIONAL = {"licence_exception", "named_in", "why_several", "released"}
 USES = {"run", "client", "kubernetes", "s3", "test", "bench", "lint", "build", "data"}
 #: Module names that differ from their package's name.
 MODULES = {
+    "haystack": "haystack-ai",
+    "haystack_integrations": "elasticsearch-haystack",
     "_pytest": "pytest",
     "xdist": "pytest-xdist",
     "md5": "md-5",

@@ -123,15 +123,7 @@ class Parts:
         self.configured = Configured(node)
         self.switcher = Switcher(node, roster, self.configured)
         self.event_history = EventHistory(node, roster)
-        survey = Survey(
-            node,
-            self.membership,
-            self._reports,
-            roster,
-            self.configured,
-            links=self.links,
-            balance_after_s=settings.balance_after_s,
-        )
+        survey = self._make_survey(settings)
         self.shards = ShardServices(survey, roster, self._publish)
         self._primary_region = PrimaryRegion(survey, self.switcher)
         stopping.transfer_targets = self._transfer_targets
@@ -157,6 +149,17 @@ class Parts:
         self._activity = activity.Peers(node, partial(self.links.reading, RECOVERY))
         self.sessions = Sessions(self._activity)
         self._make_logical_replication(listening, survey)
+
+    def _make_survey(self, settings: NodeSettings) -> Survey:
+        return Survey(
+            self.node,
+            self.membership,
+            self._reports,
+            self.roster,
+            self.configured,
+            links=self.links,
+            balance_after_s=settings.balance_after_s,
+        )
 
     def _make_logical_replication(self, listening: Listening, survey: Survey) -> None:
         store = SubscriptionStore(self.node)

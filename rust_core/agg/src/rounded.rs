@@ -9,7 +9,6 @@ use phantom_types::{Column, Datum, Selection, TypeId, ValueRef};
 
 use crate::registry::{Function, Regression, Spread};
 use crate::regression::Moments;
-use crate::states::Groups;
 use crate::sums::out_of_range;
 
 /// The state of one group.
@@ -97,7 +96,7 @@ impl Rounded {
     pub fn accumulate(
         states: &mut [Self],
         function: Function,
-        groups: Groups<'_>,
+        group_at: impl Fn(usize) -> usize,
         arguments: &[Column],
         selection: Selection<'_>,
     ) -> Result<usize> {
@@ -107,7 +106,7 @@ impl Rounded {
                 continue;
             }
             let value = arguments[0].value(row);
-            match &mut states[groups.at(at)] {
+            match &mut states[group_at(at)] {
                 Self::Sum(sum) => *sum = Some(sum_of(*sum, value)?),
                 Self::Series(series) => {
                     let deviation = series.advance(float_of(value))?;

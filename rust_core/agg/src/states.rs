@@ -188,7 +188,8 @@ impl States {
             return self.list(groups, arguments, selection, format);
         }
         if let Vectors::Rounded(_, states) = &mut self.vectors {
-            self.heap_bytes += Rounded::accumulate(states, function, groups, arguments, selection)?;
+            self.heap_bytes +=
+                Rounded::accumulate(states, function, |at| groups.at(at), arguments, selection)?;
             return Ok(());
         }
         if let Vectors::Dimensions(states) = &mut self.vectors {

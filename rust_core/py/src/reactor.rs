@@ -222,7 +222,7 @@ impl Reactor {
     }
 
     fn leader_loads(&self, token: u64) {
-        self.say(Command::LeaderLoads(token));
+        self.say(Command::Loads(token));
     }
 
     fn statement_statistics(&self, token: u64, resets: bool) {

@@ -309,7 +309,7 @@ fn random_transactions_always_make_progress() {
                     LockOutcome::Held => {}
                     LockOutcome::Waits => {
                         assert!(must_wait, "seed {seed}: nobody had it");
-                        if owner % OWNERS == 0 {
+                        if owner.is_multiple_of(OWNERS) {
                             locks.let_give_way(request, mark);
                         }
                         waits += 1;

@@ -130,9 +130,7 @@ impl Connections {
                 self.events.push_back(Event::Ended(token, counters));
             }
             Command::Churn(token, all) => self.events.push_back(bytes(token, &core.churn(all))),
-            Command::LeaderLoads(token) => {
-                self.events.push_back(bytes(token, &core.leader_loads()))
-            }
+            Command::Loads(token) => self.events.push_back(bytes(token, &core.leader_loads())),
             Command::ShardSizes(token) => self.events.push_back(bytes(token, &core.shard_sizes())),
             Command::DistributedTables(token) => {
                 let tables = control::encode_bytes(&core.distributed_tables());

@@ -158,7 +158,7 @@ pub enum Command {
     /// Lists the estimated size of each shard.
     ShardSizes(u64),
     /// Asks for the counts of work of the groups that this node leads.
-    LeaderLoads(u64),
+    Loads(u64),
     /// Asks for this node's statement statistics: a token, and whether to reset them first.
     StatementStatistics(u64, bool),
     /// Founds this node's replica of a shard group whose voters are the cluster's founders.

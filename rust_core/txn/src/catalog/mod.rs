@@ -379,7 +379,7 @@ impl Catalog {
         for set in self.sets().into_iter().filter(|set| *set > FIRST_SET) {
             match self.load_shard(&reader, set) {
                 Err(error) if is_only_voter(group_of_set(set)) => {
-                    self.lose_shard(engine, set, error)?
+                    self.lose_shard(engine, set, error)?;
                 }
                 loaded => loaded?,
             }

@@ -34,7 +34,7 @@ impl Load {
             leader.read_gate.as_ref().map_or(0, |it| it.reads.load(Ordering::Relaxed));
         let keys = leader.load.keys.0.load(Ordering::Relaxed);
         Some([
-            leader.group.0.into(),
+            leader.group.0,
             leader.term?.0,
             leader.load.requests + under_lease,
             keys + under_lease,

@@ -457,7 +457,7 @@ impl Sessions {
                 replication::on_relayed(self, services, id, outcome, snapshot.as_deref());
             }
             Answer::Positions(end, rows) => {
-                replication::on_positions(self, services, id, end, rows)
+                replication::on_positions(self, services, id, end, rows);
             }
             Answer::Compiled(program) => self.resume(id, Outcome::Compiled(program)),
             // No statement runs while a DO is compiled, or during a replication command.

@@ -110,7 +110,7 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
             bound.names = take_granted(binder, grant)?;
         }
         Node::CreatePublicationStmt(it) => {
-            bound.names = take_published(binder, &mut it.pubobjects)?
+            bound.names = take_published(binder, &mut it.pubobjects)?;
         }
         Node::AlterPublicationStmt(it) => bound.names = take_published(binder, &mut it.pubobjects)?,
         Node::CommentStmt(it) => bound.names.extend(commented_relation(binder, it)?),
