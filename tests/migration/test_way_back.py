@@ -75,3 +75,16 @@ def test_a_way_back_is_checked_first_and_can_be_abandoned(pair):
     pair.command("finish", "--keep-way-back")
     assert "way back is ended" in pair.command("abandon")
     assert_dismantled(pair)
+
+
+def test_status_lists_the_tables_that_the_source_does_not_follow(pair, node):
+    run(pair.source, "CREATE TABLE t (k int PRIMARY KEY) PARTITION BY LIST (k)")
+    run(pair.source, "CREATE TABLE early PARTITION OF t FOR VALUES IN (1)")
+    pair.start()
+    pair.command("finish", "--keep-way-back")
+    run(pair.target, "CREATE TABLE later (n int); CREATE TABLE rest PARTITION OF t DEFAULT")
+    active = "SELECT active FROM pg_replication_slots"
+    wait_until(node, "the source follows", lambda: run(pair.target, active) == [(True,)])
+    listed = {it["object"] for it in pair.command("status", "--json")["findings"]}
+    pair.command("abandon")
+    assert listed == {"table public.later", "table public.rest"}

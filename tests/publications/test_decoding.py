@@ -79,14 +79,17 @@ SCRIPTS = {
         INSERT INTO t VALUES (1)
         ALTER PUBLICATION p ADD TABLE t
         INSERT INTO t VALUES (2); INSERT INTO a.u VALUES (2)
-        ALTER PUBLICATION p SET (publish = 'delete')
-        INSERT INTO t VALUES (3); DELETE FROM t WHERE k = 1
+        ALTER PUBLICATION p SET (publish = 'insert, update, delete')
+        DELETE FROM t WHERE k = 1; INSERT INTO t VALUES (3)
         TRUNCATE t
-        ALTER PUBLICATION p SET TABLES IN SCHEMA a; ALTER PUBLICATION p SET (publish = 'insert')
+        ALTER PUBLICATION p SET TABLES IN SCHEMA a
         DROP PUBLICATION other
         INSERT INTO t VALUES (4); INSERT INTO a.u VALUES (4)
         ALTER TABLE t SET SCHEMA a
         INSERT INTO a.t VALUES (5)
+        ALTER PUBLICATION p SET (publish = 'truncate')
+        INSERT INTO a.t VALUES (6)
+        TRUNCATE a.t
         """,
     ),
     "types": (
@@ -274,14 +277,15 @@ def test_messages_may_outgrow_a_write_buffer_and_are_sent_only_on_request(databa
 
 
 @pytest.mark.slow
-def test_a_truncate_that_began_before_the_first_publication_is_not_lost(database, db):
+@pytest.mark.parametrize("then", ["", "ALTER TABLE t ADD n int"])
+def test_a_truncate_that_began_before_the_first_publication_is_not_lost(database, db, then):
     db.execute(f"{TABLE}; INSERT INTO t VALUES (1)")
     with database.begun() as early:
-        early.execute("TRUNCATE t")
+        early.execute(f"TRUNCATE t; {then}")
         db.execute(ALL)
         db.execute(CREATE_SLOT)
     with Stream(database) as stream:
-        assert stream.changes() == [("DELETE", "t", "1,~", None)]
+        assert stream.changes() == [("TRUNCATE", ["t"], False, False)]
 
 
 @pytest.mark.slow

@@ -314,3 +314,45 @@ def test_messages_are_removed_without_any_slot(tmp_path):
             return not stored(node, LOGICAL_MESSAGES)
 
         wait_until(node, "the message is gone", is_empty, seconds=300)
+
+
+@pytest.mark.parametrize("actions", ["insert", "update, truncate", "insert, delete"])
+def test_publishing_only_some_kinds_of_row_changes_is_refused(db, actions):
+    db.execute(SCHEMA)
+    for statement in ("CREATE PUBLICATION q WITH", "ALTER PUBLICATION p SET"):
+        with pytest.raises(errors.FeatureNotSupported, match="only some of insert"):
+            db.execute(f"{statement} (publish = '{actions}')")
+
+
+@pytest.mark.slow
+def test_the_address_of_a_consumer_is_not_shown(database, db):
+    publish(db)
+    with Stream(database):
+        shown = db.execute("SELECT client_addr, client_port FROM pg_stat_replication")
+        assert shown.fetchall() == [(None, None)]
+
+
+@pytest.mark.slow
+def test_a_row_with_too_much_text_loses_only_the_slots_of_its_database(database, db, node):
+    publish(db)
+    with fresh_database(node.pg.port, "beside") as other, other.connect() as beside:
+        beside.execute("CREATE TABLE huge (v numeric[]); CREATE PUBLICATION p FOR TABLE huge")
+        beside.execute(CREATE_SLOT.replace("'s'", "'beside'"))
+        beside.execute("INSERT INTO huge SELECT array_agg(1e100000) FROM generate_series(1, 3500)")
+        db.execute(FILL.format(1, 1))
+        wait_until(node, "the loss", lambda: slot(db, "beside").wal_status == "lost", seconds=200)
+        with pytest.raises(psycopg.Error, match='a row of table "huge" cannot be sent'):
+            Stream(other, name="beside")
+        assert keys(database) == [1]
+
+
+@pytest.mark.slow
+def test_the_position_rises_across_a_time_without_slots(database, db):
+    publish(db)
+    drop = "SELECT pg_drop_replication_slot('s')"
+    lsns = [end_lsn(db)]
+    for statement in (FILL.format(1, 1), drop, FILL.format(2, 2), CREATE_SLOT, FILL.format(3, 3)):
+        db.execute(statement)
+        lsns.append(end_lsn(db))
+    assert lsns == sorted(set(lsns))
+    assert keys(database) == [3]

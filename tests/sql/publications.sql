@@ -7,9 +7,9 @@ CREATE TABLE pub.root (k int) PARTITION BY LIST (k)
 CREATE TABLE pub.leaf PARTITION OF pub.root DEFAULT
 CREATE VIEW pub.listed AS SELECT pubname, schemaname, tablename, attnames, rowfilter FROM pg_publication_tables WHERE schemaname = 'pub' ORDER BY 1, 3
 CREATE PUBLICATION a FOR TABLE pub.keyed, pub.root, pub.keyed
-CREATE PUBLICATION b FOR TABLE ONLY pub.keyed, pub.root, pub.leaf WITH (publish_via_partition_root, publish = insert)
+CREATE PUBLICATION b FOR TABLE ONLY pub.keyed, pub.root, pub.leaf WITH (publish_via_partition_root, publish = truncate)
 CREATE PUBLICATION c FOR TABLES IN SCHEMA pub WITH (publish = '')
-CREATE PUBLICATION d FOR ALL TABLES WITH (publish = 'Truncate, insert', publish_via_partition_root = on)
+CREATE PUBLICATION d FOR ALL TABLES WITH (publish = 'Truncate, truncate', publish_via_partition_root = on)
 TABLE pub.listed
 SELECT pubname, pubowner, puballtables, pubinsert, pubupdate, pubdelete, pubtruncate, pubviaroot FROM pg_publication ORDER BY 1
 SELECT pubname, prrelid::regclass::text, prattrs FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid ORDER BY 1, 2
@@ -31,7 +31,7 @@ ALTER PUBLICATION c ADD TABLES IN SCHEMA pub
 ALTER PUBLICATION a DROP TABLES IN SCHEMA pub
 ALTER PUBLICATION d ADD TABLE pub.keyless
 ALTER PUBLICATION a RENAME TO b
-ALTER PUBLICATION missing SET (publish = 'insert')
+ALTER PUBLICATION missing SET (publish = 'insert, update, delete')
 -- Only a published UPDATE or DELETE needs an identity.
 UPDATE pub.keyless SET n = 1
 ALTER PUBLICATION a ADD TABLE pub.keyless
@@ -63,7 +63,7 @@ CREATE ROLE publisher
 ALTER PUBLICATION a OWNER TO publisher
 DROP ROLE publisher
 SET ROLE publisher
-ALTER PUBLICATION a SET (publish = 'insert')
+ALTER PUBLICATION a SET (publish = 'insert, update, delete')
 ALTER PUBLICATION a ADD TABLES IN SCHEMA public
 DROP PUBLICATION b
 RESET ROLE

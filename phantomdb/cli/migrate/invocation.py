@@ -17,7 +17,7 @@ from phantomdb.cli.output import TerminalOutput
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.extraction.scratch import serving
 from phantomdb.tools.extraction.transfer import check_name
-from phantomdb.tools.migration import finishing, readiness, record, starting
+from phantomdb.tools.migration import finishing, readiness, record, returning, starting
 from phantomdb.tools.migration.endpoints import Endpoint, route_at, server_at, source_at
 from phantomdb.tools.migration.findings import Blocked, Finding, has_refusal
 from phantomdb.tools.migration.roles import INITIAL
@@ -119,6 +119,8 @@ class Invocation:
 
     def _status(self, source: Endpoint, target: Endpoint) -> None:
         status = starting.status(source, target)
+        if status.state in ("reversed", "stalled"):
+            self._report(returning.unstreamed(source, target, record.require(target, None)))
         self._show(status, target)
         if status.remedy or status.state in ("retrying", "stalled"):
             sys.exit(1)

@@ -9,7 +9,7 @@ import logging
 import math
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 import trio
 
@@ -19,6 +19,7 @@ from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.troubles import Troubles
 from phantomdb.base.world import Random
 from phantomdb.control.catalog import keys
+from phantomdb.control.catalog.alter import Truncate
 from phantomdb.control.catalog.decisions import Change, Decision
 from phantomdb.control.catalog.descriptors import Index, Table, decode_any
 from phantomdb.control.catalog.roles.descriptor import Database
@@ -75,6 +76,9 @@ class Migration:
 
     def decide(self, change: Change, numbers: Sequence[int]) -> Decision:
         """Decide any schema change of this node's sessions. Raises as the change does."""
+        if isinstance(change, Truncate) and self._has_feature(LEVEL_1):
+            # The first publication may be created before this transaction commits.
+            change = replace(change, has_publications=True)
         decision = self._rebuilder.substitute(change).decide(numbers)
         built = [*numbers, *change.indexes] if isinstance(change, Reindex) else numbers
         # Until then, an older leader may compute the entries of a new index.

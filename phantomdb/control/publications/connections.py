@@ -20,8 +20,9 @@ from phantomdb.logical.pgoutput import EPOCH_S, format_lsn
 _QUERY, _COPY_DATA = b"Qd"
 #: The least interval between two writes of a stream's position.
 _SAVE_S = 0.25
+#: Every role can read these columns in `pg_stat_replication`, so the address is left out.
 _CLIENT = """
-    SELECT usesysid, usename, application_name, client_addr, client_port, backend_start::text
+    SELECT usesysid, usename, application_name, backend_start::text
     FROM pg_catalog.pg_stat_activity WHERE pid = $1
 """
 

@@ -67,7 +67,8 @@ class Holder:
             slot = await self.change(slot, lambda it: replace(it, is_temporary=is_temporary))
         finally:
             if not (is_temporary and slot.confirmed_lsn):
-                await self.release(name)
+                with trio.move_on_after(RELEASE_S, shield=True):
+                    await self.release(name)
         return slot
 
     async def acquire(self, name: str, patience_s: float = RELEASE_S) -> Slot:

@@ -19,8 +19,10 @@ from phantomdb.base.errors import Conflict, PhantomError, by_sqlstate
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.oids import FIRST_USER_OID
 from phantomdb.control.catalog.decisions import UndefinedObject
+from phantomdb.control.catalog.descriptors import decode_any
 from phantomdb.control.catalog.holds import HEAD
 from phantomdb.control.catalog.keys import HOLDS, LOGICAL_MESSAGES
+from phantomdb.control.publications.decoding.source import PAGE_BYTES_MIN
 from phantomdb.control.publications.journal import (
     SNAPSHOT_HOLD,
     SNAPSHOT_TTL_S,
@@ -52,10 +54,20 @@ _PAGE_BYTES = 256 << 10
 _WRITE_BYTES = 512 << 10
 _TRIM_CHUNKS = 500
 _SNAPSHOT_TOO_OLD = "72000"
+_TOO_MUCH_TEXT = "54000"
+_DAMAGED = "XX001"
 _TYPE_NAMES = """
     SELECT t.oid, n.nspname, t.typname FROM pg_catalog.pg_type t
     JOIN pg_catalog.pg_namespace n ON n.oid = t.typnamespace WHERE t.oid < $1
 """
+
+
+class _Unprintable(PhantomError):
+    """A change has no text, however often it is tried."""
+
+    def __init__(self, database: int, message: str) -> None:
+        super().__init__(message)
+        self.database = database
 
 
 class Rounds:
@@ -90,11 +102,18 @@ class Rounds:
         upto, wall_us = await self._changes.now()
         if upto <= self._mark:
             return False
-        self._next = (head.end_chunk, head.end_lsn)
+        lsn = head.end_lsn if started else self._service.journal.idle_lsn(head)
+        self._next = (head.end_chunk, lsn)
         try:
             transactions = (
                 await self._decode(started, upto, wall_us) if started else head.transactions
             )
+        except _Unprintable as error:
+            await self._write(self._head, [])  # This fences a former decoder.
+            for slot in started:
+                if slot.database == error.database:
+                    await self._lose(slot, error.message)
+            raise
         except PhantomError as error:
             if error.sqlstate == _SNAPSHOT_TOO_OLD:
                 # This fails if the window is gone only because another decoder has passed it.
@@ -218,12 +237,23 @@ class Rounds:
                 raise result
         return results
 
-    async def _read(self, keys: list[Any], after: int | None, upto: int) -> object:
-        page = await self._changes.read(KeyRange(*keys), after, upto, _PAGE_BYTES, for_text=True)
+    async def _read(self, keys: list[Any], after: int | None, upto: int, size_bytes: int) -> object:
+        page = await self._changes.read(KeyRange(*keys), after, upto, size_bytes, for_text=True)
         return bytes(page.versions), page.rest and astuple(page.rest)
 
-    async def _text(self, database: int, table: bytes, types: list[bytes], rows: bytes) -> bytes:
-        return await self._changes.text(database, table, Page(rows, None), types)
+    async def _text(
+        self, database: int, table: bytes, types: list[bytes], rows: bytes, size_bytes: int
+    ) -> bytes | None:
+        """Return a page as JSON, or `None` if the child must read a smaller one."""
+        try:
+            return await self._changes.text(database, table, Page(rows, None), types)
+        except PhantomError as error:
+            if error.sqlstate == _TOO_MUCH_TEXT and size_bytes > PAGE_BYTES_MIN:
+                return None
+            if error.sqlstate in (_TOO_MUCH_TEXT, _DAMAGED):
+                why = f'a row of table "{decode_any(table).name}" cannot be sent: {error.message}'
+                raise _Unprintable(database, why) from error
+            raise
 
     async def _append(self, data: bytes, restart_lsn: int) -> None:
         number, lsn = self._next

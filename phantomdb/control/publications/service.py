@@ -119,14 +119,22 @@ class SlotService:
                 session, wanted.event, PhantomError("logical replication failed")
             )
 
-    async def _show_positions(self, session: int, wanted: PositionsWanted) -> None:
-        if self.slots.may_exist:
-            await self.slots.read()
-        else:
+    async def _refresh(self) -> None:
+        """Read the slots, and without any, the end that former ones have left."""
+        if not await self.slots.read():
             with trio.move_on_after(_NO_QUORUM_S), suppress(PhantomError):
-                await self.slots.read()
+                await self.journal.follow()
+
+    async def _show_positions(self, session: int, wanted: PositionsWanted) -> None:
+        if self.slots.needs_read:
+            await self._refresh()
+        elif self.survey.membership.has_feature(LEVEL_1):
+            with trio.move_on_after(_NO_QUORUM_S), suppress(PhantomError):
+                await self._refresh()
         if not (slots := self.slots.known):
-            self.node.answer_positions(session, wanted.event, None, [])
+            head = self.journal.head
+            end = self.journal.idle_lsn(head) if head.version else None
+            self.node.answer_positions(session, wanted.event, end, [])
             return
 
         if wanted.needs_end and any(not it.loss for it in slots):
@@ -134,6 +142,8 @@ class SlotService:
             await self.node.barrier(ROWS_GROUP)  # A replica claims to have replayed this much.
         else:
             head = await self.journal.read()
+        if not any(it.confirmed_lsn and not it.loss for it in slots):
+            slots = await self.slots.read()  # One may have started before that head.
         with await self.node.connect() as db:
             names = dict((await db.execute("SELECT oid, datname FROM pg_catalog.pg_database")).rows)
         rows = []
@@ -141,7 +151,9 @@ class SlotService:
             slot = replace(stored, database_name=names.get(stored.database, stored.database_name))
             own = views.view_rows(slot, head, self.limit_bytes(), self.node.hlc())
             rows += [[None if it is None else str(it) for it in row] for row in own]
-        self.node.answer_positions(session, wanted.event, head.end_lsn, rows)
+        is_read = any(it.confirmed_lsn or it.key in head.starting for it in slots if not it.loss)
+        end = head.end_lsn if is_read else self.journal.idle_lsn(head)
+        self.node.answer_positions(session, wanted.event, end, rows)
 
     async def _holder(self, database: str, role: str, pid: int | None) -> Holder:
         if not self.survey.membership.has_feature(LEVEL_1):

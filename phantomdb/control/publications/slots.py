@@ -87,9 +87,12 @@ class Slots:
         self.known: list[Slot] = []
 
     @property
-    def may_exist(self) -> bool:
-        """False once this node has read the rows and found none."""
-        return self._applied is None or bool(self.known)
+    def needs_read(self) -> bool:
+        """Whether this node knows of slots, or has not looked yet and has a leader to ask."""
+        if self.known:
+            return True
+        group = self._node.find_group(SYSTEM_GROUP)
+        return self._applied is None and group is not None and bool(group.leader)
 
     async def follow(self) -> None:
         """Refresh `known` if the system group has changed."""

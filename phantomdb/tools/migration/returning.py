@@ -59,6 +59,16 @@ def _tables(source: Endpoint, target: Endpoint, move: Move) -> list[Table]:
     ]
 
 
+def unstreamed(source: Endpoint, target: Endpoint, move: Move) -> list[Finding]:
+    """Return a finding for each table or partition that the source does not follow."""
+    published = target.retried(lambda: stream.published(target, move.back_name))
+    return [
+        differs(f"table {it.name}", "it is not streamed, so only migrate back copies it")
+        for it in _tables(source, target, move)
+        if it.oid not in published
+    ]
+
+
 def _obstacle(source: Endpoint, table: Table) -> str:
     """Return why the source cannot apply a table's changes, if so."""
     if not source.run(inventory.KIND, table.name):

@@ -35,6 +35,7 @@ from phantomdb.control.catalog.statements.syntax import (
 )
 
 _ACTIONS = {"insert": "I", "update": "U", "delete": "D", "truncate": "T"}
+_ROW_ACTIONS = {"insert", "update", "delete"}
 #: For a table and for a schema: the errors of adding it twice, and of dropping an absent one.
 _TABLE_ERRORS = (
     'relation "{}" is already member of publication "{}"',
@@ -112,6 +113,10 @@ def _with_options(publication: Publication, options: Sequence[DefElem]) -> Publi
                 raise InvalidSyntax(
                     f'unrecognized value for publication option "publish": "{unknown[0]}"'
                 )
+            # A net change may be of another kind than the statements that have made it.
+            if set(named) & _ROW_ACTIONS not in (set(), _ROW_ACTIONS):
+                hint = "Publish all three, and filter at the consumer."
+                raise unsupported("publishing only some of insert, update and delete", hint=hint)
             actions = "".join(initial for name, initial in _ACTIONS.items() if name in named)
             publication = replace(publication, actions=actions)
         elif option.defname == "publish_via_partition_root":

@@ -13,6 +13,9 @@ from phantomdb.core.changes import KeyRange, Page
 #: Makes some calls of one name at once, and returns their results.
 Call = Callable[[str, list[Any]], list[Any]]
 _GROUPS_AT_ONCE = 16
+_PAGE_BYTES = 256 << 10
+#: A page of this size has a single change.
+PAGE_BYTES_MIN = 1
 
 
 class Source:
@@ -29,7 +32,7 @@ class Source:
         """Yield the commits of a system relation, as `Page.commits` does."""
         rest: KeyRange | None = KeyRange.of_system(relation)
         while rest:
-            [page] = self._read([rest], after, upto)
+            [page] = self._read([(rest, _PAGE_BYTES)], after, upto)
             yield from page.commits()
             rest = page.rest
 
@@ -38,7 +41,8 @@ class Source:
     ) -> Iterator[tuple[Published, int, Row | None, Row | None]]:
         """Yield the table, timestamp, old and new row of each change; without `after`, all rows.
 
-        Each group is read as one range, so idle tables cost no requests.
+        Each group is read as one range, so idle tables cost no requests. If a page has too much
+        text, its range is read again from a single change on, with pages that double.
         """
         by_storage = {it.table.storage_id: it for it in tables}
         stored: dict[int, list[int]] = {}
@@ -47,19 +51,22 @@ class Source:
                 stored.setdefault(group, []).append(number)
         self.groups |= stored.keys()
 
-        unread = deque(_span(group, numbers) for group, numbers in stored.items())
+        unread = deque((_span(group, numbers), _PAGE_BYTES) for group, numbers in stored.items())
         while unread:
             ranges = [unread.popleft() for _ in range(min(len(unread), _GROUPS_AT_ONCE))]
-            for page in self._read(ranges, after, upto):
-                if page.rest:
-                    unread.append(_skip_unpublished(page.rest, stored[page.rest.group]))
+            for (keys, size), page in zip(ranges, self._read(ranges, after, upto), strict=True):
                 found = [
                     (by_storage[it], rows) for it, rows in page.by_relation() if it in by_storage
                 ]
-                calls = [(it.database, it.encoded, it.types, rows) for it, rows in found]
-                for (table, _), text in zip(
-                    found, calls and self._call("text", calls), strict=True
-                ):
+                calls = [(it.database, it.encoded, it.types, rows, size) for it, rows in found]
+                texts = self._call("text", calls) if calls else []
+                if None in texts:
+                    unread.append((keys, PAGE_BYTES_MIN))
+                    continue
+                if page.rest:
+                    rest = _skip_unpublished(page.rest, stored[keys.group])
+                    unread.append((rest, min(2 * size, _PAGE_BYTES)))
+                for (table, _), text in zip(found, texts, strict=True):
                     for at, _, old, new in json.loads(text):
                         yield table, int(at), old, new
 
@@ -68,8 +75,8 @@ class Source:
         [rows] = self._call("types", [[database]])
         return {oid: (schema, name) for oid, schema, name in rows}
 
-    def _read(self, ranges: list[KeyRange], after: int | None, upto: int) -> list[Page]:
-        pages = self._call("read", [(astuple(it), after, upto) for it in ranges])
+    def _read(self, ranges: list[tuple[KeyRange, int]], after: int | None, upto: int) -> list[Page]:
+        pages = self._call("read", [(astuple(it), after, upto, size) for it, size in ranges])
         return [Page(versions, rest and KeyRange(*rest)) for versions, rest in pages]
 
 

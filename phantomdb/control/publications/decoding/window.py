@@ -149,7 +149,7 @@ class _Window:
 
 
 def _is_redefined(old: Table, new: Table) -> bool:
-    """Whether a rewrite explains new storage. A TRUNCATE before any publication has no hint."""
+    """Whether a rewrite explains new storage. A TRUNCATE before release level 1 has no hint."""
     parts = attrgetter("columns", "primary_key", "distribution", "colocation")
     return parts(old) != parts(new)
 

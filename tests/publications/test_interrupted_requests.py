@@ -1,0 +1,70 @@
+"""Requests that a scripted node delays or refuses."""
+
+import json
+from unittest.mock import Mock
+
+import pytest
+import trio
+
+from phantomdb.base.errors import NoLeader
+from phantomdb.control.publications.decoding.source import Source
+from phantomdb.control.publications.holder import Holder
+from phantomdb.control.publications.service import SlotService
+from phantomdb.control.publications.slots import Slots
+from phantomdb.core.changes import Page
+from phantomdb.core.session_events import PositionsWanted
+
+
+@pytest.mark.usefixtures("autojump_clock")
+@pytest.mark.parametrize("knows_slots", [False, True])
+async def test_positions_need_a_quorum_only_with_known_slots(knows_slots):
+    async def read_rows(*_):
+        await trio.sleep(10)
+        raise NoLeader("there is no leader")
+
+    node = Mock(read_rows=read_rows, find_group=lambda _: Mock(leader=None))
+    service = SlotService(Mock(node=node))
+    service.slots.known = [Mock()] if knows_slots else []
+    await service.answer(1, PositionsWanted(2, needs_end=True))
+    assert node.fail_session.called == knows_slots
+    assert node.answer_positions.called != knows_slots
+
+
+@pytest.mark.usefixtures("autojump_clock")
+async def test_a_cancelled_creation_frees_the_name_of_its_slot():
+    values = [None]
+
+    async def read_rows(*_):
+        await trio.lowlevel.checkpoint()
+        return [[Mock(value=it, version=1) for it in values[-1:] if it]]
+
+    async def write_rows(_group, writes):
+        await trio.lowlevel.checkpoint()
+        values.extend(it.value for it in writes)
+        return 1
+
+    node = Mock(read_rows=read_rows, write_rows=write_rows, cluster=1, hlc=lambda: 1)
+    holder = Holder(node, Slots(node), Mock(), "holder", 1, 5, "postgres")
+    with trio.move_on_after(1):
+        await holder.create("s", is_temporary=False, has_snapshot=False)
+    assert any(values)
+    assert await holder.slots.read() == []
+
+
+def test_a_page_with_too_much_text_is_read_again_in_parts(monkeypatch):
+    """Each byte stands for a change, and a page with more than four has too much text."""
+    stored = bytes(range(30))
+
+    def read(keys, _after, _upto, size):
+        start = keys[3] or 0
+        end = start + size
+        return stored[start:end], (*keys[:3], end) if end < len(stored) else None
+
+    def text(_database, _table, _types, rows, _size):
+        return None if len(rows) > 4 else json.dumps([[it, None, None, []] for it in rows])
+
+    monkeypatch.setattr(Page, "by_relation", lambda page: [(100, page.versions)])
+    handlers = {"read": read, "text": text}
+    source = Source(lambda name, calls: [handlers[name](*it) for it in calls])
+    table = Mock(table=Mock(storage_id=100, groups=[2]))
+    assert [at for _, at, _, _ in source.changes([table], 0, 99)] == list(stored)
