@@ -14,9 +14,8 @@ from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.descriptors import Table, decode_any
 from phantomdb.control.catalog.keys import TABLES
 from phantomdb.core import Node
-from phantomdb.core.changes import Changes, KeyRange, Page
+from phantomdb.core.changes import COUNTER_BITS, Changes, KeyRange, Page
 from phantomdb.core.pacing import Pacer
-from phantomdb.server.admin.changes.timestamps import COUNTER_BITS
 
 _DESCRIPTORS = KeyRange.of_relation(ROWS_GROUP, TABLES & 0xFFFF_FFFF)
 _CATALOG_PAGE_BYTES = 1 << 20
