@@ -142,18 +142,19 @@ async def test_a_leader_of_an_older_release_is_asked_nothing(follower):
     assert not await replicas.verify_sender(follower.groups[3], 2)
 
 
-@pytest.mark.parametrize(("members", "progress"), [((1, 3), [0, 0]), ((1, 2, 3), [1, 0])])
 async def test_a_node_without_a_copy_is_no_substitute_for_a_damaged_leader(
-    follower, members, progress, autojump_clock
+    follower, autojump_clock
 ):
     del autojump_clock
     record, consent = Record(), follower.answers
     follower.answers = consent | {"files": DAMAGED}
     assert await follower.purged(record) == []
     for group in follower.groups.values():
-        group.leader, group.membership = 3, Mock(nodes=members, voters=members, learners=())
-    follower.answers = consent | {"was_disputed": [False], "progress": progress}
+        group.leader, group.membership = 3, Mock(nodes=(1, 2, 3), voters=(1, 2, 3), learners=())
+    follower.answers = consent | {"was_disputed": [False], "has_copy": [False]}
     assert await follower.purged(record) == []
+    follower.answers["has_copy"] = [True]
+    assert await follower.purged(record) == [3, 4]
 
 
 async def test_maintenance_does_not_delay_a_replica_that_the_majority_needs(
@@ -186,3 +187,13 @@ async def test_a_lost_list_of_tables_is_reported_until_its_replica_is_gone(follo
     del follower.groups[3]
     await healer.look()
     follower.roster.set_damage.assert_called_with([], set(), set())
+
+
+async def test_a_verification_holds_only_until_its_leader_reports_damage(follower):
+    replicas = follower.healer(disputed()).disputed
+    assert await replicas.verify_sender(follower.groups[3], 2)
+    follower.answers["files"] = DAMAGED
+    assert await replicas.verify_sender(follower.groups[3], 2)
+    follower.roster.member = lambda _: Mock(damaged_groups={3}, suspect_groups={3})
+    with pytest.raises(Refused):
+        await replicas.verify_sender(follower.groups[3], 2)

@@ -39,6 +39,13 @@ async def reject(node: Node, group: int, absent: list[int]) -> bool:
     return True
 
 
+async def has_copy(node: Node, group: int) -> list[object]:
+    """Answer whether this node has a replica of a group that needs no snapshot."""
+    await node.look()
+    status = node.find_group(group)
+    return [bool(status and status.applied and not (status.too_far_behind or status.is_installing))]
+
+
 async def _wait_for_commit(node: Node, group: int, term: int, index: int) -> GroupStatus:
     """Wait until this leader has committed an entry of its term, and may change the members."""
     with trio.move_on_after(COMMIT_S):
@@ -146,10 +153,7 @@ class DisputedReplicas:
         """Raise `PhantomError` unless a sender has a whole copy that is not in dispute."""
         group, name, seen = status.id, self._peers.name_of(sender), self._roster.member(sender)
         leads = sender == status.leader
-        if not leads and (
-            sender not in status.membership.nodes
-            or any(await self._peers.call(sender, "progress", group))
-        ):
+        if not leads and await self._peers.call(sender, "has_copy", group) != [True]:
             raise Refused(f"{name} has no whole copy")
         # A suspect leader may need this replica for the barrier that clears it.
         if group in seen.damaged_groups and not (leads and group in seen.suspect_groups):
@@ -159,7 +163,8 @@ class DisputedReplicas:
             raise Refused(DISPUTED)
 
         source, until = self._verified.get(group, (None, 0.0))
-        if source != (sender, status.term) or trio.current_time() >= until:
+        is_recent = source == (sender, status.term) and trio.current_time() < until
+        if not is_recent or group in seen.damaged_groups:
             await verify_files(self._peers, sender, [group])
             self._verified[group] = (sender, status.term), trio.current_time() + VERIFIED_S
 

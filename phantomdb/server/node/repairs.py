@@ -16,7 +16,7 @@ from phantomdb.control.repair.files import Files
 from phantomdb.control.repair.healer import LOOK_S, Healer
 from phantomdb.control.repair.peers import Peers
 from phantomdb.control.repair.record import Record, RecordFile
-from phantomdb.control.repair.rejections import reject
+from phantomdb.control.repair.rejections import has_copy, reject
 from phantomdb.control.repair.rejoins import Rejoins
 from phantomdb.control.repair.scrub import Scrub
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -63,6 +63,7 @@ class RepairServices:
             "digest": partial(local_digest, node),
             "tables": partial(local_tables, node),
             "progress": partial(local_progress, node),
+            "has_copy": partial(has_copy, node),
             "indexes": core.indexes,
             "audit": partial(local_audit, core),
             "dispute": self._faults.dispute_of,
