@@ -56,7 +56,11 @@ CREATE FUNCTION is_set(x anyelement) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 
 
 SELECT copied(b.cost)::text FROM goods a LEFT JOIN goods b ON false
 
-SELECT scaled(cost, NULL)::text FROM goods
+CREATE FUNCTION above_one(anyelement) RETURNS anyelement LANGUAGE sql AS 'SELECT $1 WHERE $1 > 1'
+
+CREATE FUNCTION first_or(a anycompatiblearray, d anycompatible) RETURNS anycompatible LANGUAGE sql AS 'SELECT coalesce(a[1], d)'
+
+SELECT above_one(cost)::text, first_or(ARRAY[1.234], cost)::text FROM goods ORDER BY id
 
 CREATE TABLE sales (id int PRIMARY KEY, cost price CHECK (is_set(cost)), part numeric)
 

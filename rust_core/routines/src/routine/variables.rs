@@ -379,6 +379,11 @@ impl Variables {
         Ok(())
     }
 
+    /// Whether a polymorphic argument has this domain.
+    pub fn has_given_domain(&self, domain: &Expr) -> bool {
+        self.given.iter().any(|(slot, _)| self.loaded.domains.get(slot) == Some(domain))
+    }
+
     /// Casts a value to a domain. An argument that had this domain already is not refused.
     pub fn cast_to_domain(&self, value: Datum, domain: &Expr, cx: &mut Context<'_>) -> Step<Datum> {
         let is_same = |(slot, given): &&(usize, Datum)| {

@@ -15,6 +15,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 use crate::bind::Binder;
 use crate::bind::routines::load::program_of;
 use crate::bind::stored::constants::is_stored;
+use crate::bind::stored::generation;
 use crate::routine::{Callee, Environment, Shape, Source};
 use crate::schema::StepKind;
 
@@ -148,6 +149,14 @@ pub(in crate::bind) fn parameter_domains(
         if is_asked {
             check_type_is_known(binder, value)?;
         }
+        let is_plain_array = |it: &(usize, TypeId, &Expr)| {
+            it.1 == TypeId::ANYCOMPATIBLEARRAY
+                && it.2.ty != TypeId::UNKNOWN
+                && domain_of(binder, it.2) != Some(LOST)
+        };
+        if declared == TypeId::ANYCOMPATIBLE && given.iter().any(is_plain_array) {
+            continue;
+        }
         let family =
             given.iter().filter(|it| is_same_family(it.1, declared) && it.2.ty != TypeId::UNKNOWN);
         let domain = common_domain(binder, family.map(|it| it.2)).filter(|it| *it != LOST);
@@ -162,7 +171,9 @@ pub(in crate::bind) fn parameter_domains(
 
     // Only the interpreter knows these domains, and it cannot run the expressions that a table stores.
     if binder.is_kept() {
-        if !is_stored(binder) && converts && domains.values().any(|it| rounds(catalog, *it)) {
+        let is_new_column =
+            binder.level.no_aggregates_in == Some(generation::CLAUSE) && !is_stored(binder);
+        if is_new_column && converts && domains.values().any(|it| rounds(catalog, *it)) {
             let what = format!(
                 "storing a call of polymorphic function {} on a domain with a precision",
                 routine.name
