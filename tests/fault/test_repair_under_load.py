@@ -125,6 +125,7 @@ def flip_accounts(nodes, node, *, leads):
 
 def flip_in_index(node, folder, text):
     path = file_of(node, f"{folder}/*")
+    wait_until(node, "the file is written", lambda: text in path.read_bytes())
     flip(path, path.read_bytes().index(text))
     return path
 
@@ -176,9 +177,17 @@ def test_transfers_go_on_while_each_kind_of_file_is_damaged_where_it_is_read(tmp
         audit(nodes, books)
 
 
-@pytest.mark.parametrize("fault", ["table", "row", "CURRENT"])
-def test_a_node_that_is_killed_after_each_step_of_its_repair_loses_nothing(tmp_path, fault):
-    steps = {"table": crashing.REPAIR, "row": ["install_chunk"], "CURRENT": crashing.REJOIN}[fault]
+@pytest.mark.parametrize(
+    ("fault", "steps"),
+    [
+        # A purge passes a damaged block of its own rows. Only a lost footer needs the discard.
+        ("table", ["empty", "install_chunk"]),
+        ("footer", ["discard"]),
+        ("row", ["install_chunk"]),
+        ("CURRENT", crashing.REJOIN),
+    ],
+)
+def test_a_node_that_is_killed_after_each_step_of_its_repair_loses_nothing(tmp_path, fault, steps):
     with running(tmp_path, command=crashing.COMMAND) as cluster:
         *others, node = nodes = cluster.nodes
         books = Books()
@@ -193,8 +202,9 @@ def test_a_node_that_is_killed_after_each_step_of_its_repair_loses_nothing(tmp_p
                 node.kill()
                 flip(node.directory / "CURRENT", 20)
                 node.start()
-            elif fault == "table":
-                flip(*needle_of(node))
+            elif fault in ("table", "footer"):
+                path, offset = needle_of(node)
+                flip(path, offset if fault == "table" else path.stat().st_size - 20)
                 verify(others[0], "--only", "files")
             else:
                 damage.plant(node, b"BAD")

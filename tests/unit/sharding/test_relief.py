@@ -5,7 +5,6 @@ from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
-import trio
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -143,8 +142,7 @@ def test_a_new_term_has_no_rate_until_its_second_reading():
     assert rates.report({(3, 2): (0, 0, 10)}, 20).groups == []
 
 
-@pytest.mark.usefixtures("autojump_clock")
-async def test_no_node_is_hot_while_a_load_is_unknown():
+async def test_no_node_is_hot_while_a_load_is_unknown(mock_clock):
     cluster = cluster_of(3, ((1, 2, 3), 0), ((2, 1, 3), 0))
     reports = Mock(groups={group: Mock(led=Mock(term=1)) for group in (2, 3, 4)})
     loads = Loads(Mock(), reports, 300)
@@ -159,7 +157,7 @@ async def test_no_node_is_hot_while_a_load_is_unknown():
     assert not Survey.hot_nodes(survey)
     loads.heard(2, LoadReport([[4, 2, 0, 0, 0]]))
     assert Survey.hot_nodes(survey) == {1}
-    await trio.sleep(60)
+    mock_clock.jump(60)
     assert not Survey.hot_nodes(survey)
 
 

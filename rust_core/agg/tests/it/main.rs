@@ -326,7 +326,7 @@ proptest! {
         let datums: Vec<Datum> = values.iter().copied().map(Datum::Int4).collect();
         let column = Column::from_datums(TypeId::INT4, &datums);
         let rows: Vec<u32> = (0..values.len() as u32).step_by(2).collect();
-        let mut states = in_phase(aggregate(2108).unwrap(), Phase::Final);
+        let mut states = in_phase(aggregate(2108).unwrap(), Phase::Whole);
         states.grow(1);
         let selection = Selection::Rows { rows: &rows, of: values.len() };
         let format = SessionFormat::default();
