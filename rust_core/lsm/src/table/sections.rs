@@ -21,7 +21,7 @@ pub(crate) struct Sections {
 impl Sections {
     pub const ALL: Self = Self { first: 0, last: u64::MAX };
 
-    /// Those of these sections that may have versioned keys in a span.
+    /// Returns the sections that may have versioned keys in a span.
     pub fn within(self, span: Span<'_>) -> Self {
         let first = span.start.map_or(0, section_of);
         let last = span.end.map_or(u64::MAX, |end| {
