@@ -73,6 +73,8 @@ class Progress:
     sent_at: float = 0.0
     received_at: float = 0.0
     confirmed_at: float = 0.0
+    #: Why the end of the source's log is unknown.
+    lag_error: str | None = None
 
 
 def known_fields(cls: Any, values: Mapping[str, Any]) -> dict[str, Any]:

@@ -1,8 +1,9 @@
 """One replication connection: runs its commands, and continues its stream."""
 
+import logging
 import math
-from collections.abc import Collection
-from contextlib import suppress
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 import trio
@@ -16,6 +17,8 @@ from phantomdb.control.publications.sender import Sender
 from phantomdb.core.session_events import ReplicationWanted
 from phantomdb.logical import backend
 from phantomdb.logical.pgoutput import EPOCH_S, format_lsn
+
+logger = logging.getLogger("phantomdb.publications")
 
 _QUERY, _COPY_DATA = b"Qd"
 #: The least interval between two writes of a stream's position.
@@ -64,7 +67,7 @@ class Connection:
                         return await self._run(wanted)
                     return await self._continue(wanted)
                 except PhantomError:
-                    with suppress(PhantomError):
+                    with self._logging_failed_end():
                         await self._end_stream()
                     raise
         raise by_sqlstate("57014", "canceling statement due to user request")
@@ -77,9 +80,20 @@ class Connection:
 
     async def close(self) -> None:
         """Release all that the session held."""
-        with suppress(PhantomError):
+        with self._logging_failed_end():
             await self.on_idle()
         await self.holder.close()
+
+    @contextmanager
+    def _logging_failed_end(self) -> Iterator[None]:
+        """Catch and log an error at the end of a stream, where no client can receive it."""
+        name = self._sender.slot.name if self._sender else ""
+        try:
+            yield
+        except (InUse, UndefinedObject):
+            pass  # The slot was taken over or dropped, so nothing is left to save.
+        except PhantomError as error:
+            logger.warning("cannot save or release replication slot %s: %s", name, error.message)
 
     async def _run(self, wanted: ReplicationWanted) -> Reply:
         await self._end_stream()

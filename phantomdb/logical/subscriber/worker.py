@@ -3,7 +3,6 @@
 import threading
 import time
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import NoReturn
 
 from phantomdb.base.errors import PhantomError
@@ -107,8 +106,13 @@ class Worker:
     def _measure_lag(self) -> None:
         """Follow the end of the source's log. A stream shows only how far it has been sent."""
         while True:
-            with suppress(PhantomError), self._connect() as db:
-                while True:
-                    self._progress.source_lsn = source.log_end(db)
-                    time.sleep(_LAG_S)
+            try:
+                with self._connect() as db:
+                    while True:
+                        self._progress.source_lsn = source.log_end(db)
+                        self._progress.lag_error = None
+                        time.sleep(_LAG_S)
+            except PhantomError as error:
+                self._progress.source_lsn = 0
+                self._progress.lag_error = error.message
             time.sleep(_RETRY_S_MAX)

@@ -140,9 +140,11 @@ class _Supervised:
         await self._supervisor.store.change(self._stored, paused)
 
     def _on_progress(self, progress: Progress) -> None:
+        name = self._subscription.name
+        if progress.lag_error and progress.lag_error != self._progress.lag_error:
+            logger.warning("subscription %s cannot measure its lag: %s", name, progress.lag_error)
         if (progress.state, progress.error) != (self._progress.state, self._progress.error):
             self._has_changed.set()
-            name = self._subscription.name
             if progress.state == "retrying":
                 logger.warning("subscription %s is retrying: %s", name, progress.error)
             else:
