@@ -1,5 +1,6 @@
 """Distributed plans on three nodes: strategies, pruning, EXPLAIN, the plan cache and cancelling."""
 
+import math
 import threading
 from contextlib import closing
 
@@ -59,16 +60,22 @@ def test_values_of_every_type_cross_nodes_unchanged(db):
         md5(id::text)::uuid, md5(id::text)::bytea, jsonb_build_object('a', id), to_json(id),
         ARRAY[id, NULL], (CASE WHEN id > 2 THEN 'glad' END)::mood, NULL,
         'events'::regclass, current_date, current_database(), id::oid, 'x'::name"""
-    of_floats = (
-        "sum(amount / 7.0::float8), avg(amount * interval '1 s'), bit_xor(id), min(id || '')"
-    )
+    states = "sum(amount / 8.0::float8), avg(amount * interval '1 s'), bit_xor(id), min(id || '')"
     for sql in (
         f"SELECT {values} FROM events ORDER BY amount, tenant, events.id LIMIT 40",
-        f"SELECT id, {of_floats}, bool_and(amount > 5), max(ARRAY[amount]) FROM events GROUP BY 1",
+        f"SELECT id, {states}, bool_and(amount > 5), max(ARRAY[amount]) FROM events GROUP BY 1",
     ):
         assert strategies_of(db, sql) != ["spanning"]
         assert is_same_answer(sql, *planned_and_spanning(db, sql))
     db.execute("DROP TYPE mood")
+
+
+def test_partial_sums_of_floats_are_exact(db):
+    """A single sum rounds after each row instead, as PostgreSQL's does."""
+    query = "SELECT {}(amount / 7.0::float8) FROM events GROUP BY id ORDER BY id"
+    exact = [(math.fsum(values),) for (values,) in db.execute(query.format("array_agg"))]
+    assert strategies_of(db, query.format("sum")) != ["spanning"]
+    assert db.execute(query.format("sum")).fetchall() == exact
 
 
 def test_shards_are_pruned_by_the_parameters_of_each_execution(db):
