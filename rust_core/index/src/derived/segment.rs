@@ -274,7 +274,7 @@ pub fn remove_files_except(
     kept: &Set<RelationId>,
     incidents: &Incidents,
 ) {
-    for name in fs.list(dir).unwrap_or_default() {
+    for name in list_files(fs, dir, incidents) {
         if parse_name(&name).is_some_and(|(relation, _)| !kept.contains(&relation)) {
             remove_file(fs, &dir.join(name), incidents);
         }
@@ -332,7 +332,7 @@ impl Files {
 
     /// Opens all files, the largest first, and removes those that are damaged or of another format.
     pub(super) fn open_all<F: Format>(&self, format: &F) -> Vec<Segment<F::Body>> {
-        let names = self.fs.list(&self.dir).unwrap_or_default();
+        let names = list_files(&*self.fs, &self.dir, &self.incidents);
         let own =
             names.iter().filter_map(|name| parse_name(name)).filter(|(of, _)| *of == self.name);
         let mut segments = Vec::new();
@@ -377,6 +377,14 @@ impl Files {
 
 fn io_error(error: &io::Error) -> Error {
     Error::new(sqlstate::IO_ERROR, format!("cannot use a segment of an index: {error}"))
+}
+
+/// Lists a directory, which does not exist before its first file.
+fn list_files(fs: &dyn Vfs, dir: &Path, incidents: &Incidents) -> Vec<std::ffi::OsString> {
+    match fs.list(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        listed => incidents.ok("listing of the index files", listed).unwrap_or_default(),
+    }
 }
 
 fn remove_file(fs: &dyn Vfs, path: &Path, incidents: &Incidents) {

@@ -337,3 +337,16 @@ fn an_audit_finds_writes_that_the_index_has_missed_and_the_next_refresh_adds_the
         replica.check();
     }
 }
+
+#[test]
+fn a_failed_listing_is_reported_unless_the_directory_is_absent() {
+    let fs = SimFs::new(1);
+    let failures = || {
+        let incidents = phantom_lsm::Incidents::default();
+        remove_files_except(&fs, Path::new(DIR), &phantom_base::Set::new(), &incidents);
+        incidents.counts().failed_jobs
+    };
+    assert_eq!(failures(), 0);
+    fs.stop();
+    assert_eq!(failures(), 1);
+}
