@@ -151,7 +151,9 @@ class Advisor:
     def of_rebalancing(self, status: Json) -> Iterator[Problem]:
         """Yield the problems in `/v1/rebalance`."""
         start = self._command("rebalance", "start")
-        if status["waiting"]:
+        # A running job waits for its copies all the time.
+        is_moving = status["job"] and status["job"]["state"] == "running"
+        if status["waiting"] and not is_moving:
             undo = [self._command("node", "drain", it, "--cancel") for it in status["draining"]]
             steps = [("Resolve that, or cancel the drain", it) for it in undo]
             yield Problem("warning", "A drain cannot go on", status["waiting"], steps)

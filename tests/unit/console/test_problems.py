@@ -96,6 +96,11 @@ def test_a_problem_comes_with_commands_that_exist(title):
         assert program != "phantomdb" or {it for it in words if it.startswith("--")} <= known, line
 
 
+def test_a_move_that_copies_its_rows_is_no_problem():
+    moving = {"waiting": "group 4 waits for n5 to copy its rows", "job": {"state": "running"}}
+    assert not list(advisor().of_rebalancing(STATUS | moving))
+
+
 def test_a_healthy_cluster_has_no_problem():
     healthy = advisor(member("n2"))
     assert not [*healthy.of_cluster(), *healthy.of_rebalancing(STATUS)]
