@@ -10,7 +10,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
-from kit.isolation.comparison import Comparison
+from kit.isolation.comparison import UNEXPLAINED, Comparison
 from kit.isolation.specs import parse
 from kit.servers import postgres
 
@@ -25,6 +25,8 @@ EDITS = {
     r"(PRIMARY KEY \(\w+\)) INCLUDE \(\w+\)": r"\1",
     r"generate_series\(1, 1000000\)": "generate_series(0, 1000000, 500) UNION SELECT 1",
     r"(table bigt as .*), 10000\)": r"\1, 100)",
+    # With a second row, notices would show the order of a scan, which an update changes in a heap.
+    r"s1_ins_b (s1_b_rc s2_b_rc\s+s1_upd_a_data s1_c)": r"\1",
     # On a busy machine, it would also cancel statements that do not wait.
     "statement_timeout = '10ms'": "statement_timeout = '2s'",
     # A known difference that cannot be pinned: PhantomDB drops an ended session's temporary tables
@@ -59,6 +61,7 @@ def test_a_spec_has_only_its_listed_differences(quiet_node, oracle, name):
 
     listed = dict(LISTED.get(name, {}))
     reason = listed.pop("why", "")
+    assert UNEXPLAINED not in found, f"see {report}"
     assert found == listed, f"see {report}"
     assert found or name not in LISTED, "the spec no longer differs"
-    assert reason or not found.keys() & {"unwitnessed", "notices"}, "the entry needs a reason"
+    assert reason or "watched" not in found, "the entry needs a reason"

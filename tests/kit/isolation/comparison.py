@@ -15,6 +15,9 @@ from kit.isolation.specs import Spec, Step
 
 UNSUPPORTED, SERIALIZATION_FAILURE = "0A000", "40001"
 TIMEOUTS = {"55P03", "57014"}
+#: The kind of a difference that no list may excuse.
+UNEXPLAINED = "unexplained"
+WATCHER = re.compile(r"\s*SELECT [^;]*FROM (pg_locks|pg_class)\b")
 #: A spec ends after this many refused permutations.
 REFUSALS_MAX = 30
 #: Serial orders are tried for up to this many sessions.
@@ -80,18 +83,27 @@ class Comparison:
         elif (found.results, found.tables) == (wanted.results, wanted.tables):
             if (found.waits, found.notices) == (wanted.waits, wanted.notices):
                 return
-            kind = "notices" if found.waits == wanted.waits else "waiting"
+            kind = self._kind_with_equal_results(found, wanted)
         elif (cause := _cause(found, wanted)) and self._has_witness(steps, found, wanted, oracle):
             kind = cause
+        elif _only_watchers_differ(steps, found, wanted):
+            kind = "watched"
         else:
-            kind = "unwitnessed"
-        if kind in {"unwitnessed", "restart"} or (
-            kind == "waiting" and _has_timeout(found, wanted)
-        ):
+            kind = UNEXPLAINED
+        if kind in {"watched", "restart"} or (kind == "waiting" and _has_timeout(found, wanted)):
             outcome = sorted(found.results.items()), sorted(found.tables.items())
             self._pinned += repr(outcome).encode()
         self._counts[kind] += 1
         self.report.append("\n".join(_describe(kind, steps, found, wanted)))
+
+    def _kind_with_equal_results(self, found: Run, wanted: Run) -> str:
+        if found.waits != wanted.waits:
+            return "waiting"
+        differing = sorted(at for at in found.results if found.notices[at] != wanted.notices[at])
+        if not all(at in found.waits for at in differing):
+            return UNEXPLAINED
+        self._pinned += repr([found.notices[at] for at in differing]).encode()
+        return "restart"
 
     def _has_witness(self, steps: dict[int, Step], found: Run, wanted: Run, oracle: Runner) -> bool:
         """Try the order in which the steps have ended, and the sessions one after another.
@@ -124,6 +136,14 @@ class Comparison:
             if (replay.results, replay.tables) == (expected, found.tables):
                 return True
         return False
+
+
+def _only_watchers_differ(steps: dict[int, Step], found: Run, wanted: Run) -> bool:
+    """Say whether all that differs is what the catalogs show of a step that waits in PostgreSQL."""
+    differing = [steps[at].sql for at in steps if found.results[at] != wanted.results[at]]
+    return (
+        bool(wanted.waits) and found.tables == wanted.tables and all(map(WATCHER.match, differing))
+    )
 
 
 def _has_timeout(*runs: Run) -> bool:
