@@ -76,6 +76,17 @@ INSERT INTO visits VALUES (1, '2024-01-02 15:00'), (1, '2024-01-03 01:00') ON CO
 
 DO $$BEGIN DROP FUNCTION is_recent; EXCEPTION WHEN dependent_objects_still_exist THEN RAISE NOTICE 'in use'; END$$
 
+# A prepared statement follows the session's zone.
+PREPARE visited AS SELECT local_day(at) FROM visits ORDER BY at
+
+EXECUTE visited
+
+SET TimeZone = 'America/Lima'
+
+EXECUTE visited
+
+DEALLOCATE visited
+
 DROP TABLE visits
 
 DROP FUNCTION local_day, is_recent

@@ -18,6 +18,10 @@ CREATE VIEW sorted AS SELECT id FROM task ORDER BY rank;
 CREATE VIEW computed AS SELECT id, (SELECT name FROM team WHERE id = task.team) AS name FROM task;
 CREATE VIEW joined AS SELECT task.id, name FROM task JOIN team ON team.id = task.team;
 CREATE VIEW locking AS SELECT id, rank FROM task FOR UPDATE;
+CREATE FUNCTION is_second(t task) RETURNS bool LANGUAGE plpgsql
+    AS 'BEGIN PERFORM FROM team; RETURN t.id = 2; END';
+CREATE FUNCTION is_third(t task) RETURNS bool COST 100000 LANGUAGE plpgsql
+    AS 'BEGIN PERFORM FROM team; RETURN t.id = 3; END';
 """
 #: Another transaction holds this row, so that SKIP LOCKED has something to skip.
 HELD = "SELECT FROM task WHERE id = 1 FOR UPDATE"
@@ -58,6 +62,19 @@ QUERIES = [
     "WITH c AS (SELECT id FROM task FOR UPDATE SKIP LOCKED) SELECT * FROM c WHERE id > 2 LIMIT 1",
     "WITH c AS (SELECT id FROM task) SELECT * FROM (SELECT * FROM c) s WHERE id = 2 FOR UPDATE",
     "UPDATE task SET rank = 0 WHERE id = (SELECT id FROM plain LIMIT 1 FOR UPDATE SKIP LOCKED)",
+    # A routine is called before a subquery locks, unless it declares a high cost.
+    (
+        "SELECT id FROM task t WHERE is_third(t)"
+        " AND EXISTS (SELECT FROM team WHERE id = t.team FOR UPDATE)"
+    ),
+    (
+        "SELECT id FROM task t WHERE is_second(t)"
+        " AND EXISTS (SELECT FROM team WHERE id = t.team FOR UPDATE)"
+    ),
+    (
+        "DELETE FROM task t WHERE (SELECT name FROM team WHERE id = t.team FOR SHARE) > ''"
+        " AND is_second(t)"
+    ),
 ]
 
 

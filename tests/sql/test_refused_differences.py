@@ -122,6 +122,54 @@ def test_a_stored_call_that_would_round_to_its_domain(database):
         db.execute(table.format("third(cost::numeric)"))
 
 
+@pytest.mark.parametrize(
+    ("setting", "body"),
+    [
+        ("TimeZone = 'Asia/Tokyo'", "$1::date"),
+        ("TimeZone = 'Asia/Tokyo'", "$1 < '2020-01-02'"),
+        ("DateStyle = 'ISO, DMY'", "$1 > '01/02/2020 00:00Z'::timestamptz - interval '2 hours'"),
+        ("DateStyle = German", "CASE WHEN $1 > '2020-01-01 12:00Z' THEN $1 END"),
+    ],
+)
+@pytest.mark.parametrize("partitions", ["", "PARTITION BY LIST (k)"])
+def test_a_generated_value_that_depends_on_the_writer(database, setting, body, partitions):
+    early, late = "'2020-01-01 01:00Z'", "'2020-01-01 23:00Z'"
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute(f"""
+            SET TimeZone = UTC;
+            CREATE FUNCTION shown(timestamptz) RETURNS text IMMUTABLE LANGUAGE sql
+                AS $$ SELECT ({body})::text $$;
+            CREATE TABLE days (k int PRIMARY KEY, n int, at timestamptz,
+                day text GENERATED ALWAYS AS (shown(at)) STORED) {partitions};
+            {partitions and "CREATE TABLE all_days PARTITION OF days DEFAULT"};
+            PREPARE put AS INSERT INTO days VALUES ($1, 0, $2);
+            EXECUTE put(1, {late});
+            SET {setting};
+            EXECUTE put(2, {early})
+        """)
+        for refused in (
+            f"EXECUTE put(3, {late})",
+            f"UPDATE days SET at = {late} WHERE k = 2",
+            f"INSERT INTO days VALUES (2) ON CONFLICT (k) DO UPDATE SET at = {late}",
+            "MERGE INTO days USING (SELECT) s ON k = 1 WHEN MATCHED THEN UPDATE SET n = 1",
+            """CREATE FUNCTION pass() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
+            CREATE TRIGGER pass BEFORE UPDATE ON days FOR EACH ROW EXECUTE FUNCTION pass();
+            UPDATE days SET n = 1""",
+        ):
+            with pytest.raises(FeatureNotSupported, match='column "day"'), db.transaction():
+                db.execute(refused)
+
+        db.execute(f"""
+            UPDATE days SET n = 1 WHERE k = 1;
+            ALTER TABLE days ALTER n TYPE bigint;
+            SET session_replication_role = replica;
+            EXECUTE put(3, {late});
+            SET TimeZone = UTC; RESET DateStyle
+        """)
+        same = "SELECT count(*) FROM days WHERE day IS NOT DISTINCT FROM shown(at)"
+        assert db.execute(same).fetchone() == (3,)
+
+
 def test_a_polymorphic_variable_is_checked_when_it_is_stored(database):
     with database.connect() as db:
         db.execute("""

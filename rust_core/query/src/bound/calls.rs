@@ -12,6 +12,12 @@ use crate::catalog::Event;
 pub const FIRST_SESSION_CALL: u32 = 1 << 31;
 /// The lowest number of a call that may have effects.
 pub const FIRST_VOLATILE_CALL: u32 = 3 << 30;
+/// PostgreSQL's default COST of a routine.
+pub(super) const ROUTINE_COST: usize = 100;
+/// PostgreSQL's cost of a lookup in an index, in the unit of a routine's COST.
+pub const LOOKUP_COST: u16 = 3_300;
+/// Set in the number of a session's call whose routine declares a higher COST than that.
+pub const COSTLY_CALL: u32 = 1 << 29;
 /// The number of a call that returns its argument. The executor stores a volatile condition with it, so that an
 /// expression and the guards of its calls agree on the value.
 pub const EVALUATE_ONCE: u32 = u32::MAX;
@@ -39,7 +45,14 @@ pub fn call_number(position: usize, is_volatile: bool) -> u32 {
 
 /// The inverse of `call_number`; `None` for a built-in function.
 pub fn call_position(number: u32) -> Option<usize> {
-    (number >= FIRST_SESSION_CALL).then_some((number & !FIRST_VOLATILE_CALL) as usize)
+    (number >= FIRST_SESSION_CALL)
+        .then_some((number & !(FIRST_VOLATILE_CALL | COSTLY_CALL)) as usize)
+}
+
+/// The cost of a session's call, for the order of conditions.
+pub(super) fn call_cost(number: u32) -> usize {
+    let is_costly = number & COSTLY_CALL != 0 && number < TRY_LOCKS;
+    if is_costly { 2 * usize::from(LOOKUP_COST) } else { ROUTINE_COST }
 }
 
 /// The calls of a statement that pauses.

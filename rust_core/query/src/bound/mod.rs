@@ -26,8 +26,8 @@ mod writes;
 
 pub use analysis::{Analysis, AnalysisMode, RelationNames};
 pub use calls::{
-    Branching, CursorLocks, EVALUATE_ONCE, FIRST_SESSION_CALL, FIRST_VOLATILE_CALL, NEXT_FETCH,
-    SessionCalls, TRY_LOCKS, call_number, call_position,
+    Branching, COSTLY_CALL, CursorLocks, EVALUATE_ONCE, FIRST_SESSION_CALL, FIRST_VOLATILE_CALL,
+    LOOKUP_COST, NEXT_FETCH, SessionCalls, TRY_LOCKS, call_number, call_position,
 };
 pub use lock::{LockStrength, RowLock, WaitPolicy};
 pub use nested::{
@@ -551,11 +551,16 @@ impl Expr {
         let mut of_operands = 0;
         self.for_each_operand(&mut |operand| of_operands += operand.calls());
         let own = match &self.kind {
-            // PostgreSQL's default cost of a routine.
-            ExprKind::Pure(..) | ExprKind::Call(FIRST_SESSION_CALL.., _) => 100,
-            ExprKind::Subquery(it) if matches!(it.kind, SubqueryKind::Call(of) if of != EVALUATE_ONCE) => {
-                100
-            }
+            ExprKind::Pure(..) => calls::ROUTINE_COST,
+            ExprKind::Call(number @ FIRST_SESSION_CALL.., _) => calls::call_cost(*number),
+            ExprKind::Subquery(it) => match it.kind {
+                SubqueryKind::Call(number) if number != EVALUATE_ONCE => calls::call_cost(number),
+                // It locks only for the rows that cheaper routines pass.
+                _ if !it.nested.outer.is_empty() && it.nested.query.has_locks() => {
+                    LOOKUP_COST.into()
+                }
+                _ => 0,
+            },
             ExprKind::Call(..)
             | ExprKind::Distinct(..)
             | ExprKind::NullIf(..)

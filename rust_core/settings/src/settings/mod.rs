@@ -545,11 +545,14 @@ impl Settings {
     /// The settings that a plan depends on, as text: `names_rest_on`, and those for reading literals. It is
     /// part of the keys of the plan cache and of routines' plans.
     pub fn plan_key(&self) -> String {
-        let formats = self.format_key.get_or_init(|| self.read_format_key());
-        [&**formats, &self.names_rest_on].join("\0")
+        [&**self.format_key(), &self.names_rest_on].join("\0")
     }
 
     /// The settings for reading literals, as text.
+    pub fn format_key(&self) -> &Arc<str> {
+        self.format_key.get_or_init(|| self.read_format_key())
+    }
+
     fn read_format_key(&self) -> Arc<str> {
         let values = FORMATS.map(|name| self.values.get(name).map_or("", String::as_str));
         // No value can contain NUL, so different settings give different keys.

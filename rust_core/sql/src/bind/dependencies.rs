@@ -23,6 +23,8 @@ pub(super) struct Dependencies {
     pub types: Vec<Arc<UserType>>,
     /// Whether any change of the catalog may change the statement.
     pub follows_catalog: bool,
+    /// Whether a change of the session's time zone or formats changes the statement.
+    pub follows_formats: bool,
     /// The views that were expanded, and the relations from which a new one derives its columns.
     pub relations: Vec<Arc<Table>>,
     /// See `Prepared::additions`.

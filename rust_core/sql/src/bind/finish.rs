@@ -72,6 +72,10 @@ impl Binder<'_> {
         self.dependencies.follows_catalog |= self.routines.is_used && is_query;
         let prepared = Prepared {
             search_path: Arc::clone(context.settings.names_rest_on()),
+            format_key: self
+                .dependencies
+                .follows_formats
+                .then(|| Arc::clone(context.settings.format_key())),
             schema_usage: self.lookups.schemas.take(),
             absent_routines: self.routines.absent.into_iter().collect(),
             needs: self.lookups.applied_to(needs),

@@ -64,6 +64,8 @@ pub struct Prepared {
     pub explains: bool,
     /// The search path and session identity with which its names were resolved.
     pub search_path: Arc<str>,
+    /// The session's time zone and formats, if a routine's call has them bound into it.
+    pub format_key: Option<Arc<str>>,
     /// The names that it looked up, and whether each existed. If that changes, it must be bound
     /// again.
     pub looked_for: Vec<(TableName, bool)>,
@@ -474,6 +476,7 @@ impl Prepared {
             columns,
             is_single_use,
             asks_session: false,
+            format_key: None,
             explains,
             search_path,
             looked_for,
@@ -494,9 +497,11 @@ impl Prepared {
         }
     }
 
-    /// Whether it was bound for the session's current roles, search path and rules for policies and triggers.
+    /// Whether it was bound for the session's current roles, search path, formats and rules for policies and triggers.
     pub fn is_bound_for(&self, settings: &Settings) -> bool {
-        matches!(self.body, Body::Empty) || self.search_path == *settings.names_rest_on()
+        matches!(self.body, Body::Empty)
+            || self.search_path == *settings.names_rest_on()
+                && self.format_key.as_ref().is_none_or(|it| it == settings.format_key())
     }
 
     /// Whether binding has done a part of its work, so that it must be bound again before it runs again: it has

@@ -239,7 +239,7 @@ impl Binder<'_> {
             let mut dependent = Dependent { table: table.oid, ..Dependent::default() };
             if is_changed {
                 dependent.checks = checks::checks_of(self, table)?;
-                dependent.generated = generation::generated_of(self, table)?;
+                dependent.generated = generation::generated_of(self, table, None)?;
             }
             for column in columns {
                 let value = defaults::column_default(self, table, column)
@@ -281,7 +281,7 @@ impl Binder<'_> {
         if matches!(query.command, Command::Insert(_) | Command::Update { .. }) {
             query.checks = checks::checks_of(self, table)?;
             trust_domain_values(self, table, &mut query);
-            query.generated = generation::generated_of(self, table)?;
+            query.generated = generation::generated_of(self, table, Some(&query.command))?;
         }
         self.assign_joins(&mut query.from)?;
         self.assign_each(&mut query.filter)?;

@@ -18,6 +18,7 @@ use crate::bind::expr::not;
 use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::column;
 use crate::bind::scope::Scope;
+use crate::bind::stored::generation;
 use crate::bind::view::columns_of;
 use crate::bind::{Binder, BoundStatement, inner};
 use crate::needs::reads_target;
@@ -208,7 +209,9 @@ impl<'m> Sides<'m> {
         let command = match event {
             Event::Insert => Command::Insert(self.insert(binder, when)?),
             Event::Update => {
-                Command::Update { assignments: binder.set_clause(&when.target_list, &table)? }
+                let mut assignments = binder.set_clause(&when.target_list, &table)?;
+                generation::add_with_calls(&mut assignments, &table);
+                Command::Update { assignments }
             }
             Event::Delete | Event::Truncate => Command::Delete,
         };

@@ -444,7 +444,7 @@ impl Expander<'_, '_> {
                 fold::fold(&mut check.condition, self.binder.context.eval)?;
                 write.checks.push(check);
             }
-            write.generated = generation::generated_of(self.binder, leaf)?;
+            write.generated = generation::generated_of(self.binder, leaf, Some(&write.command))?;
         }
         Ok(())
     }

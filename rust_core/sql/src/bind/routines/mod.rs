@@ -40,8 +40,8 @@ use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{
-    Expr, ExprKind, Nested, Outer, Query, Rows, Subquery, SubqueryKind, Target, call_number,
-    call_position,
+    COSTLY_CALL, Expr, ExprKind, LOOKUP_COST, Nested, Outer, Query, Rows, Subquery, SubqueryKind,
+    Target, call_number, call_position,
 };
 use phantom_types::TypeId;
 
@@ -91,20 +91,28 @@ pub(super) struct Routines {
     pub is_used: bool,
     /// Whether an expression is bound only to be printed, so that its calls must stay as they are.
     is_printed: bool,
+    /// Whether stored calls take the session's zone and formats, instead of those of their definition.
+    follows_writer: bool,
     /// Whether it is only explained, so that triggers which the session would fire are left out.
     pub is_explained: bool,
+}
+
+/// The function number of the callee at a position in its statement's list.
+fn number_of(callee: &Callee, position: usize) -> u32 {
+    let cost = callee.routine().and_then(|it| it.hints.cost.as_ref()?.parse::<f64>().ok());
+    let is_costly = cost.is_some_and(|it| it > LOOKUP_COST.into());
+    call_number(position, !callee.shares_view()) | if is_costly { COSTLY_CALL } else { 0 }
 }
 
 impl Routines {
     /// The function number for a call of a callee. Equal calls get the same one, so that GROUP BY can match them.
     fn number(&mut self, callee: Arc<Callee>) -> u32 {
-        let is_volatile = !callee.shares_view();
         let at =
             self.callees.iter().position(|known| known.key == callee.key).unwrap_or_else(|| {
                 self.callees.push(callee);
                 self.callees.len() - 1
             });
-        call_number(at, is_volatile)
+        number_of(&self.callees[at], at)
     }
 
     /// Renumbers the volatile calls of an expression, so that it equals no other.
@@ -113,7 +121,7 @@ impl Routines {
         if let ExprKind::Call(number, _) = &mut expr.kind
             && let Some(callee) = self.callee(*number).filter(|it| !it.shares_view()).cloned()
         {
-            *number = call_number(self.callees.len(), true);
+            *number = number_of(&callee, self.callees.len());
             self.callees.push(callee);
         }
     }

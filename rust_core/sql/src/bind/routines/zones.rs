@@ -3,16 +3,21 @@
 //! PostgreSQL runs such a routine in each session's zone, and so do queries, defaults and CHECK constraints here.
 //! But all writers must compute the same index entries. An index or a generated column therefore stores the zone
 //! of the session that defined it, and only queries in that zone use the index. No stored zone means UTC.
+//! A write fails if its own session would give a generated column another value.
 
 use phantom_base::sync::Arc;
+use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, Pure, PureOp};
-use phantom_types::{KEPT_ROUTINES, KEPT_ZONE, SessionFormat, TimeZone};
+use phantom_types::catalog::Volatility;
+use phantom_types::{Datum, KEPT_ROUTINES, KEPT_ZONE, NO_TYPMOD, SessionFormat, TimeZone, TypeId};
 
 use crate::bind::Binder;
 use crate::routine::Callee;
 
 /// The longest name of a zone that fits in an identifier after `KEPT_ZONE`.
 const NAME_BYTES_MAX: usize = 60;
+/// The OID of `texteq`.
+const TEXT_EQUAL: u32 = 67;
 
 /// Binds a call of an IMMUTABLE routine, if that is pure. `name` is the routine's name in the text.
 pub(super) fn immutable_call(
@@ -24,7 +29,9 @@ pub(super) fn immutable_call(
 ) -> Option<Expr> {
     let session = Arc::clone(&binder.context.eval.format);
     let utc = TimeZone::utc();
+    let follows_writer = binder.routines.follows_writer;
     let zone = match name {
+        _ if follows_writer => session.time_zone.clone(),
         [KEPT_ROUTINES, _] if is_stored => utc.clone(),
         [KEPT_ROUTINES, _, zone] if is_stored && zone.starts_with(KEPT_ZONE) => {
             TimeZone::from_setting(zone.strip_prefix(KEPT_ZONE)?)?
@@ -40,18 +47,98 @@ pub(super) fn immutable_call(
     let differs = in_utc.is_some_and(|it| it.as_ref() != Some(&call));
     let ExprKind::Pure(pure, _) = &mut call.kind else { return Some(call) };
     let pure = Arc::make_mut(pure);
+    binder.dependencies.follows_formats |=
+        follows_writer || pure.ignores_session && !binder.is_kept() && !binder.is_default();
 
-    if !is_stored && (binder.is_kept() || binder.is_default()) {
+    let fits_name = zone.name().len() <= NAME_BYTES_MAX && !zone.name().contains(['"', '$']);
+    let needs_session = follows_writer && !(fits_name && has_default_formats(&session));
+    if needs_session || !is_stored && (binder.is_kept() || binder.is_default()) {
         pure.ignores_session = false;
     } else if !is_stored && pure.ignores_session && !has_default_formats(&session) {
         return None;
     } else if differs || zone != utc && pure.ignores_session && handles_instants(pure) {
-        if zone.name().len() > NAME_BYTES_MAX || zone.name().contains(['"', '$']) {
+        if !fits_name {
             return None;
         }
         pure.zone = Some(zone);
     }
     Some(call)
+}
+
+/// Binds the value of a generated column, so that it fails for a row to which the writer's zone and formats would
+/// give another value.
+pub(in crate::bind) fn checked_against_writer(
+    binder: &mut Binder<'_>,
+    column: &str,
+    bind: impl Fn(&mut Binder<'_>) -> Result<Expr>,
+) -> Result<Expr> {
+    let bodies = binder.routines.inlined;
+    let stored = bind(binder)?;
+    if !stored.any(&mut |it| matches!(it.kind, ExprKind::Pure(..))) {
+        return Ok(stored);
+    }
+
+    binder.routines.inlined = bodies;
+    binder.routines.follows_writer = true;
+    let of_writer = bind(binder);
+    binder.routines.follows_writer = false;
+    let of_writer = of_writer?;
+    if of_writer == stored {
+        return Ok(stored);
+    }
+
+    let (ty, typmod) = (stored.ty, stored.typmod);
+    let kind = ExprKind::Pure(Arc::new(first_if_same(column, &stored)), vec![stored, of_writer]);
+    Ok(Expr { kind, ty, typmod })
+}
+
+/// A routine that returns the first of two values, and fails if the second has another text.
+fn first_if_same(column: &str, stored: &Expr) -> Pure {
+    let ty = stored.ty;
+    let argument = |slot| Expr { kind: ExprKind::Param(slot), ty, typmod: NO_TYPMOD };
+    let text_of = |slot| {
+        let kind = ExprKind::CastByText(Box::new(argument(slot)));
+        Box::new(Expr { kind, ty: TypeId::TEXT, typmod: NO_TYPMOD })
+    };
+    let differs = Expr::condition(ExprKind::Distinct(TEXT_EQUAL, text_of(0), text_of(1)));
+
+    let message = format!(
+        "a value of generated column \"{column}\" that depends on the session is not supported"
+    );
+    let detail = "It calls an IMMUTABLE function whose result depends on the time zone, a format or the text search configuration.";
+    let hint = format!(
+        "Name that setting's value in the function, or write with the default settings in time zone {}.",
+        zone_of(stored).name()
+    );
+    let texts =
+        [message.as_str(), detail, &hint].map(|it| Expr::constant(Datum::text(it), TypeId::TEXT));
+    Pure {
+        routine: 0,
+        is_variadic: false,
+        volatility: Volatility::Immutable,
+        is_strict: false,
+        // The default formats print every digit.
+        ignores_session: true,
+        zone: None,
+        slots: 2,
+        code: vec![
+            PureOp::Branch { condition: differs, when: true, to: 2 },
+            PureOp::Return(argument(0)),
+            PureOp::Raise(sqlstate::FEATURE_NOT_SUPPORTED, Box::new(texts)),
+        ],
+    }
+}
+
+/// The zone that the calls in a stored expression run in.
+fn zone_of(stored: &Expr) -> TimeZone {
+    let mut zone = None;
+    stored.any(&mut |it| {
+        if let ExprKind::Pure(pure, _) = &it.kind {
+            zone.clone_from(&pure.zone);
+        }
+        zone.is_some()
+    });
+    zone.unwrap_or_else(TimeZone::utc)
 }
 
 /// Whether a session's formats, apart from its zone, are those that IMMUTABLE routines run under.

@@ -2,12 +2,14 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::Expr;
-use phantom_query::catalog::{Column, Formula, Table};
+use phantom_query::bound::{Command, Expr};
+use phantom_query::catalog::{Column, Formula, Table, Timing};
+use phantom_types::KEPT_ROUTINES;
 
 use super::{formulas, row_scope};
 use crate::bind::Binder;
 use crate::bind::expr::coerce::{Context, can_coerce};
+use crate::bind::routines::zones::checked_against_writer;
 use crate::bind::stored::constants::bind_stored;
 
 /// The clause name that PostgreSQL uses for these expressions in errors.
@@ -21,6 +23,9 @@ pub(in crate::bind) fn not_writable(message: String, column: &Column) -> Error {
 
 /// Adds the generated columns that depend on assigned ones, so that their indexes and constraints are maintained.
 pub(in crate::bind) fn add_affected(assignments: &mut Vec<(u16, Expr)>, table: &Table) {
+    if has_before_update(table) {
+        add_with_calls(assignments, table);
+    }
     for (attnum, column) in (1..).zip(&table.columns) {
         let is_assigned = |attnum: u16| assignments.iter().any(|(other, _)| *other == attnum);
         if let Some(formula) = &column.generated
@@ -30,6 +35,25 @@ pub(in crate::bind) fn add_affected(assignments: &mut Vec<(u16, Expr)>, table: &
             assignments.push((attnum, Expr::null(column.ty)));
         }
     }
+}
+
+/// Adds the generated columns that call routines. PostgreSQL computes all again in MERGE and after a BEFORE trigger,
+/// and only these can then get another value.
+pub(in crate::bind) fn add_with_calls(assignments: &mut Vec<(u16, Expr)>, table: &Table) {
+    for (attnum, column) in (1..).zip(&table.columns) {
+        if column.generated.as_ref().is_some_and(|it| it.text.contains(KEPT_ROUTINES))
+            && assignments.iter().all(|(other, _)| *other != attnum)
+        {
+            assignments.push((attnum, Expr::null(column.ty)));
+        }
+    }
+}
+
+fn has_before_update(table: &Table) -> bool {
+    table
+        .triggers
+        .iter()
+        .any(|it| it.timing == Timing::Before && it.on_update && it.is_for_each_row)
 }
 
 /// A column's value over relation 0, in the column's type.
@@ -59,16 +83,37 @@ pub(in crate::bind) fn generated_value(
     value.map_err(|error| error.with_position(0))
 }
 
-/// The generated columns of a table: number and value.
+/// Whether a command may give a column a new value. Without a command, the action of a foreign key writes.
+fn may_change(table: &Table, command: Option<&Command>, attnum: u16) -> bool {
+    has_before_update(table)
+        || match command {
+            Some(Command::Update { assignments }) => {
+                assignments.iter().any(|(it, _)| *it == attnum)
+            }
+            Some(_) => true,
+            None => table.foreign_keys.iter().any(|key| key.columns.contains(&attnum)),
+        }
+}
+
+/// The generated columns of a table that a command or a foreign key's action writes: number and value.
 pub(in crate::bind) fn generated_of(
     binder: &mut Binder<'_>,
     table: &Arc<Table>,
+    command: Option<&Command>,
 ) -> Result<Vec<(u16, Expr)>> {
+    // Rewrites and replicas repeat rows that other sessions have written.
+    let is_copy = binder.step_kind().is_some() || binder.context.settings.is_replica();
     let mut values = Vec::new();
     for (attnum, column) in (1..).zip(&table.columns) {
-        if let Some(formula) = &column.generated {
-            values.push((attnum, generated_value(binder, table, column, formula)?));
-        }
+        let Some(formula) = &column.generated else { continue };
+        let bind = |binder: &mut Binder<'_>| generated_value(binder, table, column, formula);
+        let mut columns = formula.columns().into_iter().chain([attnum]);
+        let value = if !is_copy && columns.any(|it| may_change(table, command, it)) {
+            checked_against_writer(binder, &column.name, bind)?
+        } else {
+            bind(binder)?
+        };
+        values.push((attnum, value));
     }
     Ok(values)
 }

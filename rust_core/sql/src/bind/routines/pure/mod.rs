@@ -128,6 +128,7 @@ fn in_own_binder<T>(
     let own_path = format!("{}, public", quoted(&routine.schema));
     let fixed = FIXED_SETTINGS
         .into_iter()
+        .filter(|_| !binder.routines.follows_writer)
         .chain([("search_path", own_path.as_str()), ("timezone", zone.map_or("", TimeZone::name))])
         .filter(|_| zone.is_some());
     for (name, value) in
@@ -153,6 +154,7 @@ fn in_own_binder<T>(
     if is_stored && !is_closed {
         return None;
     }
+    binder.dependencies.follows_formats |= inner.dependencies.follows_formats;
     binder.seen.routines.append(&mut inner.seen.routines);
     Some(call)
 }
