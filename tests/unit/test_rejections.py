@@ -1,6 +1,7 @@
 """A replica that may be rejected keeps its rows until a whole copy can replace them."""
 
-from dataclasses import astuple
+from dataclasses import astuple, replace
+from functools import partial
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -13,6 +14,8 @@ from phantomdb.control.repair.files import Step
 from phantomdb.control.repair.healer import Healer
 from phantomdb.control.repair.peers import Peers
 from phantomdb.control.repair.record import Record, RecordFile
+from phantomdb.control.repair.rejections import has_copy
+from phantomdb.core import GroupStatus
 
 DAMAGED = astuple(Step([], damage=["a block"]))
 
@@ -56,6 +59,8 @@ class Follower(Peers):
             await trio.sleep_forever()
         if self.answers[name] is None:
             raise Refused("no")
+        if callable(self.answers[name]):
+            return await self.answers[name](*arguments)
         return self.answers[name]
 
     def healer(self, record):
@@ -197,3 +202,47 @@ async def test_a_verification_holds_only_until_its_leader_reports_damage(followe
     follower.roster.member = lambda _: Mock(damaged_groups={3}, suspect_groups={3})
     with pytest.raises(Refused):
         await replicas.verify_sender(follower.groups[3], 2)
+
+
+def sender_with(**changes):
+    """Return a node whose replica of group 3 has applied entry 7, unless `changes` differ."""
+    whole = GroupStatus(3, 0, 1, "follower", 7, 7, 0, too_far_behind=False, members=())
+    status = replace(whole, **changes)
+    return AsyncMock(find_group={status.id: status}.get)
+
+
+@pytest.mark.parametrize(
+    ("changes", "commit", "expected"),
+    [
+        pytest.param({"id": 4}, 0, False, id="absent"),
+        pytest.param({"applied": 0}, 0, False, id="empty"),
+        pytest.param({"too_far_behind": True}, 7, False, id="behind"),
+        pytest.param({"is_installing": True}, 7, False, id="installing"),
+        pytest.param({"applied": 6}, 7, False, id="older than the receiver"),
+        pytest.param({}, 7, True, id="whole"),
+        pytest.param({}, 6, True, id="newer than the receiver"),
+    ],
+)
+async def test_only_a_replica_that_can_send_a_snapshot_is_a_copy(changes, commit, expected):
+    assert await has_copy(sender_with(**changes), 3, commit) == [expected]
+
+
+@pytest.mark.parametrize(("applied", "leader"), [(7, 0), (6, 2)], ids=["caught up", "elected"])
+async def test_a_replica_waits_until_an_older_sender_catches_up_or_leads(
+    follower, applied, leader, nursery, autojump_clock
+):
+    del autojump_clock
+    group = follower.groups[3]
+    group.configure_mock(leader=0, commit=7, applied=5)
+    group.membership = Mock(nodes=(1, 2), voters=(1, 2), learners=())
+    follower.answers["has_copy"] = partial(has_copy, sender_with(applied=6))
+    snapshots = Snapshots(follower.node, lambda: [2], 1)
+    snapshots.before_purge = follower.healer(Record()).before_purge
+    nursery.start_soon(snapshots.run)
+    await trio.sleep(30)
+    assert not group.is_installing
+
+    group.leader = leader
+    follower.answers["has_copy"] = partial(has_copy, sender_with(applied=applied))
+    await trio.sleep(5)
+    assert group.is_installing

@@ -39,11 +39,13 @@ async def reject(node: Node, group: int, absent: list[int]) -> bool:
     return True
 
 
-async def has_copy(node: Node, group: int) -> list[object]:
-    """Answer whether this node has a replica of a group that needs no snapshot."""
+async def has_copy(node: Node, group: int, commit: int) -> list[object]:
+    """Answer whether this node can send a snapshot to a replica with this commit index."""
     await node.look()
     status = node.find_group(group)
-    return [bool(status and status.applied and not (status.too_far_behind or status.is_installing))]
+    if status is None or status.too_far_behind or status.is_installing:
+        return [False]
+    return [status.applied >= max(1, commit)]
 
 
 async def _wait_for_commit(node: Node, group: int, term: int, index: int) -> GroupStatus:
@@ -153,7 +155,9 @@ class DisputedReplicas:
         """Raise `PhantomError` unless a sender has a whole copy that is not in dispute."""
         group, name, seen = status.id, self._peers.name_of(sender), self._roster.member(sender)
         leads = sender == status.leader
-        if not leads and await self._peers.call(sender, "has_copy", group) != [True]:
+        # A leader has all committed entries, but may learn of their commit only from the request
+        # for a snapshot. Another sender is asked at each attempt, until it catches up or one leads.
+        if not leads and await self._peers.call(sender, "has_copy", group, status.commit) != [True]:
             raise Refused(f"{name} has no whole copy")
         # A suspect leader may need this replica for the barrier that clears it.
         if group in seen.damaged_groups and not (leads and group in seen.suspect_groups):
