@@ -179,6 +179,17 @@ def test_a_planted_wrong_row_is_found_and_outvoted(three, victim):
     assert verify(node) == CLEAN
 
 
+def test_the_scrub_finds_a_planted_wrong_row(tmp_path):
+    with running(tmp_path, "--scrub-interval-s", "3") as cluster:
+        fill(cluster.nodes)
+        node = cluster.nodes[0]
+        damage.plant(node, b"THE")
+        wait_metric(node, "repairs_total", 1)
+        assert f"cold in group 2 on {node.name} differ" in events(node, "damage")[0]["message"]
+        wait_healthy(cluster.nodes)
+        assert own_rows(node, NEEDLE_ROW) == [(damage.NEEDLE,)]
+
+
 def test_replicas_without_a_majority_are_reported_and_left_alone(three):
     for node, text in zip(three, [b"one", b"two"], strict=False):
         damage.plant(node, text)
