@@ -8,6 +8,8 @@ from phantomdb.base.errors import PhantomError
 
 #: The most failing jobs that are remembered. Some never run again, as for a dropped table.
 JOBS_MAX = 10_000
+#: Failures that last this long are not explained by a failover.
+LASTING_S = 10.0
 
 
 class Troubles:
@@ -32,3 +34,29 @@ class Troubles:
         else:
             if self._last.pop(what, None) is not None:
                 self._logger.info("can %s again", what)
+
+
+class LastingTrouble:
+    """The failures of a job for which brief ones are normal, as in a failover."""
+
+    def __init__(self, logger: logging.Logger, what: str) -> None:
+        """`what` follows "cannot"."""
+        self._logger = logger
+        self._what = what
+        self._since_s: float | None = None
+        self._has_warned = False
+
+    def on_failure(self, error: PhantomError, now_s: float) -> None:
+        """Warn once when all attempts have failed for `LASTING_S`, whatever their errors."""
+        if self._since_s is None:
+            self._since_s = now_s
+        if not self._has_warned and now_s >= self._since_s + LASTING_S:
+            self._has_warned = True
+            self._logger.warning("cannot %s yet: %s: %s", self._what, error.sqlstate, error.message)
+
+    def on_success(self) -> None:
+        """Forget the failures so far."""
+        if self._has_warned:
+            self._logger.info("can %s again", self._what)
+        self._since_s = None
+        self._has_warned = False

@@ -5,18 +5,21 @@ booleans have their JSON types, and all other values are PostgreSQL's text.
 """
 
 import json
+import logging
 import math
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 from phantomdb.base.callbacks import check_ran
-from phantomdb.base.errors import PhantomError
+from phantomdb.base.troubles import Troubles
 from phantomdb.feed.connection import Gap
 from phantomdb.feed.source import COUNTER_BITS, Source
 from phantomdb.feed.windows import Row, Table, Window
+
+logger = logging.getLogger("phantomdb.feed")
 
 #: The hold stays this far behind the last mark, which a consumer may not have stored yet.
 _MARGIN = 60_000 << COUNTER_BITS
@@ -116,10 +119,11 @@ class Feed:
     def _holding(self) -> Iterator[None]:
         """Renew the hold on a thread, since a slow consumer may block this one for any time."""
         stop = threading.Event()
+        troubles = Troubles(logger)
 
         def keep() -> None:
             while not stop.wait(_RENEW_S):
-                with suppress(PhantomError):
+                with troubles.logged(f"renew the hold {self.name}"):
                     self._renew()
 
         self._renew()

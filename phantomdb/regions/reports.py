@@ -3,13 +3,16 @@
 Each cluster has its own thread, so it is informed while the link waits for the other one.
 """
 
+import logging
 import threading
 import time
-from contextlib import suppress
 from dataclasses import replace
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.troubles import LastingTrouble
 from phantomdb.regions.site import Site
+
+logger = logging.getLogger("phantomdb.regions")
 
 REPORT_S = 1.0
 _ROUTE = "/v1/regions/links"
@@ -29,6 +32,7 @@ class Reporter:
         self.rows = self.conflicts = 0
         #: The monotonic time up to which all of the other cluster's commits have arrived.
         self.current_at: float | None = None
+        self._trouble = LastingTrouble(logger, f"report on link {name} to {site}")
         self._stopped = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
 
@@ -47,7 +51,7 @@ class Reporter:
             self._stopped.wait(REPORT_S)
 
     def send(self) -> None:
-        """Report once, if the cluster can be reached."""
+        """Report once, and warn if reports keep failing."""
         lag_s = None if self.current_at is None else time.monotonic() - self.current_at
         report = {
             "name": self._name,
@@ -60,8 +64,12 @@ class Reporter:
             "rows": self.rows,
             "conflicts": self.conflicts,
         }
-        with suppress(PhantomError):
+        try:
             replace(self._site.feed.admin, timeout_s=_TIMEOUT_S).ask("PUT", _ROUTE, report)
+        except PhantomError as error:
+            self._trouble.on_failure(error, time.monotonic())
+        else:
+            self._trouble.on_success()
 
 
 def forget(site: Site, name: str) -> None:

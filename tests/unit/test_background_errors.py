@@ -1,14 +1,18 @@
 """Background jobs warn once of each failure, and repeat no costly work after one."""
 
+import threading
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 import trio
 
 from phantomdb.base.errors import Corrupted, Refused
+from phantomdb.client.admin import Admin
 from phantomdb.control.cluster import analyzer
 from phantomdb.control.transactions.prepared import service
 from phantomdb.core.changes import KeyRange
+from phantomdb.feed.lines import Feed
+from phantomdb.regions import reports
 from phantomdb.server.admin.changes import dropped
 from phantomdb.server.admin.consistency import snapshot
 from phantomdb.server.node.subscriptions import supervisor
@@ -56,3 +60,33 @@ async def test_a_backup_searches_for_dropped_relations_once(monkeypatch):
     for at in (1, 1, 2, 1):
         await dropped.read_rows(node, KeyRange.of_relation(2, 20_000), at, 1)
     assert [it.args[1] for it in search.await_args_list] == [1, 2]
+
+
+def test_a_feed_warns_once_of_each_failure_to_renew_its_hold(monkeypatch, caplog):
+    errors = [None, Refused("first"), Refused("first"), Refused("second")]
+    is_done = threading.Event()
+
+    def hold(*_, **__):
+        if not errors:
+            is_done.set()
+        elif error := errors.pop(0):
+            raise error
+
+    monkeypatch.setattr("phantomdb.feed.lines._RENEW_S", 0.001)
+    with Feed(Mock(hold=hold), ["t"], "shop", 60)._holding():
+        assert is_done.wait(30)
+    warnings = [it.getMessage() for it in caplog.records if it.levelname == "WARNING"]
+    assert [it.split()[-1] for it in warnings] == ["first", "second"]
+
+
+@pytest.mark.parametrize(("outage_s", "count"), [(8, 0), (40, 2)])
+def test_a_link_warns_once_of_each_long_outage_of_its_reports(outage_s, count, monkeypatch, caplog):
+    answers = [*(Refused(f"node {it % 3} is down") for it in range(outage_s)), ""] * 2
+    monkeypatch.setattr(Admin, "ask", Mock(side_effect=answers))
+    site = Mock(tables=[], feed=Mock(admin=Admin(Mock())))
+    reporter = reports.Reporter("shop", site, site)
+    for now_s in range(len(answers)):
+        monkeypatch.setattr(reports, "time", Mock(monotonic=Mock(return_value=now_s)))
+        reporter.send()
+    warnings = [it.getMessage() for it in caplog.records if it.levelname == "WARNING"]
+    assert [it.startswith("cannot report on link shop") for it in warnings] == [True] * count

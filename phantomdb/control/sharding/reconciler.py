@@ -1,17 +1,18 @@
 """Changes the members of the groups that this node leads, until they match their placements.
 
-Each pass derives the next steps from the placements and the core's status, and remembers nothing.
+Each pass derives the next steps from the placements and the core's status alone.
 A refused step is tried again in a later pass. The placements are read again before any step, so a
 leader that was cut off does not undo a move.
 """
 
+import logging
 from collections.abc import Callable, Collection
-from contextlib import suppress
 
 import trio
 
 from phantomdb.base.errors import Refused
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.troubles import LastingTrouble
 from phantomdb.control.cluster.reports import actual_of
 from phantomdb.control.sharding.placement import Condition, Hosts
 from phantomdb.control.sharding.stand_ins import Damage, with_stand_in
@@ -20,6 +21,8 @@ from phantomdb.control.sharding.store import PlacementStore
 from phantomdb.control.sharding.transfers import Transfers
 from phantomdb.core import GroupStatus, Node
 from phantomdb.core.status import Step
+
+logger = logging.getLogger("phantomdb.cluster.membership")
 
 #: The least time between two transfers of one group. Each attempt pauses the group's writes.
 TRANSFER_AGAIN_S = 2.0
@@ -45,13 +48,17 @@ class Reconciler:
         self.withheld: Collection[int] = ()
         self._transfers = Transfers(node)
         self._transferred_at: dict[int, float] = {}
+        #: The refusals of the steps that are still due, by group, action and node.
+        self._refusals: dict[tuple[int, Action, int], LastingTrouble] = {}
 
     async def step(self) -> bool:
         """Return whether some group is still changing. Raises as `Node.read_rows` does."""
         await self._node.look()
         differing = self._differing()
         self._transfers.keep_only({group.id for group, _ in differing})
-        if any(step for _, step in differing):
+        due = {(group.id, *step) for group, step in differing if step}
+        self._refusals = {key: it for key, it in self._refusals.items() if key in due}
+        if due:
             await self._store.refresh()
             for group, step in self._differing():
                 if step is not None and group.can_change:
@@ -92,9 +99,15 @@ class Reconciler:
         if action is Action.TRANSFER:
             await self._transfer(group.id, node)
             return
-        with suppress(Refused):
-            step = Step[action.name]
+        step = Step[action.name]
+        what = f"change the members of group {group.id} ({step}, node {node})"
+        trouble = self._refusals.setdefault((group.id, action, node), LastingTrouble(logger, what))
+        try:
             await self._node.change_members(group.id, group.committed.index, step, node)
+        except Refused as error:
+            trouble.on_failure(error, trio.current_time())
+        else:
+            trouble.on_success()
 
     async def _transfer(self, group: int, target: int) -> None:
         now = trio.current_time()

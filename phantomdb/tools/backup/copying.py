@@ -12,7 +12,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 from functools import cache
 
-from phantomdb.base.errors import PhantomError
+from phantomdb.base.errors import NotSupported, PhantomError
 from phantomdb.base.retries import TRANSIENT_ADMIN
 from phantomdb.feed import Gap, Source
 from phantomdb.tools.backup.files import DataFile, DataWriter
@@ -85,7 +85,7 @@ class Copier:
         jobs: int = JOBS,
         warn: Callable[[str], None] = lambda _: None,
     ) -> None:
-        """`warn` receives each of the cluster's warnings once."""
+        """`warn` receives each warning once."""
         self._warn_once = cache(warn)
         self._source = source
         self._folder = folder
@@ -108,12 +108,18 @@ class Copier:
                     hasty.release(name)
                 raise
         # The backup is whole by now, and the hold expires by itself.
-        with suppress(PhantomError):
+        try:
             follower = [it for it in source.holds() if it.name == self.hold_name]
             if hold_s and not any(it.expires_in_s > 0 and it.age_s < _RENEW_S for it in follower):
                 self._hold(name, piece.end.ts, hold_s)
             else:
                 source.release(name)
+        except PhantomError as error:
+            change = f"set to {hold_s} s" if hold_s else "released"
+            self._warn_once(
+                f"the backup is complete, but its hold {name} was not {change},"
+                f" and expires within {HOLD_S} s: {error.message}"
+            )
         return piece
 
     def follow(self, every_s: float | None, warn: Callable[[str], None]) -> Iterator[Piece]:
@@ -205,8 +211,13 @@ class Copier:
             with suppress(PhantomError):  # The next attempt tries again.
                 folder.discard_unfinished(kind)
             raise
-        # Only a metric depends on the report, and a node of an earlier release refuses it.
-        with suppress(PhantomError):
+        try:
             report = {"kind": kind, "time_us": end.time_us}
             self._source.connection.json("PUT", "/v1/backup/done", report)
+        except NotSupported:
+            pass  # A node of an earlier release lacks the route.
+        except PhantomError as error:
+            self._warn_once(
+                f"the backup is complete, but the cluster has not recorded it: {error.message}"
+            )
         return piece
