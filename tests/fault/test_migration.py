@@ -41,7 +41,7 @@ SENDERS = "SELECT client_port FROM pg_stat_replication"
 @contextmanager
 def pgbench(database):
     """Write throughout a block. A failed statement would end the only client, and so pgbench."""
-    command = ["pgbench", "-n", "--rate=4", "--time=900", database.url]
+    command = ["pgbench", "-n", "--rate=10", "--time=900", database.url]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
         try:
             yield
@@ -138,7 +138,7 @@ def test_a_database_under_pgbench_arrives_whole_and_returns_despite_kills(tmp_pa
         # Each kill may end pgbench's session, or its transaction.
         for node in cluster.nodes:
             [(before,)] = run(pair.target, RECEIPTS)
-            command = ["pgbench", "-nR4", "-T900", "--max-tries=9", pair.target.url]
+            command = ["pgbench", "-nR10", "-T900", "--max-tries=9", pair.target.url]
             with subprocess.Popen(command) as process:
                 try:
                     wait_for_row(cluster, pair.source, f"{RECEIPTS} HAVING count(*) > {before + 3}")

@@ -3,8 +3,10 @@
 from pathlib import Path
 
 import pytest
+from kit import typed_tables
 from kit.cluster import wait_until
-from kit.migrating import run
+from kit.migrating import contents, pair_of, run
+from kit.servers import postgres_programs, postgres_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
@@ -18,6 +20,10 @@ SCHEMA = """
     ALTER TABLE items ENABLE ALWAYS TRIGGER note;
     INSERT INTO items (name) VALUES ('a'); INSERT INTO documents VALUES ('1');
     CREATE MATERIALIZED VIEW counted AS SELECT count(*) FROM items
+"""
+GUARDED = """
+    CREATE ROLE moved_owner; CREATE TABLE guarded (k int);
+    ALTER TABLE guarded OWNER TO moved_owner, ENABLE ROW LEVEL SECURITY;
 """
 SETTINGS = """
     SELECT tgenabled::text, relreplident::text, (SELECT count(*) FROM pg_publication),
@@ -78,7 +84,7 @@ def test_a_way_back_is_checked_first_and_can_be_abandoned(pair):
 
 
 def test_status_lists_the_tables_that_the_source_does_not_follow(pair, node):
-    run(pair.source, "CREATE TABLE t (k int PRIMARY KEY) PARTITION BY LIST (k)")
+    run(pair.source, "CREATE TABLE t (k int PRIMARY KEY, v json) PARTITION BY LIST (k)")
     run(pair.source, "CREATE TABLE early PARTITION OF t FOR VALUES IN (1)")
     pair.start()
     pair.command("finish", "--keep-way-back")
@@ -88,3 +94,55 @@ def test_status_lists_the_tables_that_the_source_does_not_follow(pair, node):
     listed = {it["object"] for it in pair.command("status", "--json")["findings"]}
     pair.command("abandon")
     assert listed == {"table public.later", "table public.rest"}
+
+
+@pytest.mark.parametrize(
+    ("version", "restriction"),
+    [
+        (16, "REVOKE INSERT ON guarded FROM moved_owner"),
+        (17, ""),
+        (18, "ALTER TABLE guarded FORCE ROW LEVEL SECURITY"),
+    ],
+    ids=["16", "17", "18"],
+)
+def test_newer_versions_follow_the_cluster_too(version, restriction, node):
+    programs = postgres_programs(version)
+    if not programs:
+        pytest.skip("needs micromamba and root")
+    with (
+        postgres_server(programs, wal_level="logical") as server,
+        pair_of(server.port, [node], programs) as pair,
+    ):
+        run(pair.source, SCHEMA)
+        run(pair.source, GUARDED + restriction)
+        pair.command("start", "--set-replica-identity")
+        pair.command("finish", "--keep-way-back")
+        run(pair.target, "INSERT INTO items (name) VALUES ('b'); INSERT INTO guarded VALUES (1)")
+        run(pair.target, "UPDATE audit SET name = 'c'; REFRESH MATERIALIZED VIEW counted")
+        wait_until(node, "it follows", lambda: run(pair.source, "TABLE audit") == [("c",)] * 2)
+        pair.command("back")
+        pair.assert_moved()
+        assert_dismantled(pair)
+
+
+@pytest.mark.timeout(900)
+def test_every_type_makes_the_round_trip(pair):
+    # PostgreSQL has no pgvector here.
+    vectors = ("vector", "halfvec", "sparsevec")
+    bases = [it for it in typed_tables.SAMPLES if not it.startswith(vectors)]
+    with pair.source.connect() as db:
+        db.execute(typed_tables.PRELUDE.replace("EXTENSION vector", "DOMAIN vector AS text"))
+        for base in bases:
+            typed_tables.create_values(db, base)
+        pair.start()
+        for base in bases:
+            typed_tables.fill_values(db, base)
+    original = contents(pair.source)
+    assert "only migrate back" not in pair.command("finish", "--keep-way-back")
+
+    # A change of its key deletes a row at the source, and inserts the cluster's values.
+    moves = ";".join(f"UPDATE {it} SET k = -1 - k" for it in original)
+    run(pair.target, moves)
+    pair.command("back")
+    run(pair.source, moves)
+    assert contents(pair.source) == original

@@ -149,7 +149,7 @@ class Endpoint:
         """Run a statement, and return its rows."""
         with self._errors():
             cursor = self._session().execute(statement, parameters or None)
-            return cursor.fetchall() if cursor.description else []
+            return [] if cursor.description is None else cursor.fetchall()
 
     def holds(self, query: str, *parameters: object) -> bool:
         """Whether a query returns a row that begins with true."""

@@ -26,10 +26,18 @@ _KEY = """
 _NO_LOGGING = """
     SET log_min_error_statement = panic; SET log_statement = 'none';
     SET log_min_duration_statement = -1"""
+#: From release 16 on, PostgreSQL applies a change as its table's owner, who may be restricted.
+_RESTRICTED_OWNERS = """
+    SELECT FROM pg_class, unnest('{SELECT,INSERT,UPDATE,DELETE,TRUNCATE}'::text[]) privilege
+    WHERE current_setting('server_version_num')::int >= 160000 AND relkind IN ('r', 'p')
+        AND (relforcerowsecurity OR NOT has_table_privilege(relowner, oid, privilege))
+    LIMIT 1"""
 _STAY = "The source keeps following. Keep the application on the cluster."
 
 
 def _subscribe(source: Endpoint, name: str, conninfo: str, option: str) -> None:
+    if source.run(_RESTRICTED_OWNERS):
+        option += ", run_as_owner = true"
     source.run(_NO_LOGGING)
     source.run(
         f"CREATE SUBSCRIPTION {name} CONNECTION {literal(conninfo)} PUBLICATION {name}"
