@@ -104,6 +104,41 @@ SCRIPTS = {
         DELETE FROM t
         """,
     ),
+    "inheritance and renames": (
+        """CREATE SCHEMA a; CREATE TYPE r AS (n int); CREATE TABLE a.t (k int PRIMARY KEY, r r);
+        CREATE TABLE heir (v text) INHERITS (a.t); ALTER TABLE heir REPLICA IDENTITY FULL;
+        CREATE PUBLICATION p FOR TABLE a.t; CREATE TABLE later () INHERITS (a.t)""",
+        """
+        INSERT INTO a.t VALUES (1, '(1)'); INSERT INTO heir TABLE a.t; INSERT INTO later VALUES (3)
+        ALTER SCHEMA a RENAME TO b
+        ALTER TABLE b.t ADD n int DEFAULT 7
+        ALTER TABLE b.t RENAME k TO id
+        UPDATE b.t SET n = n + 1
+        ALTER TABLE heir ADD PRIMARY KEY (id), REPLICA IDENTITY DEFAULT
+        UPDATE heir SET v = 'a'
+        ALTER TABLE heir DROP CONSTRAINT heir_pkey
+        VACUUM FULL heir
+        REINDEX TABLE b.t
+        BEGIN; SAVEPOINT s; TRUNCATE heir; ROLLBACK TO s; INSERT INTO heir VALUES (4); END
+        TRUNCATE b.t
+        """,
+    ),
+    "triggers and actions": (
+        f"""{TABLE}; CREATE TABLE c (k int PRIMARY KEY, t int REFERENCES t ON DELETE SET NULL);
+        CREATE TABLE log (verb text);
+        CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql
+            AS $$ BEGIN INSERT INTO log VALUES (TG_OP); RETURN NULL; END $$;
+        CREATE TRIGGER skip BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION f();
+        CREATE TRIGGER note AFTER INSERT OR TRUNCATE ON c EXECUTE FUNCTION f(); {ALL}""",
+        """
+        INSERT INTO t VALUES (1, 'a')
+        INSERT INTO c VALUES (1, 1)
+        UPDATE t SET v = 'b'
+        SELECT FROM t FOR UPDATE; INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING
+        DELETE FROM t
+        TRUNCATE t CASCADE
+        """,
+    ),
     "partitions": (f"{PARTITIONED}; CREATE PUBLICATION p FOR TABLE t", IN_PARTITIONS),
     "roots": (
         f"""{PARTITIONED}; CREATE PUBLICATION other FOR TABLE t;

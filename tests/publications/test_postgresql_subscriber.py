@@ -62,11 +62,8 @@ def test_shuffled_unique_keys_never_stop_the_subscriber(pair):
     pair.assert_equal("t")
 
 
-@pytest.mark.parametrize("identity", ["DEFAULT", "FULL"])
-def test_writes_in_the_transaction_of_a_rewrite_arrive(pair, identity):
-    pair.both(
-        f"CREATE TABLE t (k int PRIMARY KEY, v text); ALTER TABLE t REPLICA IDENTITY {identity}"
-    )
+def test_writes_in_the_transaction_of_a_rewrite_arrive(pair):
+    pair.both("CREATE TABLE t (k int PRIMARY KEY, v text)")
     pair.source.execute("INSERT INTO t SELECT generate_series(1, 5), 'abc'")
     pair.subscribe()
     rewrite = "ALTER TABLE t ALTER v TYPE int USING length(v)"
@@ -74,6 +71,7 @@ def test_writes_in_the_transaction_of_a_rewrite_arrive(pair, identity):
     pair.source.execute(f"DELETE FROM t WHERE k = 1; {rewrite}; UPDATE t SET v = 0 WHERE k = 2")
     pair.assert_equal("t")
 
+    pair.both("ALTER TABLE t REPLICA IDENTITY FULL")
     with pair.source.transaction():
         pair.both("ALTER TABLE t ALTER k TYPE bigint")
         with pair.source.cursor().copy("COPY t FROM STDIN") as copy:

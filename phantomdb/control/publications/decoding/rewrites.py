@@ -1,6 +1,7 @@
 """Finds the writes of a transaction that has also rewritten their table.
 
 Such a commit leaves a new version of every row, so the rows before and after it are compared.
+The core refuses the commit if it has also changed the columns that identify them.
 """
 
 import json
@@ -11,8 +12,6 @@ from contextlib import closing
 from phantomdb.control.publications.decoding.source import Source
 from phantomdb.control.publications.decoding.tables import Published, Row, positions_of
 
-#: The types and modifiers of integers, whose texts a change among them keeps.
-_INTEGERS = {(20, -1), (21, -1), (23, -1)}
 _SCHEMA = """
     PRAGMA journal_mode = OFF;
     CREATE TABLE old (key TEXT, row TEXT);
@@ -45,20 +44,6 @@ def differences(
                 yield None, new
         for (text,) in db.execute("SELECT row FROM old"):
             yield json.loads(text), None
-
-
-def keeps_identities(before: Published, after: Published) -> bool:
-    """Whether a consumer that has repeated the rewrite can find rows by their former values."""
-    old, new = before.table.columns, after.table.columns
-    identifying = {at for it in after.targets for at in it.key or it.positions}
-    for number, at in positions_of(after.table).items():
-        if at in identifying:
-            if number > len(old):
-                return False
-            types = {(it[number - 1].type_oid, it[number - 1].typmod) for it in (old, new)}
-            if len(types) > 1 and not types <= _INTEGERS:
-                return False
-    return True
 
 
 def _text(row: Row, positions: list[int]) -> str:

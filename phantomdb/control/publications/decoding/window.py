@@ -7,17 +7,15 @@ columns, types and publications that its table had at its commit.
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import chain, starmap
-from operator import attrgetter
 from tempfile import SpooledTemporaryFile
 from typing import Any
 
 import cbor2
 
 from phantomdb.control.catalog.alter.truncation import truncation_since
-from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import LOGICAL_MESSAGES, TABLES
 from phantomdb.control.publications.decoding.catalog import Catalog
-from phantomdb.control.publications.decoding.rewrites import differences, keeps_identities
+from phantomdb.control.publications.decoding.rewrites import differences
 from phantomdb.control.publications.decoding.source import Call, Source
 from phantomdb.control.publications.decoding.spool import Entry, Phase, entry_of, write_sorted
 from phantomdb.control.publications.decoding.tables import Published
@@ -118,14 +116,10 @@ class _Window:
                 if (options := truncation_since(target.table, former.version)) is not None:
                     yield _truncation(new, target.level, at, options)
             yield from self._all_rows(new, at)
-        elif _is_redefined(old.table, new.table) and not self._may_have_written(new, at):
-            return
-        elif keeps_identities(old, new) or any(it.level for it in new.targets):
+        elif self._may_have_written(new, at) or not any(self._all_rows(new, at)):
+            # An empty table may come from a TRUNCATE before release level 1, which has no hint.
             for before, after in differences(self._source, old, new, at):
                 yield entry_of(new, at, before, after)
-        else:
-            yield _truncation(new, 0, at, 0)
-            yield from self._all_rows(new, at)
 
     def _all_rows(self, table: Published, at: int) -> Iterator[Entry]:
         for *_, row in self._source.changes([table], None, at):
@@ -146,12 +140,6 @@ class _Window:
         """Whether the commit of a rewrite may also have changed rows of its table."""
         lists = [oids for _, (_, oids, *message) in self._notes(at - 1, at) if not message]
         return not lists or any(table.table.oid in it for it in lists)
-
-
-def _is_redefined(old: Table, new: Table) -> bool:
-    """Whether a rewrite explains new storage. A TRUNCATE before release level 1 has no hint."""
-    parts = attrgetter("columns", "primary_key", "distribution", "colocation")
-    return parts(old) != parts(new)
 
 
 def _truncation(table: Published, level: int, at: int, options: int) -> Entry:

@@ -93,9 +93,71 @@ impl Table {
         self.identity_index().is_some()
             || self.hint((Hint::TABLE, 0), Hint::REPLICA_IDENTITY) == Some("f")
     }
+
+    /// The positions of the columns by which a subscriber finds a row. Generated columns are not sent.
+    fn identifying_columns(&self) -> Vec<usize> {
+        let is_sent =
+            |at: &usize| !self.columns[*at].is_dropped && self.columns[*at].generated.is_none();
+        let numbers =
+            self.identity_index().map(|oid| match self.indexes.iter().find(|it| it.oid == oid) {
+                Some(index) => index.keys.iter().map(|it| it.column).collect(),
+                None => self.primary_key.clone(),
+            });
+        let key: Vec<_> = numbers.iter().flatten().map(|it| usize::from(*it) - 1).collect();
+        if !key.is_empty() && key.iter().all(is_sent) {
+            return key;
+        }
+        (0..self.columns.len()).filter(is_sent).collect()
+    }
+
+    /// Whether a column has been added since `former`, or has a new type with other texts.
+    fn has_redefined(&self, former: &Self, name: &str) -> bool {
+        let mut named =
+            self.columns.iter().enumerate().filter(|(_, it)| !it.is_dropped && it.name == name);
+        named.any(|(at, new)| {
+            former.columns.get(at).is_none_or(|old| {
+                let are_integers = old.ty.is_integer() && new.ty.is_integer();
+                !are_integers && (old.ty, old.typmod) != (new.ty, new.typmod)
+            })
+        })
+    }
 }
 
 impl CatalogSnapshot {
+    /// Checks that the writes of the transaction with this catalog can be sent. `former` is their table as committed.
+    ///
+    /// # Errors
+    /// `0A000` if the transaction has also rewritten a column by which subscribers find the rows.
+    pub fn check_published_writes(&self, former: &Table) -> Result<()> {
+        let Some(table) = self.table_by_oid(former.oid) else { return Ok(()) };
+        let itself = (Hint::TABLE, 0);
+        let is_truncated =
+            table.hint(itself, Hint::TRUNCATED) != former.hint(itself, Hint::TRUNCATED);
+        if table.storage_id == former.storage_id || is_truncated || table.partitioning.is_some() {
+            return Ok(());
+        }
+
+        for publication in self.database().publications.iter().filter(|it| it.actions.contains('U'))
+        {
+            let lineage = std::iter::once(table).chain(self.ancestors(table));
+            let Some(top) = lineage.filter(|it| publication.includes(self, it)).last() else {
+                continue;
+            };
+            let sent_as = if publication.is_via_root { top } else { table };
+            let mut names =
+                sent_as.identifying_columns().into_iter().map(|at| &sent_as.columns[at].name);
+            if let Some(name) = names.find(|it| table.has_redefined(former, it)) {
+                let what = format!(
+                    "writing to published table \"{}\" in the transaction that rewrites its identifying column \"{name}\"",
+                    sent_as.name
+                );
+                return Err(Error::unsupported(what)
+                    .with_hint("Run ALTER TABLE in a transaction of its own."));
+            }
+        }
+        Ok(())
+    }
+
     /// Checks an UPDATE (`U`) or DELETE (`D`) of `target`, and of its partitions and children among `tables`.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! COMMIT: finds the groups that must take part, and commits with one entry or across groups.
 
 use phantom_base::sync::Arc;
-use phantom_base::{GroupId, Set, Timestamp};
+use phantom_base::{GroupId, Result, Set, Timestamp};
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_replication::entry::BoundTable;
 use phantom_txn::commit::Commit;
@@ -11,6 +11,7 @@ use phantom_txn::leader::work::{Level, Prepare, ShardWork, Work};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
+use crate::session::catalogs::SessionCatalogs;
 use crate::session::decisions::WRITES;
 use crate::session::decisions::change::Change;
 use crate::session::internal_requests::messages;
@@ -79,6 +80,18 @@ impl Transaction {
     }
 }
 
+/// Refuses the commit of writes that publications cannot send because of its schema changes.
+fn check_published_writes(catalogs: &mut SessionCatalogs, session: &mut Session) -> Result<()> {
+    if session.transaction.as_ref().is_none_or(|it| !it.changes_catalog || it.modified.is_empty()) {
+        return Ok(());
+    }
+    let committed = catalogs.applied.of_database(session.pg.settings().other_database());
+    let own = catalogs.of(session);
+    let oids = session.transaction.iter().flat_map(|it| &it.modified);
+    oids.filter_map(|it| committed.table_by_oid(*it))
+        .try_for_each(|it| own.check_published_writes(it))
+}
+
 impl Sessions {
     /// Commits a session's transaction. A transaction that has written and locked nothing just
     /// ends.
@@ -92,6 +105,7 @@ impl Sessions {
         {
             return self.flush(services, id, group, AfterFlush::Commit);
         }
+        let publishable = check_published_writes(&mut self.catalogs, session);
         let Some(mut transaction) = session.take_transaction(&self.catalog) else {
             return self.resume(id, done);
         };
@@ -125,6 +139,10 @@ impl Sessions {
             ..Running::new(None, Arc::from([]), true)
         };
         let owner = Owner::Session(id, self.run_next(services, id, running));
+        if let Err(error) = publishable {
+            services.send(Input::End(txn));
+            return self.fail_running(services, id, error);
+        }
         let memory = std::mem::take(&mut transaction.memory);
         let session = &mut self.live[id];
 

@@ -43,6 +43,8 @@ impl Hint {
     pub const CLUSTER: &str = "CLUSTER";
     /// REPLICA IDENTITY, as the letter of `relreplident`. The table has it, and so has the index of USING INDEX.
     pub const REPLICA_IDENTITY: &str = "REPLICA IDENTITY";
+    /// The mark of a table's last TRUNCATE, whose value each one changes.
+    pub const TRUNCATED: &str = "TRUNCATED";
 
     /// The name that marks an index which was made with ONLY, until a partition's index is attached to it.
     pub fn unattached(partition: u32) -> String {
