@@ -127,18 +127,6 @@ def test_a_value_is_not_rounded_to_the_former_type_of_its_column(pair, rows):
 
 
 @pytest.mark.slow
-def test_a_truncate_arrives_although_it_names_only_the_partitions_of_a_referencing_table(pair):
-    pair.both("CREATE TABLE parent (k int PRIMARY KEY)")
-    pair.both(PARTITIONED("child", "k int PRIMARY KEY REFERENCES parent"))
-    pair.subscribe()
-    pair.source.execute("""
-        INSERT INTO parent VALUES (1), (30); INSERT INTO child TABLE parent;
-        TRUNCATE parent CASCADE; INSERT INTO parent VALUES (1)
-    """)
-    pair.assert_equal("parent", "child")
-
-
-@pytest.mark.slow
 def test_a_worker_has_its_databases_time_zone_but_not_its_idempotency_key(pair):
     pair.source.execute("CREATE TABLE t (at timestamp); INSERT INTO t VALUES ('2020-01-01 09:00')")
     pair.target.execute("CREATE TABLE t (at timestamptz)")

@@ -78,7 +78,7 @@ class Migration:
         """Decide any schema change of this node's sessions. Raises as the change does."""
         if isinstance(change, Truncate) and self._has_feature(LEVEL_1):
             # The first publication may be created before this transaction commits.
-            change = replace(change, has_publications=True)
+            change = replace(change, leaves_hint=True)
         decision = self._rebuilder.substitute(change).decide(numbers)
         built = [*numbers, *change.indexes] if isinstance(change, Reindex) else numbers
         # Until then, an older leader may compute the entries of a new index.

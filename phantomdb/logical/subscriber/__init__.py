@@ -11,6 +11,7 @@ copying     the first copy of tables
 apply       groups source transactions into local ones
 batch       merges the changes of many rows into few statements
 target      the statements that change one local table
+truncation  the foreign keys that stop a TRUNCATE
 relations   the local table of each published one
 tables      the definitions of local tables
 conflicts   errors that name a table, a key and a position

@@ -22,11 +22,11 @@ from phantomdb.logical.pgoutput import (
 )
 from phantomdb.logical.subscriber.batch import Entry, write_batch
 from phantomdb.logical.subscriber.conflicts import ApplyError, attributed
-from phantomdb.logical.subscriber.connection import Connection, SqlError
+from phantomdb.logical.subscriber.connection import Connection
 from phantomdb.logical.subscriber.position import Position
 from phantomdb.logical.subscriber.relations import Relations
 from phantomdb.logical.subscriber.stream import Stream
-from phantomdb.logical.subscriber.tables import LocalTable
+from phantomdb.logical.subscriber.truncation import check_references
 
 #: A batch is written once its messages have this size.
 _BATCH_BYTES = 1 << 20
@@ -147,24 +147,13 @@ class Applier:
         self._write()
         targets = [self._relations.target(oid, self._lsn) for oid in message.relations]
         tables = [it.table for it in targets if it]
+        if not tables:
+            return
+        restart = " RESTART IDENTITY" if message.restarts_identity else ""
+        ahead = {oid for oid, lsn in self._position.tables.items() if lsn and lsn > self._lsn}
         with attributed("TRUNCATE", ", ".join(it.shown for it in tables), self._lsn):
-            if tables:
-                self._empty(tables, restarts_identity=message.restarts_identity)
-
-    def _empty(self, tables: list[LocalTable], *, restarts_identity: bool) -> None:
-        restart = " RESTART IDENTITY" if restarts_identity else ""
-        self._db.run("SAVEPOINT emptying")
-        try:
             self._db.run(f"TRUNCATE {', '.join(it.own_rows for it in tables)}{restart}")
-        except SqlError as error:
-            if error.sqlstate != "0A000":
-                raise
-            # Another table has a foreign key to these. It may have a later copy, be unpublished,
-            # or be published as its partitions.
-            self._db.run("ROLLBACK TO emptying")
-            for table in tables:
-                self._db.run(f"DELETE FROM {table.own_rows}")
-        self._db.run("RELEASE emptying")
+            check_references(self._db, [it.oid for it in tables], ahead)
 
     def _commit(self) -> None:
         """Commit the group with its position, and then confirm that."""

@@ -1,6 +1,6 @@
 """Reads the definitions of local tables."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Self
 
@@ -49,12 +49,15 @@ class LocalColumn:
 class LocalTable:
     """A table of the subscribing database."""
 
+    oid: int
     schema: str
     name: str
     is_partitioned: bool
     columns: dict[str, LocalColumn]
     #: The lists of columns that identify a row, the preferred one first.
     keys: list[list[str]]
+    #: Its own OID and those of its partitions.
+    family: list[str]
     #: Whether it has triggers that fire for replicated changes.
     has_triggers: bool
     #: The names of those that fire once for a statement, other than TRUNCATE.
@@ -81,9 +84,11 @@ class LocalTable:
         unique = [numbers.split()[: int(count)] for numbers, count in db.query(_KEYS, oid)]
         keys = [[not_null[it] for it in key] for key in unique if set(key) <= not_null.keys()]
         family = [it for [it] in db.query(_PARTITIONS, oid)] if kind == "p" else [str(oid)]
-        has_triggers = bool(db.query(_TRIGGERS, "{" + ",".join(family) + "}"))
+        has_triggers = have_triggers(db, family)
         of_statements = [it for [it] in db.query(_STATEMENT_TRIGGERS, oid)] if has_triggers else []
-        return cls(schema, table, kind == "p", columns, keys, has_triggers, of_statements)
+        return cls(
+            oid, schema, table, kind == "p", columns, keys, family, has_triggers, of_statements
+        )
 
     @property
     def shown(self) -> str:
@@ -107,6 +112,11 @@ class LocalTable:
         """Return its name with a list of columns, for COPY."""
         listed = ", ".join(map(quote_identifier, names))
         return f"{quote_identifier(self.schema, self.name)} ({listed})"
+
+
+def have_triggers(db: Connection, oids: Iterable[str]) -> bool:
+    """Whether any of some tables has a trigger that fires for replicated changes."""
+    return bool(db.query(_TRIGGERS, "{" + ",".join(oids) + "}"))
 
 
 def _base_type(db: Connection, oid: str) -> str:

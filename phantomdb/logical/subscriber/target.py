@@ -130,7 +130,9 @@ class Target:
             condition += self._type_checks
             values = {}
             for at in self._written:
-                if new[at] != UNCHANGED and (at not in self._key or new[at] != old[at]):
+                # As in PostgreSQL, a trigger's UPDATE OF counts each column that is sent.
+                is_set = at not in self._key or new[at] != old[at] or self.table.has_triggers
+                if new[at] != UNCHANGED and is_set:
                     parameters.append(None if new[at] == NULL else new[at])
                     values[at] = f"${len(parameters)}::text::{self._columns[at].unbounded_type}"
             statement = f"UPDATE {self.table.own_rows} t SET {self._assignments(values)}"

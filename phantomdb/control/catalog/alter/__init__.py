@@ -130,7 +130,10 @@ class Truncate:
     existing: tuple[Table | None, ...]
     related: tuple[Table, ...] = ()
     restarts: bool = False
-    has_publications: bool = False
+    #: Whether a subscription applies it. Its worker then checks the foreign keys.
+    is_replicated: bool = False
+    #: Whether the tables get the hint for logical decoding, which needs release level 1.
+    leaves_hint: bool = False
 
     def _emptied(self) -> list[Table]:
         """Return the named tables, their partitions, and with CASCADE the referencing tables."""
@@ -167,7 +170,7 @@ class Truncate:
         draft = Draft([*self.related, *self.existing])
         for table in emptied:
             for child, _ in draft.references(table):
-                if child.oid not in oids:
+                if child.oid not in oids and not self.is_replicated:
                     message = "cannot truncate a table referenced in a foreign key constraint"
                     at_once = f'Truncate table "{child.name}" at the same time'
                     hint = f"{at_once}, or use TRUNCATE ... CASCADE."
@@ -183,7 +186,7 @@ class Truncate:
                 indexes=tuple(replace(it, storage_id=next(unused)) for it in table.indexes),
                 sequence=table.sequence and replace(table.sequence, restart=None),
             )
-            if self.has_publications and not table.sequence:
+            if self.leaves_hint and not table.sequence:
                 new = with_truncation(new, cascades=self.cascades, restarts=self.restarts)
             tables[table.oid] = new
         named = {it.oid for table in self.existing if table for it in draft.tree(table)}

@@ -315,6 +315,8 @@ pub struct Truncate {
     pub restarts: bool,
     /// CASCADE.
     pub cascades: bool,
+    /// Whether a subscription applies it. Its worker has then checked the foreign keys.
+    pub is_replicated: bool,
 }
 
 /// A kind of relation.

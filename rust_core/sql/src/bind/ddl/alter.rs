@@ -149,7 +149,8 @@ pub(in crate::bind) fn truncate(
     }
     let restarts = truncate.restart_seqs;
     let cascades = truncate.behavior() == DropBehavior::DropCascade;
-    Ok(Body::Schema(SchemaChange::Truncate(Truncate { names, restarts, cascades })))
+    let is_replicated = binder.context.settings.is_applying_changes();
+    Ok(Body::Schema(SchemaChange::Truncate(Truncate { names, restarts, cascades, is_replicated })))
 }
 
 /// The schema and name of a table to change, which need not exist.

@@ -19,7 +19,7 @@ use crate::schema::{
 pub(super) enum RelationMessage<'a> {
     CreateTable { table: Bytes, sequences: Vec<SequenceMessage>, indexes: Vec<IndexMessage<'a>>, if_not_exists: bool },
     AlterTable { names: Vec<&'a str>, actions: Vec<ActionMessage<'a>>, if_exists: bool, is_only: bool },
-    Truncate { names: Vec<&'a str>, cascades: bool, sequences: Vec<Bytes>, restarts: bool, has_publications: bool },
+    Truncate { names: Vec<&'a str>, cascades: bool, sequences: Vec<Bytes>, restarts: bool, is_replicated: bool },
     Distribute(DistributionMessage),
     CreateView { view: Bytes, replaces: bool, becomes_temporary: bool, if_not_exists: bool },
     CreateSequence { schema: &'a str, name: &'a str, options: Bytes, if_not_exists: bool },
@@ -108,7 +108,7 @@ impl<'a> RelationMessage<'a> {
             names: unqualified(&truncate.names),
             cascades: truncate.cascades,
             restarts: truncate.restarts,
-            has_publications: !catalog.database().publications.is_empty(),
+            is_replicated: truncate.is_replicated,
             sequences: restarted.into_iter().map(Bytes::descriptor).collect(),
         }
     }
