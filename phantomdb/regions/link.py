@@ -10,7 +10,6 @@ import secrets
 import sqlite3
 import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import replace
 
 from phantomdb.base.errors import (
@@ -20,6 +19,7 @@ from phantomdb.base.errors import (
     UsageError,
 )
 from phantomdb.base.retries import CONNECTION_FAILED, UNAVAILABLE, WRITE_RACE, backoff
+from phantomdb.base.troubles import Troubles
 from phantomdb.feed import Gap, timestamp_ms
 from phantomdb.regions import pairing, recopy, reports, setup, store
 from phantomdb.regions.apply import Applier, is_rejection
@@ -140,10 +140,10 @@ class Link:
                 if isinstance(ending, NeedsCopy):
                     reporter.state, reporter.reason = "paused", f"{ending.message}. {ending.hint}"
                 if isinstance(ending, Removed):
-                    with suppress(PhantomError):
+                    with Troubles(reports.logger).logged(f"remove link {self._name} from {site}"):
                         reports.forget(site, self._name)
                 elif not isinstance(ending, Superseded):
-                    reporter.send()
+                    reporter.send_last()
 
     def _keep_running(self) -> None:
         failing_since: float | None = None

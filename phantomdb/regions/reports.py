@@ -9,7 +9,7 @@ import time
 from dataclasses import replace
 
 from phantomdb.base.errors import PhantomError
-from phantomdb.base.troubles import LastingTrouble
+from phantomdb.base.troubles import LastingTrouble, Troubles
 from phantomdb.regions.site import Site
 
 logger = logging.getLogger("phantomdb.regions")
@@ -52,6 +52,19 @@ class Reporter:
 
     def send(self) -> None:
         """Report once, and warn if reports keep failing."""
+        try:
+            self._put()
+        except PhantomError as error:
+            self._trouble.on_failure(error, time.monotonic())
+        else:
+            self._trouble.on_success()
+
+    def send_last(self) -> None:
+        """Report how the link has ended, or warn that its status stays out of date."""
+        with Troubles(logger).logged(f"report the end of link {self._name} to {self._site}"):
+            self._put()
+
+    def _put(self) -> None:
         lag_s = None if self.current_at is None else time.monotonic() - self.current_at
         report = {
             "name": self._name,
@@ -64,12 +77,7 @@ class Reporter:
             "rows": self.rows,
             "conflicts": self.conflicts,
         }
-        try:
-            replace(self._site.feed.admin, timeout_s=_TIMEOUT_S).ask("PUT", _ROUTE, report)
-        except PhantomError as error:
-            self._trouble.on_failure(error, time.monotonic())
-        else:
-            self._trouble.on_success()
+        replace(self._site.feed.admin, timeout_s=_TIMEOUT_S).ask("PUT", _ROUTE, report)
 
 
 def forget(site: Site, name: str) -> None:

@@ -90,3 +90,10 @@ def test_a_link_warns_once_of_each_long_outage_of_its_reports(outage_s, count, m
         reporter.send()
     warnings = [it.getMessage() for it in caplog.records if it.levelname == "WARNING"]
     assert [it.startswith("cannot report on link shop") for it in warnings] == [True] * count
+
+
+def test_a_link_warns_if_its_last_report_fails(monkeypatch, caplog):
+    monkeypatch.setattr(Admin, "ask", Mock(side_effect=Refused("no leader")))
+    site = Mock(tables=[], feed=Mock(admin=Admin(Mock())))
+    reports.Reporter("shop", site, site).send_last()
+    assert "cannot report the end of link shop" in caplog.text
