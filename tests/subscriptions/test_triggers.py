@@ -34,3 +34,24 @@ def test_a_new_trigger_on_any_sent_column_sees_the_next_updates(pair, source_por
             pair.wait("the updates", lambda db=db: db.execute("TABLE t").fetchall() == [(1, 20)])
             seen = [n for (n,) in db.execute("TABLE seen ORDER BY n")]
             assert seen == [*range(1, 21)], f"at the peer: {db is peer.target}"
+
+
+@pytest.mark.parametrize(
+    ("kind", "trigger"),
+    [
+        ("statement", "TRIGGER late AFTER INSERT ON t"),
+        ("deferrable", "CONSTRAINT TRIGGER late AFTER INSERT ON t DEFERRABLE FOR EACH ROW"),
+    ],
+)
+def test_a_new_trigger_that_would_fire_differently_pauses_at_once(pair, kind, trigger):
+    pair.both(TABLE)
+    pair.target.execute(TRIGGER("n"))
+    pair.subscribe()
+    pair.source.execute("INSERT INTO t VALUES (1, 0)")
+    pair.catch_up()
+    pair.target.execute(
+        f"CREATE {trigger} EXECUTE FUNCTION see(); ALTER TABLE t ENABLE ALWAYS TRIGGER late"
+    )
+    pair.source.execute("INSERT INTO t VALUES (2, 0)")
+    assert f'{kind} trigger "late"' in pair.wait_for("paused").error
+    assert pair.target.execute("TABLE seen").fetchall() == []

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from phantomdb.logical.pgoutput import UNCHANGED, Change, Row
 from phantomdb.logical.subscriber.conflicts import attributed
 from phantomdb.logical.subscriber.connection import Connection, SqlError
-from phantomdb.logical.subscriber.tables import have_triggers
+from phantomdb.logical.subscriber.tables import replica_triggers
 from phantomdb.logical.subscriber.target import Target
 
 #: A change, with its table and its transaction's commit LSN.
@@ -71,6 +71,18 @@ class _Merged:
 
 def write_batch(db: Connection, entries: list[Entry]) -> None:
     """Apply changes in the open transaction. Raises `ApplyError`, or a transient `SqlError`."""
+    if not entries:
+        return
+    _write_halving(db, entries)
+
+    # The worker starts again if a trigger that it does not know has seen the changes.
+    tables = [target.table for target in {it[0] for it in entries}]
+    found = replica_triggers(db, (oid for table in tables for oid in table.family))
+    if found.difference(*(it.triggers for it in tables)):
+        raise SqlError("a subscribed table has a new trigger", "40001")
+
+
+def _write_halving(db: Connection, entries: list[Entry]) -> None:
     if len(entries) <= _UNMERGED_MAX:
         for target, change, lsn in entries:
             with attributed(change.verb, target.table.shown, lsn, target.shown_key(change)):
@@ -84,26 +96,18 @@ def write_batch(db: Connection, entries: list[Entry]) -> None:
         if error.is_transient:
             raise
     else:
-        _check_no_new_triggers(db, {it[0] for it in entries})
         db.run("RELEASE batch")
         return
     db.run("ROLLBACK TO batch; RELEASE batch")
     middle = len(entries) // 2
-    write_batch(db, entries[:middle])
-    write_batch(db, entries[middle:])
-
-
-def _check_no_new_triggers(db: Connection, targets: set[Target]) -> None:
-    """Make the worker start again if a trigger that it does not know has seen merged changes."""
-    merged = (it.table for it in targets if not it.table.has_triggers)
-    if have_triggers(db, (oid for table in merged for oid in table.family)):
-        raise SqlError("a subscribed table has a new trigger", "40001")
+    _write_halving(db, entries[:middle])
+    _write_halving(db, entries[middle:])
 
 
 def _write_merged(entries: list[Entry]) -> None:
     tables: dict[Target, _Merged] = {}
     for target, change, _ in entries:
-        if target.table.has_triggers:
+        if target.table.triggers:
             # A trigger sees each change, and all that preceded it.
             while tables:
                 tables.popitem()[1].write()

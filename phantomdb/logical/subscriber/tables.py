@@ -25,11 +25,14 @@ _KEYS = """
     ORDER BY indisreplident DESC, indisprimary DESC, indexrelid
 """
 _PARTITIONS = "SELECT relid::oid FROM pg_partition_tree($1::oid::regclass)"
-_TRIGGERS = "SELECT 1 FROM pg_trigger WHERE tgrelid = ANY ($1::oid[]) AND tgenabled IN ('R', 'A')"
+_TRIGGERS = "SELECT oid FROM pg_trigger WHERE tgrelid = ANY ($1::oid[]) AND tgenabled IN ('R', 'A')"
+#: PostgreSQL applies changes without statements, while ours would fire a statement trigger for each
+#: row. A deferrable one would fire only after several transactions.
 #: In `tgtype`, 1 is FOR EACH ROW, and 28 is INSERT, DELETE or UPDATE.
-_STATEMENT_TRIGGERS = """
-    SELECT tgname FROM pg_trigger
-    WHERE tgrelid = $1 AND tgenabled IN ('R', 'A') AND tgtype & 1 = 0 AND tgtype & 28 <> 0
+_REFUSED_TRIGGERS = """
+    SELECT CASE WHEN tgdeferrable THEN 'deferrable' ELSE 'statement' END, tgname FROM pg_trigger
+    WHERE oid = ANY ($2::oid[])
+        AND (tgdeferrable OR tgrelid = $1 AND tgtype & 1 = 0 AND tgtype & 28 <> 0)
 """
 
 
@@ -58,10 +61,10 @@ class LocalTable:
     keys: list[list[str]]
     #: Its own OID and those of its partitions.
     family: list[str]
-    #: Whether it has triggers that fire for replicated changes.
-    has_triggers: bool
-    #: The names of those that fire once for a statement, other than TRUNCATE.
-    statement_triggers: list[str]
+    #: The OIDs of their triggers that fire for replicated changes.
+    triggers: set[str]
+    #: The kind and the name of those that would not fire as in PostgreSQL.
+    refused_triggers: list[list[str]]
 
     @classmethod
     def read(cls, db: Connection, oid: int) -> Self | None:
@@ -84,11 +87,9 @@ class LocalTable:
         unique = [numbers.split()[: int(count)] for numbers, count in db.query(_KEYS, oid)]
         keys = [[not_null[it] for it in key] for key in unique if set(key) <= not_null.keys()]
         family = [it for [it] in db.query(_PARTITIONS, oid)] if kind == "p" else [str(oid)]
-        has_triggers = have_triggers(db, family)
-        of_statements = [it for [it] in db.query(_STATEMENT_TRIGGERS, oid)] if has_triggers else []
-        return cls(
-            oid, schema, table, kind == "p", columns, keys, family, has_triggers, of_statements
-        )
+        triggers = replica_triggers(db, family)
+        refused = db.query(_REFUSED_TRIGGERS, oid, _array(triggers)) if triggers else []
+        return cls(oid, schema, table, kind == "p", columns, keys, family, triggers, refused)
 
     @property
     def shown(self) -> str:
@@ -114,9 +115,13 @@ class LocalTable:
         return f"{quote_identifier(self.schema, self.name)} ({listed})"
 
 
-def have_triggers(db: Connection, oids: Iterable[str]) -> bool:
-    """Whether any of some tables has a trigger that fires for replicated changes."""
-    return bool(db.query(_TRIGGERS, "{" + ",".join(oids) + "}"))
+def replica_triggers(db: Connection, tables: Iterable[str]) -> set[str]:
+    """Return the OIDs of some tables' triggers that fire for replicated changes."""
+    return {oid for [oid] in db.query(_TRIGGERS, _array(tables))}
+
+
+def _array(oids: Iterable[str]) -> str:
+    return "{" + ",".join(oids) + "}"
 
 
 def _base_type(db: Connection, oid: str) -> str:

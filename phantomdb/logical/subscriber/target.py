@@ -40,13 +40,11 @@ class Target:
     """A local table, with its columns in the source's order."""
 
     def __init__(self, db: Connection, table: LocalTable, relation: Relation) -> None:
-        """Raises `Refused` if the table lacks a published column, or has a statement trigger."""
-        if table.statement_triggers:
-            # PostgreSQL applies changes without statements. Ours would fire it for each row.
-            name = quote_identifier(table.statement_triggers[0])
-            raise Refused(
-                f"statement trigger {name} is not supported with ENABLE REPLICA or ALWAYS"
-            )
+        """Raises `Refused` if the table lacks a published column, or has a refused trigger."""
+        if table.refused_triggers:
+            kind, name = table.refused_triggers[0]
+            trigger = f"{kind} trigger {quote_identifier(name)}"
+            raise Refused(f"{trigger} is not supported with ENABLE REPLICA or ALWAYS")
         self._db = db
         self.table = table
         self._names = [it.name for it in relation.columns]
@@ -131,7 +129,7 @@ class Target:
             values = {}
             for at in self._written:
                 # As in PostgreSQL, a trigger's UPDATE OF counts each column that is sent.
-                is_set = at not in self._key or new[at] != old[at] or self.table.has_triggers
+                is_set = at not in self._key or new[at] != old[at] or self.table.triggers
                 if new[at] != UNCHANGED and is_set:
                     parameters.append(None if new[at] == NULL else new[at])
                     values[at] = f"${len(parameters)}::text::{self._columns[at].unbounded_type}"
@@ -140,7 +138,7 @@ class Target:
         if not self._db.run(f"{statement} WHERE {condition}", *parameters):
             # A BEFORE trigger may have skipped the row.
             query = f"SELECT 1 FROM {self.table.own_rows} t WHERE {condition}"
-            if not (self.table.has_triggers and self._db.query(query, *key_parameters)):
+            if not (self.table.triggers and self._db.query(query, *key_parameters)):
                 raise _missing_row()
 
     def _one_row(self, row: Row, parameters: list[bytes | None]) -> str:
