@@ -116,7 +116,7 @@ def test_newer_versions_follow_the_cluster_too(version, restriction, node):
         run(pair.source, SCHEMA)
         run(pair.source, GUARDED + restriction)
         pair.command("start", "--set-replica-identity")
-        pair.command("finish", "--keep-way-back")
+        assert ("as a superuser" in pair.command("finish", "--keep-way-back")) == bool(restriction)
         run(pair.target, "INSERT INTO items (name) VALUES ('b'); INSERT INTO guarded VALUES (1)")
         run(pair.target, "UPDATE audit SET name = 'c'; REFRESH MATERIALIZED VIEW counted")
         wait_until(node, "it follows", lambda: run(pair.source, "TABLE audit") == [("c",)] * 2)

@@ -28,16 +28,15 @@ _NO_LOGGING = """
     SET log_min_duration_statement = -1"""
 #: From release 16 on, PostgreSQL applies a change as its table's owner, who may be restricted.
 _RESTRICTED_OWNERS = """
-    SELECT FROM pg_class, unnest('{SELECT,INSERT,UPDATE,DELETE,TRUNCATE}'::text[]) privilege
-    WHERE current_setting('server_version_num')::int >= 160000 AND relkind IN ('r', 'p')
-        AND (relforcerowsecurity OR NOT has_table_privilege(relowner, oid, privilege))
-    LIMIT 1"""
+    SELECT DISTINCT oid::regclass::text
+    FROM pg_class, unnest('{SELECT,INSERT,UPDATE,DELETE,TRUNCATE}'::text[]) privilege
+    WHERE current_setting('server_version_num')::int >= 160000 AND oid = ANY ($1::regclass[])
+        AND (relforcerowsecurity OR NOT has_table_privilege(relowner, oid, privilege))"""
+_AS_SUPERUSER = "its owner is restricted, so the source applies all changes as a superuser"
 _STAY = "The source keeps following. Keep the application on the cluster."
 
 
 def _subscribe(source: Endpoint, name: str, conninfo: str, option: str) -> None:
-    if source.run(_RESTRICTED_OWNERS):
-        option += ", run_as_owner = true"
     source.run(_NO_LOGGING)
     source.run(
         f"CREATE SUBSCRIPTION {name} CONNECTION {literal(conninfo)} PUBLICATION {name}"
@@ -117,7 +116,9 @@ def turn_around(source: Endpoint, target: Endpoint, move: Move, conninfo: str) -
         target.run("SELECT pg_create_logical_replication_slot($1, 'pgoutput')", name)
 
     target.retried(publish)
-    _subscribe(source, name, conninfo, "enabled = true")
+    restricted = source.run(_RESTRICTED_OWNERS, [it.name for it in streamed])
+    findings += (differs(f"table {it}", _AS_SUPERUSER) for (it,) in restricted)
+    _subscribe(source, name, conninfo, "run_as_owner = true" if restricted else "enabled = true")
     move.phase = "reversed"
     target.retried(lambda: move.save(target))
     return findings
