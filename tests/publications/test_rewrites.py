@@ -41,6 +41,13 @@ def test_a_write_beside_a_rewrite_of_the_identity_is_refused(database, db, schem
         assert [it[0] for it in stream.changes()] == ["TRUNCATE", "INSERT"]
 
 
+def test_a_copy_that_is_taken_before_a_rewrite_is_no_write(database, db):
+    publish(db, f"{TABLE}; CREATE TABLE saved (LIKE t)")
+    db.execute("INSERT INTO saved TABLE t; ALTER TABLE t ALTER k TYPE text")
+    with Stream(database) as stream:
+        assert stream.changes() == []
+
+
 def test_a_rewrite_to_the_same_type_sends_nothing(database, db):
     publish(db, TABLE)
     db.execute("ALTER TABLE t ALTER v TYPE int USING 100 * v")

@@ -76,8 +76,8 @@ INSERT INTO visits VALUES (1, '2024-01-02 15:00'), (1, '2024-01-03 01:00') ON CO
 
 DO $$BEGIN DROP FUNCTION is_recent; EXCEPTION WHEN dependent_objects_still_exist THEN RAISE NOTICE 'in use'; END$$
 
-# A prepared statement follows the session's zone.
-PREPARE visited AS SELECT local_day(at) FROM visits ORDER BY at
+# A prepared statement follows the session's zone, but its literals keep their values.
+PREPARE visited AS SELECT local_day(at), at > '2024-01-02 23:00' FROM visits ORDER BY at
 
 EXECUTE visited
 
@@ -85,7 +85,34 @@ SET TimeZone = 'America/Lima'
 
 EXECUTE visited
 
+SET TimeZone = 'UTC'
+
+EXECUTE visited
+
+SELECT local_day(at), at > '2024-01-02 23:00' FROM visits ORDER BY at
+
 DEALLOCATE visited
+
+# MERGE, and an update with a BEFORE trigger, count as assigning all generated columns.
+CREATE TABLE doubled (k int, n int, twice int GENERATED ALWAYS AS (2 * k) STORED)
+
+CREATE FUNCTION announce() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE NOTICE '%', TG_NAME; RETURN NEW; END$$
+
+CREATE TRIGGER late AFTER UPDATE OF twice ON doubled FOR EACH ROW EXECUTE FUNCTION announce()
+
+INSERT INTO doubled VALUES (1, 1)
+
+MERGE INTO doubled USING (SELECT) s ON true WHEN MATCHED THEN UPDATE SET n = 2
+
+CREATE TRIGGER early BEFORE UPDATE ON doubled FOR EACH ROW EXECUTE FUNCTION announce()
+
+UPDATE doubled SET n = 3
+
+TABLE doubled
+
+DROP TABLE doubled
+
+DROP FUNCTION announce
 
 DROP TABLE visits
 

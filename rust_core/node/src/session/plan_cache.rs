@@ -123,7 +123,9 @@ impl PlanCache {
             (PreparePurpose::Statement(text, types), Bound::Statement(statement)) => {
                 (text, types.clone(), statement)
             }
-            (PreparePurpose::Renewed(old), Bound::Statement(statement)) => {
+            (PreparePurpose::Renewed(old), Bound::Statement(statement))
+                if old.former_formats(settings).is_none() =>
+            {
                 (&old.text, declared_types(old), statement)
             }
             _ => return,

@@ -125,6 +125,7 @@ impl Sessions {
         } else if is_valid(&old, &snapshot, session.pg.settings()) {
             self.resume(id, Outcome::Prepared(old, snapshot.version()));
         } else if old.exemptions.is_none()
+            && old.former_formats(session.pg.settings()).is_none()
             && let Some(renewed) =
                 self.cache.get(session, &mut self.catalogs, &old.text, &declared_types(&old))
         {
@@ -161,8 +162,14 @@ impl Sessions {
 
         // Copy the session's state, since binding runs on a worker.
         let mut eval = session.pg.eval();
-        let names = &mut Arc::make_mut(&mut eval.format).names;
-        *names = std::mem::take(names).measured(Arc::clone(&self.sizes));
+        let format = Arc::make_mut(&mut eval.format);
+        let names = std::mem::take(&mut format.names).measured(Arc::clone(&self.sizes));
+        if let PreparePurpose::Renewed(old) = &wanted
+            && let Some(former) = old.former_formats(session.pg.settings())
+        {
+            format.clone_from(former);
+        }
+        format.names = names;
         let task = Task {
             catalog,
             settings: session.pg.settings().clone(),

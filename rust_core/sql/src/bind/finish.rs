@@ -4,7 +4,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
 use phantom_query::bound::{Query, depth};
 use phantom_query::catalog::Table;
-use phantom_types::{EvalContext, Meter};
+use phantom_types::{EvalContext, Meter, SessionFormat};
 
 use super::expr::{collation, fold};
 use super::rewrite::{partitions, policies, selectors};
@@ -16,7 +16,7 @@ use crate::needs;
 use crate::schema::SchemaChange;
 use crate::simplify::{forget_unnamed, simplify};
 use crate::statement::partition_choice::Selection;
-use crate::statement::{Body, Planned, Prepared};
+use crate::statement::{Body, BoundFormats, Planned, Prepared};
 
 impl Binder<'_> {
     /// Completes a statement. Also returns its range table.
@@ -72,10 +72,7 @@ impl Binder<'_> {
         self.dependencies.follows_catalog |= self.routines.is_used && is_query;
         let prepared = Prepared {
             search_path: Arc::clone(context.settings.names_rest_on()),
-            format_key: self
-                .dependencies
-                .follows_formats
-                .then(|| Arc::clone(context.settings.format_key())),
+            formats: self.dependencies.follows_formats.then(|| bound_formats(context)),
             schema_usage: self.lookups.schemas.take(),
             absent_routines: self.routines.absent.into_iter().collect(),
             needs: self.lookups.applied_to(needs),
@@ -173,4 +170,16 @@ pub fn prepare_partitions(
         choice.keep(selection, Arc::clone(&plan));
     }
     Ok(plan)
+}
+
+fn bound_formats(context: super::Context<'_>) -> BoundFormats {
+    // A kept statement must not keep a catalog alive through its names.
+    let names = SessionFormat::default().names;
+    BoundFormats {
+        of_calls: Arc::clone(context.settings.format_key()),
+        of_literals: Arc::new(SessionFormat {
+            names,
+            ..SessionFormat::clone(&context.eval.format)
+        }),
+    }
 }

@@ -21,7 +21,7 @@ use phantom_query::bound::{
 use phantom_query::catalog::system::LOCKS;
 use phantom_query::catalog::{NEXTVAL, SETVAL, STATE, Table, UserType};
 use phantom_types::catalog::asks_catalog;
-use phantom_types::{Datum, Right, TypeId, is_temporary};
+use phantom_types::{Datum, Right, SessionFormat, TypeId, is_temporary};
 
 use crate::copy::{Copy, CopyWith};
 use crate::needs::{Need, SchemaUsage};
@@ -65,7 +65,7 @@ pub struct Prepared {
     /// The search path and session identity with which its names were resolved.
     pub search_path: Arc<str>,
     /// The session's time zone and formats, if a routine's call has them bound into it.
-    pub format_key: Option<Arc<str>>,
+    pub formats: Option<BoundFormats>,
     /// The names that it looked up, and whether each existed. If that changes, it must be bound
     /// again.
     pub looked_for: Vec<(TableName, bool)>,
@@ -98,6 +98,15 @@ pub struct Prepared {
     pub exemptions: Option<Arc<Exemptions>>,
     /// Set if it is bound as the query of a cursor with a locking clause.
     pub cursor: Option<CursorLocks>,
+}
+
+/// The time zone and formats that a statement was bound under.
+#[derive(Clone, Debug)]
+pub struct BoundFormats {
+    /// Those of its calls, as `Settings::format_key`.
+    pub of_calls: Arc<str>,
+    /// Those of its own literals, which keep their values when the session's change.
+    pub of_literals: Arc<SessionFormat>,
 }
 
 /// A result column, as RowDescription reports it.
@@ -371,6 +380,19 @@ impl Planned {
         self.query.writes().filter_map(|write| self.tables.get(usize::from(write.target)))
     }
 
+    /// Whether it may write one of its tables, also as a partition or through a foreign key's action.
+    pub fn may_change(&self, table: &Table) -> bool {
+        let is_referenced = |it: &Arc<Table>| {
+            !it.referenced_by.is_empty() || it.partition.is_some() || it.partitioning.is_some()
+        };
+        self.written_tables().any(|it| {
+            it.oid == table.oid
+                || table.partition.is_some()
+                    && (it.partitioning.is_some() || it.partition.is_some())
+                || !table.foreign_keys.is_empty() && is_referenced(it)
+        })
+    }
+
     /// Whether it writes or locks rows, so that its results must wait for the locks.
     pub fn takes_locks(&self) -> bool {
         !self.locks.is_empty() || self.query.is_write()
@@ -476,7 +498,7 @@ impl Prepared {
             columns,
             is_single_use,
             asks_session: false,
-            format_key: None,
+            formats: None,
             explains,
             search_path,
             looked_for,
@@ -501,7 +523,13 @@ impl Prepared {
     pub fn is_bound_for(&self, settings: &Settings) -> bool {
         matches!(self.body, Body::Empty)
             || self.search_path == *settings.names_rest_on()
-                && self.format_key.as_ref().is_none_or(|it| it == settings.format_key())
+                && self.former_formats(settings).is_none()
+    }
+
+    /// The formats of its literals, if it must be bound again because the session has others now.
+    pub fn former_formats(&self, settings: &Settings) -> Option<&SessionFormat> {
+        let formats = self.formats.as_ref().filter(|it| it.of_calls != *settings.format_key())?;
+        Some(&formats.of_literals)
     }
 
     /// Whether binding has done a part of its work, so that it must be bound again before it runs again: it has

@@ -130,7 +130,10 @@ impl Session {
         let is_step = running.statement.as_ref().is_some_and(|it| it.step_kind().is_some());
         let has_rows = kept.iter().any(|(_, it)| !it.writes.is_empty() || !it.intents.is_empty());
         if has_rows && !is_step && !is_analysis && running.procedure.change().is_none() {
-            transaction.modified.extend(tables.iter().map(|it| it.oid));
+            let changed = tables
+                .iter()
+                .filter(|table| running.query().is_some_and(|it| it.may_change(table)));
+            transaction.modified.extend(changed.map(|it| it.oid));
         }
         if kept.iter().any(|(_, it)| !it.intents.is_empty()) {
             transaction.note_intents(count);

@@ -210,7 +210,7 @@ impl<'m> Sides<'m> {
             Event::Insert => Command::Insert(self.insert(binder, when)?),
             Event::Update => {
                 let mut assignments = binder.set_clause(&when.target_list, &table)?;
-                generation::add_with_calls(&mut assignments, &table);
+                generation::add_recomputed(&mut assignments, &table);
                 Command::Update { assignments }
             }
             Event::Delete | Event::Truncate => Command::Delete,

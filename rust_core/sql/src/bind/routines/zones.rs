@@ -27,7 +27,7 @@ pub(super) fn immutable_call(
     arguments: &[Expr],
     is_stored: bool,
 ) -> Option<Expr> {
-    let session = Arc::clone(&binder.context.eval.format);
+    let session = Arc::clone(binder.context.settings.format());
     let utc = TimeZone::utc();
     let follows_writer = binder.routines.follows_writer;
     let zone = match name {

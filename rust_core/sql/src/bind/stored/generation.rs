@@ -24,7 +24,7 @@ pub(in crate::bind) fn not_writable(message: String, column: &Column) -> Error {
 /// Adds the generated columns that depend on assigned ones, so that their indexes and constraints are maintained.
 pub(in crate::bind) fn add_affected(assignments: &mut Vec<(u16, Expr)>, table: &Table) {
     if has_before_update(table) {
-        add_with_calls(assignments, table);
+        add_recomputed(assignments, table);
     }
     for (attnum, column) in (1..).zip(&table.columns) {
         let is_assigned = |attnum: u16| assignments.iter().any(|(other, _)| *other == attnum);
@@ -37,11 +37,14 @@ pub(in crate::bind) fn add_affected(assignments: &mut Vec<(u16, Expr)>, table: &
     }
 }
 
-/// Adds the generated columns that call routines. PostgreSQL computes all again in MERGE and after a BEFORE trigger,
-/// and only these can then get another value.
-pub(in crate::bind) fn add_with_calls(assignments: &mut Vec<(u16, Expr)>, table: &Table) {
+/// PostgreSQL assigns all generated columns in MERGE and after a BEFORE trigger. Adds those for which that matters:
+/// they call routines, or a trigger's UPDATE OF names them.
+pub(in crate::bind) fn add_recomputed(assignments: &mut Vec<(u16, Expr)>, table: &Table) {
     for (attnum, column) in (1..).zip(&table.columns) {
-        if column.generated.as_ref().is_some_and(|it| it.text.contains(KEPT_ROUTINES))
+        let Some(formula) = &column.generated else { continue };
+        let is_watched =
+            table.triggers.iter().any(|it| it.columns.contains(&usize::from(attnum - 1)));
+        if (is_watched || formula.text.contains(KEPT_ROUTINES))
             && assignments.iter().all(|(other, _)| *other != attnum)
         {
             assignments.push((attnum, Expr::null(column.ty)));
