@@ -133,7 +133,7 @@ fn with_partitions(
 
     let tables = tables_of(&query, binder.context);
     let mut planned = Planned::new(query, tables);
-    if binder.context.eval.format.quotes_all {
+    if binder.context.settings.format().quotes_all {
         // The setting is sent with those of text search, which older nodes cannot decode.
         planned.additions |= phantom_types::Addition::Inverted.bit();
     }
