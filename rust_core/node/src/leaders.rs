@@ -54,8 +54,10 @@ impl Leaders {
         Some((self.groups.get(&group)?, &self.shared))
     }
 
-    /// `Load::of` for each group that is led here, as big-endian numbers.
+    /// `Load::of` for each group that is led here, as big-endian numbers. From now on, spanning queries count for
+    /// these groups too.
     pub fn loads(&self) -> Vec<u8> {
+        self.shared.key_counts.set(self.groups.all().values());
         self.groups
             .all()
             .values()

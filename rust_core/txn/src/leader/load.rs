@@ -1,6 +1,7 @@
 //! Counts a leader's requests and the keys that they read. The control plane weighs them, and balances by them.
 
-use phantom_base::sync::{Arc, AtomicU64, Ordering};
+use phantom_base::sync::{Arc, AtomicU64, Mutex, Ordering};
+use phantom_base::{GroupId, Map};
 use phantom_lsm::keys_read_by_thread;
 
 use super::GroupLeader;
@@ -20,10 +21,28 @@ pub struct KeyCount(Arc<AtomicU64>);
 impl KeyCount {
     /// Adds the keys that this thread has read since `keys_read_by_thread` returned `before`.
     pub fn add_since(&self, before: u64) {
-        let keys = keys_read_by_thread() - before;
+        self.add(keys_read_by_thread() - before);
+    }
+
+    pub(super) fn add(&self, keys: u64) {
         if keys > 0 {
             self.0.fetch_add(keys, Ordering::Relaxed);
         }
+    }
+}
+
+/// Lets the queries that read a replica past its leader add to that leader's count.
+#[derive(Clone, Default)]
+pub struct KeyCounts(Arc<Mutex<Map<GroupId, KeyCount>>>);
+
+impl KeyCounts {
+    /// Replaces the leaders whose groups are counted.
+    pub fn set<'a>(&self, leaders: impl Iterator<Item = &'a GroupLeader>) {
+        *self.0.lock() = leaders.map(|it| (it.group, it.load.keys.clone())).collect();
+    }
+
+    pub(crate) fn of(&self, group: GroupId) -> Option<KeyCount> {
+        self.0.lock().get(&group).cloned()
     }
 }
 

@@ -84,7 +84,7 @@ pub use commit::{ENTRY_BYTES_MAX, unknown_outcome};
 pub use free_space::{FullDisk, NoSpace};
 pub use inputs::{Context, Effect, Input, Refusal, Replica};
 pub use lease_reads::{KEY_SLOTS, LeaseReads, ReadClock};
-pub use load::{KeyCount, Load};
+pub use load::{KeyCount, KeyCounts, Load};
 pub(crate) use query_inputs::{hidden_keys, read_parameters, use_local_names};
 use requests::Requests;
 use shards::Shards;

@@ -53,6 +53,8 @@ pub struct Shared {
     pub(crate) catalog: Catalog,
     /// The vector indexes of this node's replicas.
     pub indexes: Watcher,
+    /// The counts of keys read, of the groups that this node leads.
+    pub key_counts: super::KeyCounts,
     /// Memory limits and accounting for queries.
     pub memory: QueryMemory,
     /// The queue of heavy statements; without it, all run at once.
@@ -96,6 +98,7 @@ impl Shared {
             engine,
             records: Records::new(Arc::clone(&horizon)),
             has_long_wait: false,
+            key_counts: super::KeyCounts::default(),
             reports_rows_read: false,
             deadlocks: 0,
             horizon,

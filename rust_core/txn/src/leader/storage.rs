@@ -12,6 +12,7 @@ use phantom_mvcc::{Mode, OWN, Seen, View, ViewIter};
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
 
+use super::KeyCount;
 use super::transactions::locks::mode_of;
 use super::transactions::schema::schema_key_in;
 use crate::catalog::schema_value;
@@ -54,6 +55,8 @@ pub struct GroupStorage {
     indexes: Option<Watcher>,
     /// The read set of a serializable transaction.
     reads: Option<ReadSet>,
+    /// The count of its reads, unless a leader runs the query and counts them itself.
+    keys: Option<KeyCount>,
 }
 
 /// Rows locked by other transactions, by full key, each with the weakest mode that conflicts.
@@ -81,6 +84,7 @@ impl GroupStorage {
                 earlier: None,
                 indexes: None,
                 reads: None,
+                keys: None,
             })
         });
         let earlier = earlier.map(|snapshot| (snapshot, AtomicBool::new(false)));
@@ -95,6 +99,7 @@ impl GroupStorage {
             earlier,
             indexes: None,
             reads: None,
+            keys: None,
         }
     }
 
@@ -102,6 +107,12 @@ impl GroupStorage {
     #[must_use]
     pub(crate) fn searching(self, indexes: &Watcher) -> Self {
         Self { indexes: Some(indexes.clone()), ..self }
+    }
+
+    /// Makes its reads count as the load of a group.
+    #[must_use]
+    pub(crate) fn counting(self, keys: Option<KeyCount>) -> Self {
+        Self { keys, ..self }
     }
 
     /// Makes new storage record its reads, also those of the newest rows.
@@ -118,6 +129,9 @@ impl GroupStorage {
         let key = self.relation(table).key(key);
         if let Some(reads) = &self.reads {
             reads.add_key(&key);
+        }
+        if let Some(keys) = &self.keys {
+            keys.add(1);
         }
         key
     }
@@ -177,7 +191,8 @@ impl GroupStorage {
     ) -> Result<Box<dyn RowSource>> {
         let (from, to) = whole_span(self.relation(table), (start, end));
         let prefix = self.relation(table).key(&[]).len();
-        let rows = Box::new(Scan { rows: self.view.scan_towards(direction, &from, &to)?, prefix });
+        let rows = self.view.scan_towards(direction, &from, &to)?;
+        let rows = Box::new(Scan { rows, prefix, returned: 0, keys: self.keys.clone() });
         let Some(reads) = &self.reads else { return Ok(rows) };
         Ok(reads.record(rows, self.relation(table), (from, to), direction == Direction::Backward))
     }
@@ -317,6 +332,16 @@ struct Scan {
     rows: ViewIter,
     /// The length of the table prefix of each key.
     prefix: usize,
+    returned: u64,
+    keys: Option<KeyCount>,
+}
+
+impl Drop for Scan {
+    fn drop(&mut self) {
+        if let Some(keys) = &self.keys {
+            keys.add(self.returned + self.skipped());
+        }
+    }
 }
 
 impl RowSource for Scan {
@@ -326,6 +351,7 @@ impl RowSource for Scan {
 
     fn next(&mut self) -> Result<Option<ScannedRow<'_>>> {
         let Some(entry) = self.rows.next()? else { return Ok(None) };
+        self.returned += 1;
         let key = entry.key.get(self.prefix..).unwrap_or_default();
         Ok(Some(ScannedRow { key, bytes: entry.row, version: entry.version }))
     }

@@ -10,6 +10,7 @@
 //! fragments  runs parts of a query in parallel      references  keeps reference tables current for shards
 //! tables     locks tables in all their groups   load        parses and writes the chunks of a COPY
 //! backfill   fills the new storage of a schema change
+//! resources  the parts of the node that jobs use
 //! demand     fences only the shards that a small statement needs
 //! ```
 
@@ -21,6 +22,7 @@ mod load;
 mod parents;
 mod references;
 mod remote;
+mod resources;
 mod run;
 mod snapshot;
 mod statement;
@@ -33,16 +35,14 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{
-    Clock, Error, GroupId, LogIndex, Map, Nanos, NodeId, Result, SecureRandom, Set, Timestamp,
-    sqlstate,
+    Error, GroupId, LogIndex, Map, Nanos, NodeId, Result, Set, Timestamp, sqlstate,
 };
-use phantom_lsm::Engine;
-use phantom_mvcc::{Horizon, Overlay};
+use phantom_mvcc::Overlay;
 use phantom_query::catalog::Table;
 use phantom_replication::features::{DETOURS, RECOVERY};
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_sql::statement::Planned;
-use phantom_types::{Datum, EvalContext, QueryMemory, SequenceValues};
+use phantom_types::{Datum, EvalContext, SequenceValues};
 
 pub use self::backfill::{Backfill, Switch};
 use self::clock::{ClockRounds, Coverage};
@@ -51,20 +51,19 @@ pub use self::fragments::{Plan, Pushdown, encode_facts, is_fragment_message, job
 pub use self::load::{Load, split_off};
 pub use self::parents::locks_proxied_rows;
 pub use self::references::ReferenceReads;
-use self::remote::Fetchers;
 pub use self::remote::RemoteReads;
+pub use self::resources::Resources;
 use self::statement::Statement;
 use self::storage::ShardedStorage;
 pub use self::tables::TableLocking;
 use self::timestamp::SnapshotJob;
 pub use self::writes::tables_in;
-use crate::catalog::Catalog;
 use crate::cluster::Cluster;
 use crate::front::FrontId;
 use crate::gateway::{self, FlowEvent, Gateway, Input, LEADER_WAIT_NS, Owner, SpanResult, Start};
-use crate::heavy::{HeavyQueue, Ticket, Waiter};
+use crate::heavy::{Ticket, Waiter};
 use crate::leader::work::{FlowId, Held, Level, ShardReply, ShardWork, Work};
-use crate::leader::{Running, Shared, Stepped};
+use crate::leader::{Running, Stepped};
 
 /// The session that a job works for.
 #[derive(Clone, Default)]
@@ -187,34 +186,6 @@ pub enum Request {
     Load(Box<Load>),
     /// Fills the new storage of a schema change, and locks its tables. Ends as `SpanResult`.
     Backfill(Caller, Box<Backfill>),
-}
-
-/// The resources of the node that jobs use.
-pub struct Resources {
-    /// The rows.
-    pub engine: Arc<Engine>,
-    /// Keeps the versions that a job reads.
-    pub horizon: Arc<Horizon>,
-    /// The applied catalog.
-    pub catalog: Catalog,
-    /// The memory of one query.
-    pub memory: QueryMemory,
-    /// The queue of heavy statements.
-    pub heavy: Arc<HeavyQueue>,
-    /// The SQL workers.
-    pub runtime: Arc<Runtime>,
-    /// The vector indexes of this node's replicas.
-    pub(crate) indexes: crate::indexes::Watcher,
-    /// Reads of remote shards.
-    pub fetchers: Fetchers,
-    /// The clock of EXPLAIN ANALYZE.
-    pub clock: Arc<dyn Clock>,
-    /// The source for volatile functions.
-    pub random: SecureRandom,
-    /// A transaction that has written more bytes than this writes intents.
-    pub intents_from_bytes: usize,
-    /// How many runs were repeated.
-    pub repeats: u64,
 }
 
 /// The resources available to one step of a job.
@@ -722,29 +693,4 @@ fn no_majority(cluster: &dyn Cluster) -> Error {
     let message = gateway::with_unreachable(message.to_owned(), cluster);
     Error::new(sqlstate::CANNOT_CONNECT_NOW, message)
         .with_hint("Nothing was done. See `phantomdb status` for the members that are missing.")
-}
-
-impl Resources {
-    /// Takes the engine, the catalog and the limits that this node's leaders use.
-    pub fn beside(
-        leaders: &mut Shared,
-        runtime: &Arc<Runtime>,
-        clock: &Arc<dyn Clock>,
-        fetchers: Fetchers,
-    ) -> Self {
-        Self {
-            fetchers,
-            heavy: leaders.heavy.clone().expect("a node has a queue of heavy statements"),
-            engine: Arc::clone(&leaders.engine),
-            horizon: Arc::clone(&leaders.horizon),
-            catalog: leaders.catalog.clone(),
-            indexes: leaders.indexes.clone(),
-            memory: leaders.memory.clone(),
-            runtime: Arc::clone(runtime),
-            clock: Arc::clone(clock),
-            intents_from_bytes: leaders.intents_from_bytes,
-            repeats: 0,
-            random: SecureRandom::drawn(&mut leaders.random),
-        }
-    }
 }

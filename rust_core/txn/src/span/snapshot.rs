@@ -333,6 +333,7 @@ impl Fences {
                 let level = (is_of_transaction, None);
                 let local = GroupStorage::over(set, (seen, newest), taken, intents, level)
                     .searching(&context.node.indexes)
+                    .counting(context.node.key_counts.of(group))
                     .recording(self.reads.clone());
                 newest_sets.extend(local.shared_newest().map(|it| (set, SetStorage::Local(it))));
                 sets.insert(set, SetStorage::Local(local.into()));
