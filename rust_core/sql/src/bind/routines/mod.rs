@@ -59,6 +59,7 @@ use variables::Variables;
 
 /// The state of binding one statement, as far as routines are concerned.
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct Routines {
     /// The callees of the calls that the session runs, by their numbers.
     callees: Vec<Arc<Callee>>,
