@@ -54,8 +54,14 @@ def test_reads_by_key_and_scans_both_count(tmp_path, threads, condition, repeats
         with session(node) as db:
             db.execute("CREATE TABLE t (k int PRIMARY KEY)")
             db.execute("INSERT INTO t SELECT generate_series(1, 30000)")
-            wait_until(node, "the insert counts", lambda: busiest(node)[0].load)
-            wait_until(node, "the insert no longer counts", lambda: not busiest(node)[0].load)
+
+            # The insert may precede the node's first sample, from which loads count.
+            def is_written():
+                db.execute("UPDATE t SET k = k WHERE k < 1000")
+                return busiest(node)[0].load
+
+            wait_until(node, "the writes count", is_written)
+            wait_until(node, "the writes no longer count", lambda: not busiest(node)[0].load)
 
             def is_loaded():
                 for _ in range(repeats):
