@@ -159,13 +159,14 @@ def test_sizes_grow_with_what_is_stored(node: NodeProcess) -> None:
                 """INSERT INTO sized SELECT g, string_agg(md5(g || ' ' || n), '')
                    FROM generate_series(1, 2000) g, generate_series(1, 31) n GROUP BY g"""
             )
+            # One statement reads all sizes, since a flush changes them.
             sizes = """SELECT pg_table_size('sized'), pg_indexes_size('sized'),
-                              pg_total_relation_size('sized')"""
-            rows, entries, all_of_it = db.execute(sizes).fetchall()[0]
+                              pg_total_relation_size('sized'), pg_relation_size('sized_v')"""
+            rows, entries, all_of_it, of_index = db.execute(sizes).fetchall()[0]
             assert 1_000_000 < rows < 8_000_000
             assert entries > 1_000_000
             assert all_of_it == rows + entries
-            assert value(db, "SELECT pg_relation_size('sized_v')") == entries
+            assert of_index == entries
             assert value(db, "SELECT pg_database_size(current_database()) > $1", rows) is True
             assert value(db, "SELECT pg_table_size(1::oid)") is None
         finally:
