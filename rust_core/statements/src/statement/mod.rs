@@ -103,9 +103,9 @@ pub struct Prepared {
 /// The time zone and formats that a statement was bound under.
 #[derive(Clone, Debug)]
 pub struct BoundFormats {
-    /// Those of its calls, as `Settings::format_key`.
+    /// The `Settings::format_key` under which the calls of routines were bound.
     pub of_calls: Arc<str>,
-    /// Those of its own literals, which keep their values when the session's change.
+    /// The formats in which the statement's literals were read. A later SET does not change them.
     pub of_literals: Arc<SessionFormat>,
 }
 
