@@ -82,6 +82,7 @@ def test_a_statement_is_cancelled_through_any_node_and_by_its_key_only(
     home = shared_cluster.nodes[0]
     with Frontend.connect(home.pg.port) as db, Frontend.connect(home.pg.port) as other:
         pid, secret = struct.unpack("!II", db.key)
+        state = f"SELECT state FROM pg_stat_activity WHERE pid = {pid}"
         for through in shared_cluster.nodes:
             db.send(query(LONG))
             wrong = [
@@ -94,6 +95,7 @@ def test_a_statement_is_cancelled_through_any_node_and_by_its_key_only(
             for key in wrong:
                 cancel(through.pg.port, key)
             assert other.query("SELECT 1").values() == [("1",)]
+            wait_until(home, "it is read", lambda: other.query(state).values() == [("active",)])
             wait_until(home, "it runs", lambda: metric(home, "phantomdb_flows") > 0)
             cancel(through.pg.port, db.key)
             assert db.answer().sqlstate == "57014"

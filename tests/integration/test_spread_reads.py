@@ -3,10 +3,12 @@
 from contextlib import contextmanager
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of
+from kit.cluster import ROWS_GROUP, leader_of, running_cluster
 from kit.gauges import metric
 from kit.spread import distribute, wait_spread
 from kit.waiting import connections, result
+
+from phantomdb.tools.processes import COMMAND
 
 ROLLUP = "SELECT site, sum(ms) FROM visits GROUP BY site"
 REPLACING = "ON CONFLICT (site) DO UPDATE SET ms = excluded.ms"
@@ -14,8 +16,16 @@ VISITS = 6000
 
 
 @pytest.fixture(scope="module")
-def sessions(shared_cluster):
-    with connections(*shared_cluster.nodes) as opened:
+def cluster(tmp_path_factory):
+    """Run three nodes that count no sweeps of other tests' data."""
+    command = (*COMMAND, "--session-threads", "2")
+    with running_cluster(tmp_path_factory.mktemp("spread"), command=command) as own:
+        yield own
+
+
+@pytest.fixture(scope="module")
+def sessions(cluster):
+    with connections(*cluster.nodes) as opened:
         db = opened[0]
         db.execute("""
             CREATE TABLE sites (site int PRIMARY KEY, n int) WITH (autovacuum_enabled = off);
@@ -28,7 +38,7 @@ def sessions(shared_cluster):
             INSERT INTO sites SELECT g, 0 FROM generate_series(0, 999) g;
             INSERT INTO visits SELECT g % 200, g, 1 FROM generate_series(1, {VISITS}) g;
             ANALYZE sites, visits""")
-        wait_spread(shared_cluster)
+        wait_spread(cluster)
         yield opened
 
 
@@ -43,22 +53,30 @@ def shares_of_keys(cluster):
     shares += [(new - old) / total for old, new in zip(before, after, strict=True)]
 
 
+def read_after_writes(sessions, condition):
+    for n in range(30):
+        sessions[n % 2].execute(f"UPDATE sites SET n = {n} WHERE site = 1")
+        assert result(sessions[n % 3], f"SELECT sum(n) FROM sites WHERE {condition}") == [(n,)]
+
+
 @pytest.mark.parametrize("condition", ["true", "site < 900"])
-def test_each_node_serves_its_own_large_reads_and_sees_every_commit(
-    shared_cluster, sessions, condition
-):
-    with shares_of_keys(shared_cluster) as shares:
-        for n in range(30):
-            sessions[n % 2].execute(f"UPDATE sites SET n = {n} WHERE site = 1")
-            assert result(sessions[n % 3], f"SELECT sum(n) FROM sites WHERE {condition}") == [(n,)]
+def test_a_large_read_on_any_node_sees_every_commit(sessions, condition):
+    read_after_writes(sessions, condition)
+
+
+@pytest.mark.timed  # A replica that is slow to catch up leaves its reads to the leader.
+@pytest.mark.parametrize("condition", ["true", "site < 900"])
+def test_each_node_serves_its_own_large_reads(cluster, sessions, condition):
+    with shares_of_keys(cluster) as shares:
+        read_after_writes(sessions, condition)
     assert max(shares) <= 1.5 / len(shares)
 
 
-def test_without_pushdown_the_leader_serves_all_reads(shared_cluster, sessions):
-    with shares_of_keys(shared_cluster) as shares:
+def test_without_pushdown_the_leader_serves_all_reads(cluster, sessions):
+    with shares_of_keys(cluster) as shares:
         for db in sessions * 5:
             db.execute("BEGIN; SET LOCAL phantom.pushdown = off; SELECT sum(n) FROM sites; COMMIT")
-    assert shares[shared_cluster.nodes.index(leader_of(shared_cluster, ROWS_GROUP))] > 0.8
+    assert shares[cluster.nodes.index(leader_of(cluster, ROWS_GROUP))] > 0.8
 
 
 @pytest.mark.parametrize(
@@ -74,12 +92,12 @@ def test_without_pushdown_the_leader_serves_all_reads(shared_cluster, sessions):
         ),
     ],
 )
-def test_the_source_of_an_insert_runs_on_the_shards(shared_cluster, sessions, statement, table):
+def test_the_source_of_an_insert_runs_on_the_shards(cluster, sessions, statement, table):
     db = sessions[0]
-    with shares_of_keys(shared_cluster) as alone:
+    with shares_of_keys(cluster) as alone:
         db.execute(ROLLUP)
     with db.transaction(force_rollback=True):
-        with shares_of_keys(shared_cluster) as shares:
+        with shares_of_keys(cluster) as shares:
             db.execute(statement)
         assert result(db, f"SELECT count(*), sum(ms) FROM {table}") == [(200, VISITS)]
     assert shares == pytest.approx(alone, abs=0.15)

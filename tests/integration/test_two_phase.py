@@ -152,6 +152,7 @@ def sessions(request, sharding_cluster):
 
 def test_readers_pass_writers_wait_and_the_commit_has_a_new_timestamp(sessions):
     first, second, third = sessions
+    [(token,)] = result(first, "SELECT phantom_session_token()")
     first.execute("BEGIN; UPDATE t SET v = 1; PREPARE TRANSACTION 'a'")
     for db in sessions:
         assert result(db, LISTED) == [("a",)]
@@ -160,7 +161,8 @@ def test_readers_pass_writers_wait_and_the_commit_has_a_new_timestamp(sessions):
     assert result(second, "SELECT sum(v) FROM t") == [(0,)]
     write = blocked(first, "UPDATE t SET v = v + 10 WHERE k = 1 RETURNING v", observer=third)
 
-    third.execute("SET phantom.read_staleness = '1h'")
+    third.execute(f"SET phantom.session_token = {token}")
+    third.execute("SET phantom.follower_reads = bounded; SET phantom.read_staleness = '1h'")
     assert result(third, "SELECT v FROM t WHERE k = 2") == [(0,)]
     assert result(third, "COMMIT PREPARED 'a'") == "COMMIT PREPARED"
     assert result(third, "SELECT v FROM t WHERE k = 2") == [(1,)]

@@ -31,13 +31,14 @@ def node(lone_node) -> Iterator[NodeProcess]:
 
 def test_usage_is_in_the_status_and_the_metrics(node):
     def is_measured():
-        db.execute("SELECT count(*) FROM generate_series(1, 10000)")
+        db.execute("UPDATE busy SET n = n + 1")  # Only work on a table counts as load.
         [member] = get(node, "/cluster")["members"]
         node.watch(0.05)
         return member["usage"]["connections"] == 3 and all(member["usage"].values())
 
     with crowd(node, 2), session(node) as db:
-        wait_until(node, "all four figures are measured", is_measured)
+        db.execute("CREATE TABLE busy AS SELECT generate_series(1, 500) AS n")
+        wait_until(node, "all figures are measured", is_measured)
         assert metric(node, "phantomdb_usage_connections") == 3
         lines = [line.split() for line in command(node, "status").stdout.splitlines()]
     at = lines.index(["member", "cpu", "%", "disk", "%", "connections", "statements/s"])

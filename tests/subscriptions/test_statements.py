@@ -46,7 +46,8 @@ def test_a_subscription_shows_in_the_views_and_leaves_nothing_behind(pair):
 
     pair.alter("RENAME TO other")
     assert pair.target.execute("DROP SUBSCRIPTION other").statusmessage == "DROP SUBSCRIPTION"
-    assert (pair.slots(), pair.status(), children(pair.node)) == ([], None, [])
+    assert (pair.slots(), pair.status()) == ([], None)
+    wait_until(pair.node, "the worker has ended", lambda: not children(pair.node))
     assert pair.target.execute("SELECT to_regnamespace('phantom_subscription')").fetchone() == (
         None,
     )
