@@ -98,6 +98,8 @@ class PositionsWanted:
 
     event: int
     needs_end: bool
+    #: Whether the session's database has publications, so that a guess could mislead a switchover.
+    has_publications: bool = False
 
 
 SessionEvent = (
@@ -128,7 +130,7 @@ def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
         case "replication":
             return ReplicationWanted(event, *cbor2.loads(body))
         case "positions":
-            return PositionsWanted(event, bool(body[0]))
+            return PositionsWanted(event, bool(body[0]), bool(body[1]))
         case "call":
             function, role, database, arguments = cbor2.loads(body)
             return CallWanted(event, function, role, database, dict(arguments))

@@ -22,10 +22,10 @@ CREATE TABLE shop.items (
 CREATE INDEX ON shop.items (total DESC) INCLUDE (name, n) WHERE n > 0;
 CREATE TABLE copied (LIKE shop.items INCLUDING ALL);
 INSERT INTO shop.items VALUES (uuid_nil(), DEFAULT, 'Tea', 3, 1.5);
+CREATE UNLOGGED TABLE scratch (k serial, n int GENERATED ALWAYS AS IDENTITY);
 """
-#: PostgreSQL would print the view otherwise, and keep UNLOGGED.
+#: PostgreSQL would print the view otherwise.
 MORE = """
-CREATE UNLOGGED TABLE scratch (k int);
 CREATE TABLE spans (at timestamptz(3), day interval day to second, zone float8 DEFAULT 1e5)
     PARTITION BY HASH (at);
 CREATE TABLE span PARTITION OF spans FOR VALUES WITH (MODULUS 2, REMAINDER 0);

@@ -7,9 +7,11 @@ from kit import typed_tables
 from kit.cluster import wait_until
 from kit.migrating import contents, pair_of, run
 from kit.servers import postgres_programs, postgres_server
+from kit.vectors import pgvector_programs
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
+VECTORS = ("vector", "halfvec", "sparsevec")
 SCHEMA = """
     CREATE TABLE items (id serial PRIMARY KEY, name text);
     CREATE TABLE audit (name text);
@@ -126,12 +128,28 @@ def test_newer_versions_follow_the_cluster_too(version, restriction, node):
 
 
 @pytest.mark.timeout(900)
-def test_every_type_makes_the_round_trip(pair):
-    # PostgreSQL has no pgvector here.
-    vectors = ("vector", "halfvec", "sparsevec")
-    bases = [it for it in typed_tables.SAMPLES if not it.startswith(vectors)]
+def test_every_type_of_postgresql_makes_the_round_trip(pair):
+    bases = [it for it in typed_tables.SAMPLES if not it.startswith(VECTORS)]
+    prelude = typed_tables.PRELUDE.replace("EXTENSION vector", "DOMAIN vector AS text")
+    assert_round_trip(pair, prelude, bases)
+
+
+def test_every_type_of_pgvector_makes_the_round_trip(node, monkeypatch):
+    programs = pgvector_programs()
+    if not programs:
+        pytest.skip("needs micromamba and root")
+    monkeypatch.setenv("PATH", str(programs), prepend=":")  # The move needs its pg_dump.
+    bases = [it for it in typed_tables.SAMPLES if it.startswith(VECTORS)]
+    with (
+        postgres_server(programs, wal_level="logical") as server,
+        pair_of(server.port, [node], programs) as pair,
+    ):
+        assert_round_trip(pair, typed_tables.PRELUDE, bases)
+
+
+def assert_round_trip(pair, prelude, bases):
     with pair.source.connect() as db:
-        db.execute(typed_tables.PRELUDE.replace("EXTENSION vector", "DOMAIN vector AS text"))
+        db.execute(prelude)
         for base in bases:
             typed_tables.create_values(db, base)
         pair.start()

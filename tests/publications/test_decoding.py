@@ -139,6 +139,21 @@ SCRIPTS = {
         TRUNCATE t CASCADE
         """,
     ),
+    "unlogged tables": (
+        f"""CREATE UNLOGGED TABLE u (n int); CREATE TABLE t (k int) PARTITION BY LIST (k);
+        CREATE UNLOGGED TABLE rest PARTITION OF t DEFAULT; {ALL}""",
+        """
+        INSERT INTO u VALUES (1); INSERT INTO t VALUES (1); UPDATE u SET n = 2; DELETE FROM t
+        CREATE UNLOGGED TABLE copied AS TABLE u
+        ALTER TABLE u SET LOGGED
+        INSERT INTO u VALUES (3), (4)
+        ALTER TABLE rest SET LOGGED
+        INSERT INTO t VALUES (2)
+        TRUNCATE u
+        ALTER TABLE u SET UNLOGGED
+        TRUNCATE u
+        """,
+    ),
     "partitions": (f"{PARTITIONED}; CREATE PUBLICATION p FOR TABLE t", IN_PARTITIONS),
     "roots": (
         f"""{PARTITIONED}; CREATE PUBLICATION other FOR TABLE t;
@@ -321,10 +336,3 @@ def test_a_truncate_that_began_before_the_first_publication_is_not_lost(database
         db.execute(CREATE_SLOT)
     with Stream(database) as stream:
         assert stream.changes() == [("TRUNCATE", ["t"], False, False)]
-
-
-@pytest.mark.slow
-def test_an_update_that_undoes_a_rewrite_is_sent(database):
-    script = "ALTER TABLE t ADD u uuid DEFAULT gen_random_uuid(); UPDATE t SET u = NULL"
-    found = run(database, f"{TABLE}; INSERT INTO t VALUES (1); {ALL}", script)
-    assert ("UPDATE", "t", None, "1,~,~") in found

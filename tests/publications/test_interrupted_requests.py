@@ -1,7 +1,7 @@
 """Requests that a scripted node delays or refuses."""
 
 import json
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 import trio
@@ -15,23 +15,42 @@ from phantomdb.core.changes import Page
 from phantomdb.core.session_events import PositionsWanted
 
 
-@pytest.mark.usefixtures("autojump_clock")
-@pytest.mark.parametrize("knows_slots", [False, True])
-async def test_positions_need_a_quorum_only_with_known_slots(knows_slots):
+@pytest.mark.parametrize("known", ["nothing", "slots", "publications"])
+async def test_positions_need_a_quorum_only_with_slots_or_publications(known, autojump_clock):
+    del autojump_clock
+
     async def read_rows(*_):
         await trio.sleep(10)
         raise NoLeader("there is no leader")
 
     node = Mock(read_rows=read_rows, find_group=lambda _: Mock(leader=None))
-    service = SlotService(Mock(node=node))
-    service.slots.known = [Mock()] if knows_slots else []
-    await service.answer(1, PositionsWanted(2, needs_end=True))
-    assert node.fail_session.called == knows_slots
-    assert node.answer_positions.called != knows_slots
+    node.configure_mock(look=AsyncMock(), status=list)
+    service = SlotService(Mock(node=node, reports=Mock(groups={}), store=Mock(placements={})))
+    service.slots.known = [Mock()] if known == "slots" else []
+    await service.answer(
+        1, PositionsWanted(2, needs_end=True, has_publications=known == "publications")
+    )
+    assert node.fail_session.called == (known != "nothing")
+    assert node.answer_positions.called == (known == "nothing")
 
 
-@pytest.mark.usefixtures("autojump_clock")
-async def test_a_cancelled_creation_frees_the_name_of_its_slot():
+async def test_the_position_is_unknown_until_every_shard_has_reported(autojump_clock):
+    del autojump_clock
+    node = Mock(look=AsyncMock(), status=lambda: [Mock(id=1, position=10)])
+    node.read_rows = AsyncMock(side_effect=lambda _, spans: [[] for _ in spans])
+    reports, store = Mock(groups={}), Mock(placements=dict.fromkeys([1, 3]))
+    service = SlotService(Mock(node=node, reports=reports, store=store))
+    wanted = PositionsWanted(2, needs_end=True, has_publications=True)
+
+    await service.answer(1, wanted)
+    assert isinstance(node.fail_session.call_args.args[2], NoLeader)
+    reports.groups[3] = Mock(position=5)
+    await service.answer(1, wanted)
+    node.answer_positions.assert_called_once_with(1, 2, 15, [])
+
+
+async def test_a_cancelled_creation_frees_the_name_of_its_slot(autojump_clock):
+    del autojump_clock
     values = [None]
 
     async def read_rows(*_):

@@ -4,10 +4,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
+from kit.availability import command
 from kit.backups import attempt, run
 from kit.cluster import running_cluster, session, wait_until
 from kit.databases import Database
-from kit.publications import CREATE_SLOT, Stream, decoder_held, slot
+from kit.publications import CREATE_SLOT, Stream, decoder_held, end_lsn, slot
+from kit.rebalancing import local_groups
 from kit.steady import settled
 
 from phantomdb.tools.processes import COMMAND
@@ -121,3 +123,32 @@ def test_a_slot_survives_the_move_of_a_shard_and_is_lost_when_it_is_abandoned(tm
         db.execute(CREATE_SLOT.replace("'s'", "'anew'"))
         db.execute("INSERT INTO t SELECT generate_series(30, 49)")
         assert len(new_rows(database, name="anew")) == 20
+
+
+@pytest.mark.parametrize("had_slots", [False, True])
+def test_the_position_does_not_fall_when_shards_leave_a_node(tmp_path, had_slots):
+    with running_cluster(tmp_path) as cluster:
+        first, _, drained = cluster.nodes
+        with session(first) as db, session(drained) as beside:
+            db.execute(SCHEMA)
+            db.execute(DISTRIBUTE)
+            db.execute("INSERT INTO t SELECT generate_series(1, 3000), repeat('x', 300)")
+            if had_slots:
+                db.execute(CREATE_SLOT)
+                db.execute("SELECT pg_drop_replication_slot('s')")
+            before = end_lsn(db)
+            wait_until(drained, "it has all rows", lambda: end_lsn(beside) >= before)
+
+            command(first, "node", "drain", drained.name)
+            wait_until(drained, "its shards are gone", lambda: local_groups(drained) <= {1, 2})
+            assert end_lsn(beside) >= before
+
+            db.execute("UPDATE t SET v = repeat('y', 300)")
+            after = end_lsn(db)
+            wait_until(drained, "it counts writes elsewhere", lambda: end_lsn(beside) >= after)
+
+        drained.kill()
+        drained.start()
+        drained.wait_ready()
+        with session(drained) as beside:
+            assert end_lsn(beside) >= after

@@ -66,7 +66,7 @@ def test_writes_in_the_transaction_of_a_rewrite_arrive(pair):
     pair.both("CREATE TABLE t (k int PRIMARY KEY, v text)")
     pair.source.execute("INSERT INTO t SELECT generate_series(1, 5), 'abc'")
     pair.subscribe()
-    rewrite = "ALTER TABLE t ALTER v TYPE int USING length(v)"
+    rewrite = "ALTER TABLE t ALTER k TYPE smallint"
     pair.target.execute(rewrite)
     pair.source.execute(f"DELETE FROM t WHERE k = 1; {rewrite}; UPDATE t SET v = 0 WHERE k = 2")
     pair.assert_equal("t")

@@ -25,20 +25,56 @@ def publish(db, schema):
         (INDEXED, "ALTER u TYPE numeric(3, 1)"),
         (f"{TABLE}; {FULL}", "ADD s serial"),
         (f"{PARTITIONED}; {FULL}", "ALTER v TYPE numeric(3, 1)"),
+        (TABLE, "ALTER k TYPE bigint USING k + 10"),
+        (INDEXED, "ALTER u TYPE int USING v"),
+        (f"{PARTITIONED}; {FULL}", "ALTER v TYPE int USING v::bool::int"),
+        (TABLE, "ALTER k TYPE real; ALTER TABLE t ALTER k TYPE int"),
+        (INDEXED, "ALTER k TYPE int USING k + 10"),
+        (TABLE, "ALTER v TYPE int USING 100 * v"),
+        (TABLE, "ADD r uuid DEFAULT gen_random_uuid()"),
     ],
-    ids=["key", "index", "full", "root"],
+    ids=lambda it: "" if "CREATE" in it else it,
 )
-def test_a_write_beside_a_rewrite_of_the_identity_is_refused(database, db, schema, action):
+def test_a_write_beside_a_rewrite_that_changes_values_is_refused(database, db, schema, action):
     publish(db, schema)
     rewrite, write = f"ALTER TABLE t {action}", "INSERT INTO t VALUES (2, 2, 2)"
     for statements in (f"{rewrite}; {write}", f"BEGIN; {write}; {rewrite}; COMMIT"):
-        with pytest.raises(errors.FeatureNotSupported, match='published table "t"'):
+        with pytest.raises(errors.FeatureNotSupported, match=r'published table "(t|rest)"'):
             db.execute(statements)
         assert db.execute("SELECT t::text FROM t").fetchall() == [("(1,1,1)",)]
 
     db.execute(f"TRUNCATE t; {rewrite}; {write}")
     with Stream(database) as stream:
         assert [it[0] for it in stream.changes()] == ["TRUNCATE", "INSERT"]
+
+
+def test_a_key_that_keeps_its_values_can_be_widened_beside_a_write(database, db):
+    publish(db, f"{TABLE}; INSERT INTO t VALUES (5, 5, 5)")
+    db.execute("ALTER TABLE t ALTER k TYPE int USING k + 10")
+    db.execute("""
+        BEGIN; SAVEPOINT s; ALTER TABLE t ALTER k TYPE int USING -k; ROLLBACK TO s;
+        ALTER TABLE t ALTER k TYPE bigint USING k::bigint; UPDATE t SET v = 2 WHERE u = 1; COMMIT
+    """)
+    with Stream(database) as stream:
+        assert stream.changes() == [("UPDATE", "t", None, "11,1,2")]
+
+
+def test_a_rewrite_that_began_before_the_first_publication_counts(database, db):
+    db.execute(TABLE)
+    with database.connect() as early:
+        early.execute("BEGIN; INSERT INTO t VALUES (1, 1); ALTER TABLE t ALTER k TYPE int USING -k")
+        db.execute("CREATE PUBLICATION p FOR ALL TABLES")
+        with pytest.raises(errors.FeatureNotSupported, match='column "k"'):
+            early.execute("COMMIT")
+
+
+@pytest.mark.parametrize("kept", [1, 2])
+def test_duplicates_can_be_deleted_for_a_new_primary_key(pair, kept):
+    pair.both(f"CREATE TABLE t (k int, v int); {FULL}")
+    pair.source.execute("INSERT INTO t VALUES (1, 1), (1, 2)")
+    pair.subscribe()
+    pair.source.execute(f"DELETE FROM t WHERE v <> {kept}; ALTER TABLE t ADD PRIMARY KEY (k)")
+    pair.assert_equal("t")
 
 
 def test_a_copy_that_is_taken_before_a_rewrite_is_no_write(database, db):
@@ -75,5 +111,5 @@ def test_indirect_writes_beside_a_rewrite_arrive(pair, schema):
         "INSERT INTO t VALUES (2, 0) ON CONFLICT (k) DO UPDATE SET u = 9",
         "WITH gone AS (DELETE FROM t WHERE k = 3 RETURNING k) TABLE gone",
     ):
-        pair.source.execute(f"ALTER TABLE t ALTER v TYPE int USING v + 0; {write}")
+        pair.source.execute(f"ALTER TABLE t ALTER v TYPE int USING v; {write}")
         pair.assert_equal("t", "parent")

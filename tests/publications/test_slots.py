@@ -356,3 +356,13 @@ def test_the_position_rises_across_a_time_without_slots(database, db):
         lsns.append(end_lsn(db))
     assert lsns == sorted(set(lsns))
     assert keys(database) == [3]
+
+
+def test_a_session_is_warned_once_that_messages_have_no_position(db):
+    notices = []
+    db.add_notice_handler(lambda it: notices.append((it.severity, it.message_primary)))
+    for _ in range(2):
+        assert db.execute("SELECT pg_logical_emit_message(true, 'a', 'b')").fetchone() == (None,)
+    [(severity, message)] = notices
+    assert severity == "WARNING"
+    assert "pg_logical_emit_message() returns NULL" in message

@@ -17,6 +17,7 @@ from phantomdb.control.catalog.descriptors import (
     Hint,
     Table,
 )
+from phantomdb.control.catalog.publishing import UNLOGGED
 
 _INT_MAX = 2**31 - 1
 
@@ -169,8 +170,10 @@ def checked(parameters: Iterable[tuple[str, str]], known: Known) -> dict[str, st
 
 def with_checked_hints(table: Table) -> Table:
     """Check the parameters of a new table or view, and of its primary key."""
-    hints = [hint for hint in table.hints if hint.column]  # LIKE has copied these.
+    # LIKE has copied the hints of columns.
+    hints = [hint for hint in table.hints if hint.column or hint == UNLOGGED]
+    parameters = [hint for hint in table.hints if not hint.column and hint != UNLOGGED]
     for of, known in ((TABLE_ITSELF, of_relation(table)), (PRIMARY_KEY, _OF_BTREE)):
-        written = ((it.name, it.value) for it in table.hints if it.of == of and not it.column)
+        written = ((it.name, it.value) for it in parameters if it.of == of)
         hints += [Hint(of, 0, name, value) for name, value in checked(written, known).items()]
     return replace(table, hints=tuple(hints))

@@ -22,6 +22,7 @@ from phantomdb.control.catalog import keys
 from phantomdb.control.catalog.alter import Truncate
 from phantomdb.control.catalog.decisions import Change, Decision
 from phantomdb.control.catalog.descriptors import Index, Table, decode_any
+from phantomdb.control.catalog.publishing import without_publishing_hints
 from phantomdb.control.catalog.roles.descriptor import Database
 from phantomdb.control.catalog.routines.descriptor import Routine
 from phantomdb.control.catalog.statements.reindex import Reindex
@@ -81,8 +82,10 @@ class Migration:
             change = replace(change, leaves_hint=True)
         decision = self._rebuilder.substitute(change).decide(numbers)
         built = [*numbers, *change.indexes] if isinstance(change, Reindex) else numbers
-        # Until then, an older leader may compute the entries of a new index.
-        return with_marks(decision, built) if self._has_feature(LEVEL_1) else decision
+        if not self._has_feature(LEVEL_1):
+            # A new index gets no mark, because an older leader may compute its entries.
+            return without_publishing_hints(decision)
+        return with_marks(decision, built)
 
     async def run(self) -> None:
         """Migrate whenever this node is in charge, and return once the cluster is up to date."""

@@ -8,6 +8,7 @@ on any node     service      answers sessions: commands, functions and views
                 sender       one stream
                 slots        the rows of slots
                 journal      the rows of the journal
+                log_position the position while no slot reads it
                 views        pg_replication_slots and its kin
 on the primary  rounds       extends and trims the journal, and starts new slots
 in its child    decoding     turns row versions into records

@@ -109,10 +109,6 @@ class Journal:
         write = RowWrite(JOURNAL_HEAD, [_HEAD], json.dumps(asdict(head)).encode(), head.version)
         return replace(head, version=await self._node.write_rows(ROWS_GROUP, [write, *others]))
 
-    def idle_lsn(self, head: Head) -> int:
-        """Return the position while no slot reads the journal. It grows with the Raft log."""
-        return head.end_lsn + sum(group.position for group in self._node.status())
-
     async def catch_up(self, patience_s: float) -> Head:
         """Return a head that covers all acknowledged commits."""
         now, _ = await Changes(self._node.reactor).now()

@@ -102,7 +102,7 @@ class Rounds:
         upto, wall_us = await self._changes.now()
         if upto <= self._mark:
             return False
-        lsn = head.end_lsn if started else self._service.journal.idle_lsn(head)
+        lsn = head.end_lsn if started else await self._service.idle_lsn(head)
         self._next = (head.end_chunk, lsn)
         try:
             transactions = (

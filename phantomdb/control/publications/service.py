@@ -8,7 +8,7 @@ from itertools import count
 
 import trio
 
-from phantomdb.base.errors import NotSupported, PhantomError, Refused, UsageError
+from phantomdb.base.errors import NoLeader, NotSupported, PhantomError, Refused, UsageError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.decisions import unsupported
 from phantomdb.control.catalog.roles.changes import Denied
@@ -16,7 +16,8 @@ from phantomdb.control.publications import views
 from phantomdb.control.publications.commands import check_plugin
 from phantomdb.control.publications.connections import Connection
 from phantomdb.control.publications.holder import Holder
-from phantomdb.control.publications.journal import Journal
+from phantomdb.control.publications.journal import Head, Journal
+from phantomdb.control.publications.log_position import LogPosition
 from phantomdb.control.publications.slots import Slots
 from phantomdb.control.sharding.rebalancing.functions import Result
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -51,6 +52,7 @@ class SlotService:
         self.node = survey.node
         self.slots = Slots(self.node)
         self.journal = Journal(self.node)
+        self._log = LogPosition(survey)
         self._connections: dict[int, Connection] = {}
         self._holder_numbers = count()
         #: The handlers, by the names in `rust_core/statements/src/statement/cluster_calls.rs`.
@@ -65,6 +67,11 @@ class SlotService:
         given = {name.lower(): it for name, it in self.survey.configured.known.parameters.items()}
         megabytes = int(check_setting(_KEEP_SIZE, given.get(_KEEP_SIZE, _KEEP_SIZE_DEFAULT)))
         return None if megabytes < 0 else megabytes << 20
+
+    async def idle_lsn(self, head: Head) -> int:
+        """Return the position while no slot reads the journal. It grows with the Raft logs."""
+        await self._log.wait_complete()
+        return head.end_lsn + self._log.count().total
 
     def summaries(self) -> list[dict[str, object]]:
         """Return the status of each slot, from this node's copy."""
@@ -125,15 +132,25 @@ class SlotService:
             with trio.move_on_after(_NO_QUORUM_S), suppress(PhantomError):
                 await self.journal.follow()
 
+    async def _end_without_slots(self, wanted: PositionsWanted) -> int | None:
+        """Return the position, or `None` if it is the core's own count."""
+        head = self.journal.head
+        if wanted.needs_end and not await self._log.wait_complete() and wanted.has_publications:
+            raise NoLeader("the position of the log is unknown, because a shard has no leader")
+        await self.node.look()
+        total, own = self._log.count()
+        if head.version:
+            return head.end_lsn + total
+        return None if total == own else total
+
     async def _show_positions(self, session: int, wanted: PositionsWanted) -> None:
-        if self.slots.needs_read:
+        if self.slots.needs_read or wanted.has_publications:
             await self._refresh()
         elif self.survey.membership.has_feature(LEVEL_1):
             with trio.move_on_after(_NO_QUORUM_S), suppress(PhantomError):
                 await self._refresh()
         if not (slots := self.slots.known):
-            head = self.journal.head
-            end = self.journal.idle_lsn(head) if head.version else None
+            end = await self._end_without_slots(wanted)
             self.node.answer_positions(session, wanted.event, end, [])
             return
 
@@ -152,7 +169,7 @@ class SlotService:
             own = views.view_rows(slot, head, self.limit_bytes(), self.node.hlc())
             rows += [[None if it is None else str(it) for it in row] for row in own]
         is_read = any(it.confirmed_lsn or it.key in head.starting for it in slots if not it.loss)
-        end = head.end_lsn if is_read else self.journal.idle_lsn(head)
+        end = head.end_lsn if is_read else await self.idle_lsn(head)
         self.node.answer_positions(session, wanted.event, end, rows)
 
     async def _holder(self, database: str, role: str, pid: int | None) -> Holder:

@@ -536,7 +536,14 @@ def without_column(table: Table, at: int) -> Table:
 
 
 def _set_type(
-    table: Table, name: str, type_oid: int, typmod: int, collation: str, domain: int | None = None
+    table: Table,
+    name: str,
+    type_oid: int,
+    typmod: int,
+    collation: str,
+    domain: int | None = None,
+    *,
+    changes_values: bool = False,
 ) -> Altered:
     at = column_index(table, name)
     partitions.check_not_in_key(table, at, "alter")
@@ -555,6 +562,8 @@ def _set_type(
     new = replace(
         table.columns[at], type_oid=type_oid, typmod=typmod, collation=collation, domain=domain
     )
+    if changes_values:
+        table = hints.with_conversion(table, name)
     return with_column(hints.without_type_hints(table, at + 1), at, new), None
 
 

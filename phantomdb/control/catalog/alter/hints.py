@@ -15,6 +15,7 @@ from phantomdb.control.catalog.parameters import (
     of_index,
     of_relation,
 )
+from phantomdb.control.catalog.publishing import CONVERTED
 
 #: The hint of CLUSTER ON, which at most one index has.
 _CLUSTER = "CLUSTER"
@@ -92,6 +93,11 @@ def set_hint(table: Table, on: Hinted, name: str, value: str | None) -> Altered:
     kept = [hint for hint in table.hints if not is_replaced(hint)]
     added = [] if value is None else [Hint(of, attnum, name, value)]
     return replace(table, hints=(*kept, *added)), None
+
+
+def with_conversion(table: Table, column: str) -> Table:
+    """Record, for publications, that the rewrite to this storage may change a column's values."""
+    return set_hint(table, Hinted("column", column), CONVERTED, str(table.storage_id))[0]
 
 
 def _index_number(table: Table, name: str) -> int:

@@ -19,6 +19,7 @@ from phantomdb.control.catalog.descriptors import (
 )
 from phantomdb.control.catalog.keys import FORMER_TABLES, TABLES
 from phantomdb.control.catalog.namespaces import PUBLIC, PUBLIC_OID
+from phantomdb.control.catalog.publishing import UNLOGGED
 from phantomdb.control.catalog.roles.descriptor import Database, Publication
 from phantomdb.control.catalog.statements.publications import is_publishable
 from phantomdb.control.publications.decoding.source import Source
@@ -113,15 +114,19 @@ class Catalog:
 
     def _describe(self, oid: int) -> Published | None:
         table = self._objects.get(oid)
-        if not isinstance(table, Table) or table.partitioning:
+        if not isinstance(table, Table) or table.partitioning or UNLOGGED in table.hints:
             return None
         database, _ = _place(table.schema)
         lineage = list(self._lineage(oid))
-        places = [{it.oid, self._schemas.get((database, it.schema))} for it in lineage]
+        places = {
+            level: {it.oid, self._schemas.get((database, it.schema))}
+            for level, it in enumerate(lineage)
+            if UNLOGGED not in it.hints
+        }
 
         routes = []
         for it, members in self._publications.get(database, ()):
-            if levels := [at for at, of in enumerate(places) if it.has_all_tables or of & members]:
+            if levels := [at for at, of in places.items() if it.has_all_tables or of & members]:
                 routes.append((it.name, levels[-1] if it.is_via_root else 0, it.actions))
         if not routes:
             return None

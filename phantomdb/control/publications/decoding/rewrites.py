@@ -1,7 +1,7 @@
 """Finds the writes of a transaction that has also rewritten their table.
 
 Such a commit leaves a new version of every row, so the rows before and after it are compared.
-The core refuses the commit if it has also changed the columns that identify them.
+The core refuses the commit if the rewrite itself may have changed values.
 """
 
 import json
@@ -35,13 +35,15 @@ def differences(
 
         for *_, new in source.changes([after], None, at):
             assert new is not None, "a read of all rows has no deletions"
-            query = "SELECT rowid, row FROM old WHERE key = ? LIMIT 1"
-            if found := db.execute(query, [_text(new, key)]).fetchone():
-                db.execute("DELETE FROM old WHERE rowid = ?", found[:1])
-                # An equal row may have been updated back from the value that the rewrite gave it.
-                yield json.loads(found[1]), new
-            else:
+            query = "SELECT rowid, row FROM old WHERE key = ? LIMIT 2"
+            if not (found := db.execute(query, [_text(new, key)]).fetchall()):
                 yield None, new
+                continue
+            (rowid, text), *duplicates = found
+            db.execute("DELETE FROM old WHERE rowid = ?", [rowid])
+            # Under a new primary key, a subscriber may delete the wrong one of the duplicates.
+            if text != json.dumps(new) or (duplicates and after.table.primary_key):
+                yield json.loads(text), new
         for (text,) in db.execute("SELECT row FROM old"):
             yield json.loads(text), None
 

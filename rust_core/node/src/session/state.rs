@@ -90,6 +90,8 @@ pub struct Session {
     pub timing: Timing,
     /// Whether the session's temporary schema existed at the last check.
     pub has_tables: bool,
+    /// Whether its client has been warned that logical messages have no position.
+    pub has_message_warning: bool,
     /// Whether the directory has its role.
     is_listed: bool,
 }
@@ -358,6 +360,7 @@ impl Session {
             new_indexes: Vec::new(),
             event: None,
             slot_positions: None,
+            has_message_warning: false,
             superuser_cache: None,
             has_changed_prefixes: false,
             pending_login: None,

@@ -53,6 +53,12 @@ impl Publication {
         catalog.ancestors(table).any(|it| self.includes(catalog, it))
     }
 
+    /// Whether it sends a table's changes, under any name.
+    fn sends(&self, catalog: &CatalogSnapshot, table: &Table) -> bool {
+        self.includes(catalog, table)
+            || table.is_publishable() && self.includes_ancestor(catalog, table)
+    }
+
     /// The tables under whose names it sends changes.
     pub fn published<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Arc<Table>> {
         let mut included: Vec<_> = if self.has_all_tables || !self.schemas.is_empty() {
@@ -74,6 +80,7 @@ impl Table {
     fn is_publishable(&self) -> bool {
         self.oid >= FIRST_USER_OID
             && self.view.is_none()
+            && !self.is_unlogged()
             && self.sequence.is_none()
             && !self.schema.starts_with("pg_")
             && self.schema != "phantom_subscription"
@@ -94,32 +101,16 @@ impl Table {
             || self.hint((Hint::TABLE, 0), Hint::REPLICA_IDENTITY) == Some("f")
     }
 
-    /// The positions of the columns by which a subscriber finds a row. Generated columns are not sent.
-    fn identifying_columns(&self) -> Vec<usize> {
-        let is_sent =
-            |at: &usize| !self.columns[*at].is_dropped && self.columns[*at].generated.is_none();
-        let numbers =
-            self.identity_index().map(|oid| match self.indexes.iter().find(|it| it.oid == oid) {
-                Some(index) => index.keys.iter().map(|it| it.column).collect(),
-                None => self.primary_key.clone(),
-            });
-        let key: Vec<_> = numbers.iter().flatten().map(|it| usize::from(*it) - 1).collect();
-        if !key.is_empty() && key.iter().all(is_sent) {
-            return key;
-        }
-        (0..self.columns.len()).filter(is_sent).collect()
-    }
-
-    /// Whether a column has been added since `former`, or has a new type with other texts.
+    /// Whether a column has been added since `former`, or its values may have other texts.
     fn has_redefined(&self, former: &Self, name: &str) -> bool {
-        let mut named =
-            self.columns.iter().enumerate().filter(|(_, it)| !it.is_dropped && it.name == name);
-        named.any(|(at, new)| {
-            former.columns.get(at).is_none_or(|old| {
-                let are_integers = old.ty.is_integer() && new.ty.is_integer();
-                !are_integers && (old.ty, old.typmod) != (new.ty, new.typmod)
-            })
-        })
+        let Some(attnum) = self.attnum(name) else { return false };
+        let (Some(old), Some(new)) = (former.column(attnum), self.column(attnum)) else {
+            return true;
+        };
+        let column = (Hint::TABLE, attnum);
+        let are_integers = old.ty.is_integer() && new.ty.is_integer();
+        self.hint(column, Hint::CONVERTED) != former.hint(column, Hint::CONVERTED)
+            || !are_integers && (old.ty, old.typmod) != (new.ty, new.typmod)
     }
 }
 
@@ -127,7 +118,7 @@ impl CatalogSnapshot {
     /// Checks that the writes of the transaction with this catalog can be sent. `former` is their table as committed.
     ///
     /// # Errors
-    /// `0A000` if the transaction has also rewritten a column by which subscribers find the rows.
+    /// `0A000` if the transaction also has a rewrite that changes values, which the decoder cannot tell from writes.
     pub fn check_published_writes(&self, former: &Table) -> Result<()> {
         let Some(table) = self.table_by_oid(former.oid) else { return Ok(()) };
         let itself = (Hint::TABLE, 0);
@@ -137,25 +128,19 @@ impl CatalogSnapshot {
             return Ok(());
         }
 
-        for publication in self.database().publications.iter().filter(|it| it.actions.contains('U'))
-        {
-            let lineage = std::iter::once(table).chain(self.ancestors(table));
-            let Some(top) = lineage.filter(|it| publication.includes(self, it)).last() else {
-                continue;
-            };
-            let sent_as = if publication.is_via_root { top } else { table };
-            let mut names =
-                sent_as.identifying_columns().into_iter().map(|at| &sent_as.columns[at].name);
-            if let Some(name) = names.find(|it| table.has_redefined(former, it)) {
-                let what = format!(
-                    "writing to published table \"{}\" in the transaction that rewrites its identifying column \"{name}\"",
-                    sent_as.name
-                );
-                return Err(Error::unsupported(what)
-                    .with_hint("Run ALTER TABLE in a transaction of its own."));
-            }
+        let mut publications = self.database().publications.iter();
+        if !publications.any(|it| it.actions.contains('U') && it.sends(self, table)) {
+            return Ok(());
         }
-        Ok(())
+        let mut columns = table.columns.iter().filter(|it| !it.is_dropped);
+        let Some(column) = columns.find(|it| table.has_redefined(former, &it.name)) else {
+            return Ok(());
+        };
+        let what = format!(
+            "writing to published table \"{}\" in the transaction that rewrites its column \"{}\"",
+            table.name, column.name
+        );
+        Err(Error::unsupported(what).with_hint("Run ALTER TABLE in a transaction of its own."))
     }
 
     /// Checks an UPDATE (`U`) or DELETE (`D`) of `target`, and of its partitions and children among `tables`.
@@ -173,8 +158,7 @@ impl CatalogSnapshot {
             let mut publishing = publications.iter().filter(|it| it.actions.contains(action));
             table.partitioning.is_none()
                 && !table.has_replica_identity()
-                && publishing
-                    .any(|it| it.includes(self, table) || it.includes_ancestor(self, table))
+                && publishing.any(|it| it.sends(self, table))
         };
         let mut refused = tables.iter().filter(is_refused).peekable();
         if refused.peek().is_none() {

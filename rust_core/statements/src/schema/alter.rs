@@ -355,4 +355,6 @@ pub struct NewType {
     pub using: Option<String>,
     /// Whether the stored rows need no rewrite.
     pub keeps_rows: bool,
+    /// Whether the rewrite may change the text of a value. The column then gets `Hint::CONVERTED`.
+    pub changes_values: bool,
 }

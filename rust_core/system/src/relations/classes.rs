@@ -333,7 +333,7 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             Kind::Sequence => (0, table.storage_id, "S", "n"),
         };
         let rights = table.access.shown(catalog);
-        let persistence = if is_temporary(&table.schema) { "t" } else { "p" };
+        let persistence = persistence_of(catalog, table);
         let statistics = catalog.statistics(table);
         let count = statistics.and_then(|statistics| statistics.rows).map(|rows| rows as f32);
         let options = table.prefixes.options().map(|(name, value)| format!("{name}={value}"));
@@ -380,6 +380,18 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         ])?;
         add_indexes(catalog, table, (count, persistence), rows)
     })
+}
+
+/// The letter of `relpersistence`. A sequence follows the table that owns it.
+fn persistence_of(catalog: &CatalogSnapshot, table: &Table) -> &'static str {
+    let owner = table.sequence.as_ref().and_then(|it| catalog.table_by_oid(it.owner?.0));
+    if is_temporary(&table.schema) {
+        "t"
+    } else if table.is_unlogged() || owner.is_some_and(|it| it.is_unlogged()) {
+        "u"
+    } else {
+        "p"
+    }
 }
 
 /// Adds the indexes of a table to `pg_class`, given its row count and its persistence.

@@ -89,11 +89,14 @@ pub fn await_positions(
     let timing = &mut sessions.live[id].timing;
     timing.begin(services.now, &begun.statement.text);
     timing.wait(services.now, Some(Wait::Decision));
+    let database = sessions.live[id].pg.settings().other_database();
+    let has_publications =
+        !sessions.catalog.of_database(database).database().publications.is_empty();
     let needs_end = begun.statement.query().is_some_and(|it| it.asks.position);
     let running = Running::new(None, Arc::from([]), begun.is_part);
     let procedure = Procedure::SlotPositions(Box::new(begun));
     sessions.run_next(services, id, Running { procedure, ..running });
-    sessions.ask(id, "positions", vec![needs_end.into()]);
+    sessions.ask(id, "positions", vec![needs_end.into(), has_publications.into()]);
 }
 
 /// Starts the statement that has waited for them.

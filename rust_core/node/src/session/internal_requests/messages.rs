@@ -25,6 +25,8 @@ use crate::session::{SessionId, Sessions, TxnServices};
 pub const RELATION: RelationId = RelationId { set: FIRST_SET, number: 63 };
 /// The limit on a message with its prefix.
 const BYTES_MAX: usize = 2 << 20;
+/// A message gets its position when it is decoded, and a write must not wait for the decoder.
+const NO_POSITION: &str = "pg_logical_emit_message() returns NULL, because a message's position is unknown until it is decoded";
 
 impl Running {
     /// Whether the statement waits for the write of a message.
@@ -64,6 +66,9 @@ pub(super) fn emit(
     }
 
     let session = &mut sessions.live[id];
+    if !std::mem::replace(&mut session.has_message_warning, true) {
+        session.warn(NO_POSITION.to_owned());
+    }
     let database = session.pg.settings().other_database().unwrap_or(FIRST_DATABASE);
     let (name, key) = key_of(services.gateway.next_txn(services.leaders));
     let mut row = Vec::new();

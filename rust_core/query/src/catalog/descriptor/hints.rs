@@ -45,6 +45,10 @@ impl Hint {
     pub const REPLICA_IDENTITY: &str = "REPLICA IDENTITY";
     /// The mark of a table's last TRUNCATE, whose value each one changes.
     pub const TRUNCATED: &str = "TRUNCATED";
+    /// The mark of the last rewrite that may have changed a column's values. Each one changes its value.
+    pub const CONVERTED: &str = "CONVERTED";
+    /// The mark of an unlogged table. It is as durable as any other, but is not published.
+    pub const UNLOGGED: &str = "UNLOGGED";
 
     /// The name that marks an index which was made with ONLY, until a partition's index is attached to it.
     pub fn unattached(partition: u32) -> String {
@@ -66,6 +70,11 @@ impl Table {
         let found =
             self.hints.iter().find(|it| (it.of, it.column, &*it.name) == (of, column, name));
         found.map(|hint| hint.value.as_str())
+    }
+
+    /// Whether it was declared UNLOGGED.
+    pub fn is_unlogged(&self) -> bool {
+        self.hint((Hint::TABLE, 0), Hint::UNLOGGED).is_some()
     }
 
     /// The hints that are parameters, as in `WITH (name = value)`.

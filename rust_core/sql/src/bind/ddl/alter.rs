@@ -227,7 +227,10 @@ pub(super) fn actions(
             &list.items,
             kind == At::AtSetOptions,
         ),
-        (At::AtSetLogged | At::AtSetUnLogged | At::AtDropOids, _) => Ok(Vec::new()),
+        (kind @ (At::AtSetLogged | At::AtSetUnLogged), _) => {
+            hints::persistence(binder, table, kind == At::AtSetUnLogged)
+        }
+        (At::AtDropOids, _) => Ok(Vec::new()),
         (At::AtAddInherit, _) if binder.is_maintained(0) => Ok(Vec::new()),
         (At::AtAddInherit, Some(Node::RangeVar(range))) => {
             Ok(vec![parents::inherit(binder, table, range)?])

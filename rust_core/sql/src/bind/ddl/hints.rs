@@ -57,6 +57,42 @@ pub(super) fn of_new_table(options: &[protobuf::Node]) -> Result<Vec<Hint>> {
     Ok(on(Hint::TABLE, parameters(options.iter().filter(|it| !is_own(it)), true)?).collect())
 }
 
+/// Adds the hint of CREATE UNLOGGED TABLE, if the new table's name has that word.
+pub(super) fn with_persistence(mut hints: Vec<Hint>, range: &protobuf::RangeVar) -> Vec<Hint> {
+    if range.relpersistence == "u" {
+        hints.extend(on(Hint::TABLE, vec![(Hint::UNLOGGED.to_owned(), String::new())]));
+    }
+    hints
+}
+
+/// Binds SET LOGGED or SET UNLOGGED, which change only tables that store rows.
+pub(super) fn persistence(
+    binder: &mut Binder<'_>,
+    table: &Table,
+    is_unlogged: bool,
+) -> Result<Vec<Action>> {
+    binder.dependencies.is_single_use = true;
+    let catalog = binder.context.catalog;
+    let mut members = catalog.database().publications.iter().flat_map(|it| &it.tables);
+    if is_unlogged && members.any(|(oid, _)| *oid == table.oid) {
+        let message = format!(
+            "cannot change table \"{}\" to unlogged because it is part of a publication",
+            table.name
+        );
+        return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .with_detail("Unlogged relations cannot be replicated."));
+    }
+    let stores_rows = catalog
+        .table(&table.schema, &table.name)
+        .is_some_and(|it| it.view.is_none() && it.sequence.is_none() && it.partitioning.is_none());
+    let hint = Action::SetHint(
+        HintTarget::Table,
+        Hint::UNLOGGED.to_owned(),
+        is_unlogged.then(String::new),
+    );
+    Ok(stores_rows.then_some(hint).into_iter().collect())
+}
+
 /// The action of `SET (..)` if it `has_values`, and of `RESET (..)` otherwise; none without options.
 pub(super) fn actions<'a>(
     on: HintTarget,

@@ -108,7 +108,7 @@ fn table_of_query(
         search_mapping: None,
         like: Vec::new(),
         comments: Vec::new(),
-        hints: super::hints::of_new_table(&like.options)?,
+        hints: super::hints::with_persistence(super::hints::of_new_table(&like.options)?, range),
         is_invalid: false,
         partitioning: None,
         inheritance: Inheritance::default(),

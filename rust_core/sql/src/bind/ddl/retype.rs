@@ -46,7 +46,16 @@ pub(super) fn new_type(
     };
     let using = inner(definition.raw_default.as_deref()).map(text_of).transpose()?;
     let column = column.to_owned();
-    let new = NewType { column, ty, typmod, collation, domain, using, keeps_rows: false };
+    let new = NewType {
+        column,
+        ty,
+        typmod,
+        collation,
+        domain,
+        using,
+        keeps_rows: false,
+        changes_values: false,
+    };
     let known = binder.context.catalog.table(schema, table);
     let known = known.and_then(|table| table.column(table.attnum(&new.column)?));
     let Some(known) = known else { return Ok(new) };
@@ -58,12 +67,38 @@ pub(super) fn new_type(
         let hint = format!("You might need to specify \"USING {}::{to}\".", quoted(name));
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_hint(hint));
     }
+    let mut keeps_values = keeps_text(known, ty, typmod);
     if let Some(using) = inner(definition.raw_default.as_deref()) {
         let table = binder.context.catalog.table(schema, table).cloned().expect("the table exists");
         check_using(binder, using, &new, &table)?;
+        keeps_values &= is_own_value(binder, using, known);
     }
     let keeps_rows = new.using.is_none() && is_wider(known, &new);
-    Ok(NewType { keeps_rows, ..new })
+    let changes_values = !keeps_rows && !keeps_values;
+    Ok(NewType { keeps_rows, changes_values, ..new })
+}
+
+/// Whether a cast of a column to a type leaves the text of every value as it is.
+fn keeps_text(column: &Column, ty: TypeId, typmod: i32) -> bool {
+    (column.ty, column.typmod) == (ty, typmod) || column.ty.is_integer() && ty.is_integer()
+}
+
+/// Whether USING is just the column, with casts that keep its text, as in `USING id::bigint`.
+fn is_own_value(binder: &mut Binder<'_>, using: &Node, column: &Column) -> bool {
+    match using {
+        Node::ColumnRef(reference) => {
+            matches!(inner(reference.fields.last()), Some(Node::String(it)) if it.sval == column.name)
+        }
+        Node::TypeCast(cast) => {
+            let (Some(value), Some(name)) = (inner(cast.arg.as_deref()), &cast.type_name) else {
+                return false;
+            };
+            is_own_value(binder, value, column)
+                && domain::column_of_type(binder, name)
+                    .is_ok_and(|it| keeps_text(column, it.ty, it.typmod))
+        }
+        _ => false,
+    }
 }
 
 /// Checks that USING yields one value of the new type per row.

@@ -50,7 +50,7 @@ pub(in crate::bind) fn create_table(
         on_commit,
         prefixes,
         search_mapping,
-        hints: hints::of_new_table(&create.options)?,
+        hints: hints::with_persistence(hints::of_new_table(&create.options)?, range),
         is_invalid: false,
         partitioning: None,
         inheritance: Inheritance::default(),
@@ -420,7 +420,6 @@ fn other_database(names: &[&str]) -> Error {
     Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
 }
 
-/// UNLOGGED is accepted and ignored: every write is replicated.
 pub(super) fn refuse_absent_options(create: &protobuf::CreateStmt) -> Result<()> {
     let absent = match create {
         _ if create.of_typename.is_some() => "CREATE TABLE OF",

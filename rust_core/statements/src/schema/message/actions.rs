@@ -38,7 +38,7 @@ pub(super) enum ActionMessage<'a> {
     SetDefault { name: &'a str, default: Option<&'a str> },
     SetNotNull { name: &'a str },
     DropNotNull { name: &'a str },
-    SetType { name: &'a str, type_oid: u32, typmod: i32, collation: &'a str, domain: Option<u32> },
+    SetType { name: &'a str, type_oid: u32, typmod: i32, collation: &'a str, domain: Option<u32>, changes_values: bool },
     SetSequence { name: &'a str, sequence: u32 },
     AddIdentity { name: &'a str, identity: u8, sequence_name: &'a str, options: Bytes, fills_rows: bool },
     SetIdentity { name: &'a str, identity: Option<u8> },
@@ -133,6 +133,7 @@ impl<'a> ActionMessage<'a> {
                 typmod: new.typmod,
                 collation: new.collation.name(),
                 domain: new.domain,
+                changes_values: new.changes_values,
             },
             Action::SetSequence(name, sequence) => Self::SetSequence { name, sequence: *sequence },
             Action::AddIdentity { column, identity, name, sequence, fills_rows } => {

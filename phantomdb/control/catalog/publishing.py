@@ -1,0 +1,21 @@
+"""The hints that decide whether a table's writes can be published."""
+
+from dataclasses import replace
+
+from phantomdb.control.catalog.decisions import Decision
+from phantomdb.control.catalog.descriptors import TABLE_ITSELF, Hint, Table
+
+#: The name of a column's hint after a rewrite that may have changed its values.
+CONVERTED = "CONVERTED"
+#: The hint of an unlogged table.
+UNLOGGED = Hint(TABLE_ITSELF, 0, "UNLOGGED", "")
+
+
+def without_publishing_hints(decision: Decision) -> Decision:
+    """Remove these hints, for a cluster whose oldest member may be unable to store any."""
+    objects = dict(decision.objects)
+    for oid, table in decision.objects.items():
+        if isinstance(table, Table):
+            kept = (it for it in table.hints if it.name not in (CONVERTED, UNLOGGED.name))
+            objects[oid] = replace(table, hints=tuple(kept))
+    return replace(decision, objects=objects)
