@@ -3,6 +3,7 @@
 import json
 from fnmatch import fnmatchcase
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 import trio
@@ -10,7 +11,7 @@ import trio
 from phantomdb.base.budget import Budget, OverBudget, Spending, ungrouped_overruns
 from phantomdb.server.search import values
 from phantomdb.server.search.encoding import encode
-from phantomdb.server.search.query.source import SourceFilter
+from phantomdb.server.search.query.source import ReplyFilter, SourceFilter
 
 NAMES = ["a", "b", "ab", "a.b", "ba"]
 PATTERNS = [*NAMES, "*", "a*", "*b", "a.*", "*.b", "a.b.a", "a**a", "b*.*b", "*a*b*"]
@@ -63,6 +64,16 @@ async def test_a_source_filter_keeps_what_its_patterns_cover(monkeypatch, parsed
         [expected] = plainly(document, wanted, "", not includes) or [{}]
         found = await wanted.apply(json.dumps(document))
         assert json.loads(values.dumps(found)) == expected, wanted
+
+
+async def test_a_run_of_double_stars_in_filter_path_costs_as_much_as_one(monkeypatch):
+    counts = []
+    for length in (1, 50):
+        monkeypatch.setattr(values, "is_match", is_match := Mock(wraps=values.is_match))
+        wanted = ReplyFilter.of("**." * length + "n")
+        assert await wanted.select({"n": 1, "a": {"n": 2, "m": 3}}) == {"n": 1, "a": {"n": 2}}
+        counts.append(is_match.call_count)
+    assert counts[0] == counts[1]
 
 
 async def test_a_large_reply_is_encoded_in_pieces_that_are_charged():

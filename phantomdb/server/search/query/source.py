@@ -87,6 +87,15 @@ class ReplyFilter(SourceFilter):
         return _Levels(self.includes), _Levels(self.excludes)
 
 
+def _steps_of(pattern: str) -> list[str]:
+    """Split a pattern at its dots. A run of `**` becomes one, or its cost would be quadratic."""
+    steps: list[str] = []
+    for step in _DOT.split(pattern):
+        if step != "**" or steps[-1:] != ["**"]:
+            steps.append(step.replace("\\.", "."))
+    return steps
+
+
 class _Levels:
     """Patterns with a step for each level. A name with dots is one level."""
 
@@ -94,7 +103,7 @@ class _Levels:
 
     def __init__(self, patterns: tuple[str, ...]) -> None:
         self.is_empty = not patterns
-        self._steps = [[it.replace("\\.", ".") for it in _DOT.split(own)] for own in patterns]
+        self._steps = [_steps_of(it) for it in patterns]
         # The elements of an array repeat their paths.
         self._positions = lru_cache(_PATHS_MAX)(self._find_positions)
 
