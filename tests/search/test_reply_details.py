@@ -69,3 +69,11 @@ def test_cat_counts_a_write_and_the_body_names_the_scroll(server):
     scroll = {"scroll_id": ok(server, "GET", f"/{name}/_search?scroll=1m&size=1")["_scroll_id"]}
     assert ids(ok(server, "POST", "/_search/scroll/other?scroll=1m", scroll)) == ["2"]
     ok(server, "DELETE", "/_search/scroll", scroll)
+
+
+def test_a_wait_for_all_shards_does_not_end_before_the_index_exists(search_node):
+    path = f"/_cluster/health/{(name := new_name())}?wait_for_active_shards=all"
+    status, body = send(search_node.search, "GET", f"{path}&timeout=1ms")
+    assert (status, body["timed_out"]) == (408, True)
+    ok(search_node, "PUT", f"/{name}")
+    assert ok(search_node, "GET", path)["active_shards"] == 1

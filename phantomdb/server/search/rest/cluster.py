@@ -164,7 +164,8 @@ def _is_awaited_state(call: Call, body: Json) -> bool:
         raise illegal("[wait_for_nodes] must be a number, which may follow >, >=, < or <=")
     counts = ("relocating_shards", "initializing_shards")
     if (active := call.parameters.get("wait_for_active_shards", "0")) == "all":
-        has_shards = not body["unassigned_shards"] and not body["initializing_shards"]
+        inactive = body["unassigned_shards"] + body["initializing_shards"]
+        has_shards = not inactive and body["status"] != "red"  # A missing index is red.
     else:
         has_shards = body["active_shards"] >= values.integer(active, "wait_for_active_shards")
     return (
