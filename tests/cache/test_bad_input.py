@@ -136,3 +136,10 @@ def test_a_script_reaches_nothing_outside_and_leaves_nothing_behind(raw):
     assert raw("EVAL", "return {ok = 'a\\r\\n+b'}", 0) == "+a  +b"
     assert raw("EVAL", "rawset(_G, 'left', 1) rawset(redis, 'call', 1) return left", 0) == ":1"
     assert "nonexistent global" in raw("EVAL", "redis.call('ping') return left", 0)
+
+
+def test_sort_stores_no_string_that_is_too_long_for_an_element(raw):
+    raw("SETRANGE", "long", limits.VALUE_BYTES_MAX, "x")
+    raw("RPUSH", "names", "long")
+    assert "string exceeds" in raw("SORT", "names", "ALPHA", "GET", "*", "STORE", "names")
+    assert raw("LRANGE", "names", 0, -1) == [b"long"]

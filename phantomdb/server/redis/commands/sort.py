@@ -5,7 +5,7 @@ from typing import TypeAlias
 
 from phantomdb.base.budget import charge
 from phantomdb.core.pacing import Slices
-from phantomdb.server.redis.commands.arguments import double, integer, syntax_error
+from phantomdb.server.redis.commands.arguments import check_values, double, integer, syntax_error
 from phantomdb.server.redis.commands.hashed import field_of
 from phantomdb.server.redis.commands.lists import Elements
 from phantomdb.server.redis.commands.sets import members_of
@@ -137,6 +137,8 @@ async def _sort(db: Keyspace, args: Args, *, may_store: bool) -> Reply:
     values = [it async for rows in Slices(zip(*columns, strict=True)) for row in rows for it in row]
     if sort.target is None:
         return values
+    stored = [it or b"" for it in values]
+    check_values(stored)  # GET reads strings, which may be longer than elements.
     db.replace_with_result(sort.target, Kind.LIST, len(values), "sortstore")
-    await Elements(db, sort.target).push([it or b"" for it in values], left=False)
+    await Elements(db, sort.target).push(stored, left=False)
     return len(values)
