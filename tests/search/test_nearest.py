@@ -130,6 +130,16 @@ def test_the_first_valid_vector_gives_a_field_its_dimensions(search_cluster, is_
     assert ids(ok(other, *search)) == ["7", "5"]
 
 
+def test_a_refused_document_gives_a_field_no_dimensions(search_node):
+    mappings = {"properties": {"v": {"type": "dense_vector"}}}
+    ok(search_node, "PUT", path := f"/{new_name()}", {"mappings": mappings})
+    for document in ({"v": [0, 0, 0]}, {"v": [1e300]}, {"v": [1], "n": [1, "x"]}):
+        assert refusal(search_node, "POST", f"{path}/_doc", document)[0] == 400
+    ok(search_node, "POST", f"{path}/_update/1", {"doc": {"v": [1, 2]}, "doc_as_upsert": True})
+    knn = {"field": "v", "query_vector": [1, 1], "k": 1}
+    assert ids(ok(search_node, "POST", f"{path}/_search", {"knn": knn})) == ["1"]
+
+
 def test_a_hybrid_query_has_the_scores_of_its_pipeline(search_cluster, line):
     first, other = search_cluster.nodes[:2]
     weighted = {"normalization-processor": {"combination": {"parameters": {"weights": [0.3, 0.7]}}}}

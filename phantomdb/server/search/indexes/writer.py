@@ -15,7 +15,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.core.pacing import Pacer
-from phantomdb.core.search import Finding
+from phantomdb.core.search import Finding, Mapping
 from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import (
@@ -199,18 +199,22 @@ class _Extension:
 
     def take(self, write: Write, finding: Finding) -> None:
         try:
-            if finding.error:
-                raise bad_mapping(f"{finding.error} in document with id '{write.id}'")
+            _check_finding(write, finding)
             wanted = {path: it for path, it in finding.unmapped if self._base.is_wanted(path)}
             new = {
                 path: cast("Scalar", it) for path, it in wanted.items() if path not in self._values
             }
             if new:
-                unsized = new.keys() & self._base.unsized_vectors
-                lengths = {path: _vector_length(write, path) for path in sorted(unsized)}
-                self._extended = self._extended.with_values(new).with_dimensions(lengths)
+                extended = self._extended.with_values(new)
+                if unsized := new.keys() & self._base.unsized_vectors:
+                    lengths = _vector_lengths(write, unsized)
+                    extended = extended.with_dimensions(lengths)
+                    # Dimensions never change, so a document that will be refused must set none.
+                    [sized] = Mapping(extended.text_for_checks).check([write.source])
+                    _check_finding(write, sized)
+                    self._dimensions |= lengths
+                self._extended = extended
                 self._values |= new
-                self._dimensions |= lengths
         except SearchError as error:
             write.error = error
         else:
@@ -226,12 +230,26 @@ class _Extension:
         return newest
 
 
-def _vector_length(write: Write, path: str) -> int:
-    found = [it for at, it in leaves_of(values.loads(write.source), whole=[path]) if at == path]
-    match found:
-        case [list(vector)] if all(type(it) in (int, float) for it in vector):
-            return len(vector)
-    raise bad_mapping(f"field [{path}] needs one array of numbers in document with id '{write.id}'")
+def _check_finding(write: Write, finding: Finding | None) -> None:
+    if finding and finding.error:
+        raise bad_mapping(f"{finding.error} in document with id '{write.id}'")
+
+
+def _vector_lengths(write: Write, paths: set[str]) -> dict[str, int]:
+    found: dict[str, list[object]] = {path: [] for path in sorted(paths)}
+    for path, value in leaves_of(values.loads(write.source), whole=paths):
+        if path in paths:
+            found[path].append(value)
+
+    lengths = {}
+    for path, own in found.items():
+        match own:
+            case [list(vector)] if all(type(it) in (int, float) for it in vector):
+                lengths[path] = len(vector)
+            case _:
+                reason = f"field [{path}] needs one array of numbers"
+                raise bad_mapping(f"{reason} in document with id '{write.id}'")
+    return lengths
 
 
 def _check_allowed(index: Index, writes: Sequence[Write]) -> None:
