@@ -14,8 +14,13 @@ COMMANDS = [
     ["SETBIT", "plain", 40_000_000, 1],
     ["EVAL", "return redis.call('setbit', KEYS[1], 40000000, 1)", 1, "scripted"],
 ]
+UNSIZED = {"mappings": {"properties": {"v": {"type": "dense_vector"}}}}
 BODIES = {
-    "/unsized": {"mappings": {"properties": {"v": {"type": "dense_vector"}}}},
+    "/unsized": UNSIZED,
+    # No node could create an index that one of these applied to.
+    "/_template/unsized": {"index_patterns": "a*", **UNSIZED},
+    "/_index_template/unsized": {"index_patterns": "b*", "template": UNSIZED},
+    "/_component_template/unsized": {"template": UNSIZED},
     "/plain/_mapping": {"properties": {"at": {"type": "date", "format": "HH:mm:ss.SSSSSS"}}},
     # An older node could create no index once the table of templates had one of these.
     "/_ilm/policy/kept": {"policy": {"phases": {}}},

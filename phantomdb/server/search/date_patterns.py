@@ -144,8 +144,12 @@ def check_readable(source: str) -> None:
 
 
 def needs_level_1(source: str) -> bool:
-    """Whether a format has letters that earlier releases lack."""
-    return any(it in _LETTERS_OF_LEVEL_1 for it in _symbols(source))
+    """Whether earlier releases refuse a format."""
+    # They know no name that has a leading 8, or spaces around it.
+    has_padded_name = any(
+        it not in _NAMED and it.removeprefix("8").strip() in _NAMED for it in source.split("||")
+    )
+    return has_padded_name or any(it in _LETTERS_OF_LEVEL_1 for it in _symbols(source))
 
 
 def _symbols(java: str) -> Iterator[str]:

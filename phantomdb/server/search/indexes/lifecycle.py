@@ -96,7 +96,8 @@ class Lifecycle:
         if not self._has_feature(LEVEL_1):
             raise illegal(f"{subject} needs a newer release on some nodes; upgrade them first")
 
-    def _check_readable(self, definition: Definition | None) -> None:
+    def check_readable(self, definition: Definition | None) -> None:
+        """Raise a 400 while a node of an earlier release could not read a definition."""
         if definition and not self._has_feature(LEVEL_1):
             for subject in definition.parts_of_level_1():
                 self.require_level(subject)
@@ -105,7 +106,7 @@ class Lifecycle:
         """Return the definition that a new index would get. Raises a 400."""
         check_name("index", name)
         definition = (await self.templates.load()).define(name, parts)
-        self._check_readable(definition)
+        self.check_readable(definition)
         await self._catalog.confirm()
         if name in self._catalog.aliases:
             raise bad_name("index", name, "already exists as alias")
@@ -229,7 +230,7 @@ class Lifecycle:
     ) -> None:
         """Compare and set. The commit conflicts with any change that the statements missed."""
         for definition in changes.values():
-            self._check_readable(definition)
+            self.check_readable(definition)
         texts = [
             f"ALTER TABLE {index.table} SET (phantom.search_mapping = {_literal(it.text)})"
             if it

@@ -371,6 +371,12 @@ class Definition:
         for name, (_, it) in self.properties.items():
             if date_patterns.needs_level_1(it.get("format", "")):
                 yield f"the [format] of [{name}]"
+        for named in self.mappings.get("dynamic_templates", ()):
+            [(name, template)] = named.items()
+            own = template["mapping"]
+            format_ = str(own.get("format", ""))
+            if own.get("type") == "date" and date_patterns.needs_level_1(format_):
+                yield f"the [format] of the dynamic template [{name}]"
 
     def with_values(self, unmapped: Mapping[str, Scalar]) -> "Definition":
         """Return it with a field for each wanted path."""

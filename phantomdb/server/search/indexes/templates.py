@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, Self
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, illegal, invalid, unsupported
 from phantomdb.server.search.indexes.aliases import read_aliases
@@ -78,13 +79,18 @@ class Templates:
             layers = [it["template"] for it in legacy]
         return _define(index, [*layers, own])
 
-    def overlapping(self, index: str) -> list[tuple[str, list[str]]]:
+    def definition_of(self, template: Json) -> Definition:
+        """Return the definition that one template and its components give. Raises a 400."""
+        return _define("index", self._layers(template))
+
+    async def overlapping(self, index: str) -> list[tuple[str, list[str]]]:
         """Return the names and patterns of the templates that overlap that of a new index."""
         chosen = self._chosen(index)
+        named = (pair for kind in (LEGACY, INDEX) for pair in sorted(self.of[kind].items()))
+        # Two templates may have 10,000 pairs of patterns, so other tasks run after each.
         return [
             (name, it["index_patterns"])
-            for kind in (LEGACY, INDEX)
-            for name, it in sorted(self.of[kind].items())
+            async for [(name, it)] in Slices(named, 1)
             if chosen and it is not chosen and _share_a_name(chosen, it)
         ]
 
@@ -115,7 +121,7 @@ class Templates:
             self._check_priority(name, template)
         users = [self.of[INDEX][it] for it in self._users(name)] if kind == COMPONENT else []
         for it in (template, *users):
-            for alias in _define("index", changed._layers(it)).aliases:  # noqa: SLF001
+            for alias in changed.definition_of(it).aliases:
                 check_name("alias", alias)
         return changed
 

@@ -59,7 +59,9 @@ async def _put(kind: str, call: Call) -> Json:
     def edit(old: Templates) -> Templates:
         if call.flag("create") and call.name in old.of[kind]:
             raise illegal(f"{kind} [{call.name}] already exists")
-        return old.with_template(kind, call.name, template)
+        new = old.with_template(kind, call.name, template)
+        call.services.lifecycle.check_readable(new.definition_of(template))
+        return new
 
     call.begin_writing()
     await call.services.lifecycle.templates.change(call.role, edit)
@@ -82,5 +84,6 @@ async def _simulate(call: Call) -> Json:
         "mappings": mapping.shown(definition.mappings),
         "aliases": definition.aliases,
     }
-    others = [{"name": name, "index_patterns": it} for name, it in templates.overlapping(call.name)]
+    overlapping = await templates.overlapping(call.name)
+    others = [{"name": name, "index_patterns": it} for name, it in overlapping]
     return {"template": parts, "overlapping": others}
