@@ -85,6 +85,16 @@ def test_a_way_back_is_checked_first_and_can_be_abandoned(pair):
     assert_dismantled(pair)
 
 
+def test_the_source_follows_unlogged_tables_too(pair):
+    run(pair.source, f"{SCHEMA}; CREATE UNLOGGED TABLE carts (item int REFERENCES items)")
+    pair.start()
+    pair.command("finish", "--keep-way-back")
+    run(pair.target, "TRUNCATE items CASCADE; INSERT INTO carts VALUES (NULL)")
+    run(pair.target, "REFRESH MATERIALIZED VIEW counted")
+    pair.command("back")
+    pair.assert_moved()
+
+
 def test_status_lists_the_tables_that_the_source_does_not_follow(pair, node):
     run(pair.source, "CREATE TABLE t (k int PRIMARY KEY, v json) PARTITION BY LIST (k)")
     run(pair.source, "CREATE TABLE early PARTITION OF t FOR VALUES IN (1)")

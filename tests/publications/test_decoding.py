@@ -154,6 +154,17 @@ SCRIPTS = {
         TRUNCATE u
         """,
     ),
+    "unlogged partitions": (
+        f"""CREATE TABLE t (k int) PARTITION BY LIST (k);
+        CREATE UNLOGGED TABLE rest PARTITION OF t DEFAULT;
+        CREATE UNLOGGED TABLE u (k int) PARTITION BY LIST (k);
+        CREATE TABLE logged PARTITION OF u DEFAULT; {ALL} WITH (publish_via_partition_root)""",
+        """
+        INSERT INTO t VALUES (1); INSERT INTO u VALUES (1), (2)
+        TRUNCATE t
+        INSERT INTO u VALUES (3)
+        """,
+    ),
     "partitions": (f"{PARTITIONED}; CREATE PUBLICATION p FOR TABLE t", IN_PARTITIONS),
     "roots": (
         f"""{PARTITIONED}; CREATE PUBLICATION other FOR TABLE t;

@@ -77,6 +77,31 @@ def test_duplicates_can_be_deleted_for_a_new_primary_key(pair, kept):
     pair.assert_equal("t")
 
 
+def test_a_new_generated_column_changes_no_row(database, db):
+    publish(db, TABLE)
+    db.execute(
+        "ALTER TABLE t ADD g int GENERATED ALWAYS AS (v) STORED; INSERT INTO t VALUES (2, 2)"
+    )
+    with Stream(database) as stream:
+        assert stream.changes() == [("INSERT", "t", None, "2,2,~")]
+
+
+def test_a_write_beside_a_change_of_persistence_is_refused(db):
+    db.execute(f"{TABLE}; CREATE PUBLICATION p FOR ALL TABLES")
+    for change in ("ALTER TABLE t SET UNLOGGED", "ALTER TABLE t SET LOGGED"):
+        with pytest.raises(errors.FeatureNotSupported, match="logged or unlogged"):
+            db.execute(f"INSERT INTO t VALUES (1, 1); {change}")
+        db.execute(change)
+
+
+def test_an_unlogged_table_is_published_by_name(database, db):
+    publish(db, TABLE)
+    db.execute("DELETE FROM t; ALTER TABLE t SET UNLOGGED")
+    db.execute("INSERT INTO t VALUES (2, 2)")
+    with Stream(database) as stream:
+        assert [it[0] for it in stream.changes()] == ["DELETE", "INSERT"]
+
+
 def test_a_copy_that_is_taken_before_a_rewrite_is_no_write(database, db):
     publish(db, f"{TABLE}; CREATE TABLE saved (LIKE t)")
     db.execute("INSERT INTO saved TABLE t; ALTER TABLE t ALTER k TYPE text")

@@ -1,16 +1,13 @@
--- Unlogged tables in the catalog, and in publications.
+-- Unlogged tables in the catalog.
 CREATE UNLOGGED TABLE unlogged_a (k int PRIMARY KEY, n serial, i int GENERATED ALWAYS AS IDENTITY) WITH (fillfactor = 50)
 INSERT INTO unlogged_a VALUES (1), (2)
 SELECT count(*) FROM unlogged_a
 CREATE TABLE unlogged_b (LIKE unlogged_a)
 SELECT 1 AS k INTO UNLOGGED unlogged_c
 SELECT relname, relpersistence, reloptions FROM pg_class WHERE relname ~ '^unlogged_[abc](_pkey|_._seq)?$' ORDER BY 1
-CREATE PUBLICATION unlogged_p FOR TABLE unlogged_a
 ALTER TABLE unlogged_a SET LOGGED
 ALTER TABLE unlogged_b SET UNLOGGED
-CREATE PUBLICATION unlogged_p FOR TABLE unlogged_a
-ALTER TABLE unlogged_a SET UNLOGGED
 ALTER TABLE unlogged_b ALTER n TYPE text
 SELECT relname, relpersistence FROM pg_class WHERE relname ~ '^unlogged_[abc](_pkey|_._seq)?$' ORDER BY 1
-DROP PUBLICATION unlogged_p
+CREATE TABLE unlogged_d (k int) WITH ("UNLOGGED" = '')
 DROP TABLE unlogged_a, unlogged_b, unlogged_c

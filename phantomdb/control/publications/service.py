@@ -144,7 +144,10 @@ class SlotService:
         return None if total == own else total
 
     async def _show_positions(self, session: int, wanted: PositionsWanted) -> None:
-        if self.slots.needs_read or wanted.has_publications:
+        if wanted.needs_end and wanted.has_publications:
+            if not await self.slots.read():
+                await self.journal.read()
+        elif self.slots.needs_read:
             await self._refresh()
         elif self.survey.membership.has_feature(LEVEL_1):
             with trio.move_on_after(_NO_QUORUM_S), suppress(PhantomError):

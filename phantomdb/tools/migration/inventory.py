@@ -1,7 +1,7 @@
 """Lists the source's tables and sequences. Names are qualified, and quoted where necessary."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from phantomdb.base.errors import UsageError
 from phantomdb.tools.migration.endpoints import Endpoint
@@ -73,7 +73,10 @@ class Table:
 
 def tables(source: Endpoint, skipped: Sequence[int]) -> list[Table]:
     """Return the tables, without those in `skipped` and their partitions."""
-    return [Table(*row) for row in source.run(_TABLES, list(skipped))]
+    found = [Table(*row) for row in source.run(_TABLES, list(skipped))]
+    if source.is_phantomdb:  # A cluster logs every table, and can publish it by name.
+        return [replace(it, is_unlogged=False) for it in found]
+    return found
 
 
 def table_oids(source: Endpoint, names: Sequence[str]) -> list[int]:

@@ -20,7 +20,6 @@ from phantomdb.control.catalog.decisions import (
     updated,
 )
 from phantomdb.control.catalog.descriptors import Table
-from phantomdb.control.catalog.publishing import UNLOGGED
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
 from phantomdb.control.catalog.roles.changes import Denied
 from phantomdb.control.catalog.roles.descriptor import Attribute, Database, Publication, Role
@@ -135,8 +134,6 @@ def _check_table(context: Context, table: Table) -> None:
         kind = table.kind
     elif table.schema.startswith("pg_temp"):
         kind = "temporary table"
-    elif UNLOGGED in table.hints:
-        kind = "unlogged table"
     elif table.oid < FIRST_USER_OID or not is_publishable(table.schema):
         kind = "system table"
     else:

@@ -114,20 +114,20 @@ class Catalog:
 
     def _describe(self, oid: int) -> Published | None:
         table = self._objects.get(oid)
-        if not isinstance(table, Table) or table.partitioning or UNLOGGED in table.hints:
+        if not isinstance(table, Table) or table.partitioning:
             return None
         database, _ = _place(table.schema)
         lineage = list(self._lineage(oid))
-        places = {
-            level: {it.oid, self._schemas.get((database, it.schema))}
-            for level, it in enumerate(lineage)
-            if UNLOGGED not in it.hints
-        }
+        places = [{it.oid, self._schemas.get((database, it.schema))} for it in lineage]
 
         routes = []
         for it, members in self._publications.get(database, ()):
-            if levels := [at for at, of in places.items() if it.has_all_tables or of & members]:
-                routes.append((it.name, levels[-1] if it.is_via_root else 0, it.actions))
+            if levels := [at for at, of in enumerate(places) if it.has_all_tables or of & members]:
+                level = levels[-1] if it.is_via_root else 0
+                if UNLOGGED not in table.hints or oid in members:
+                    routes.append((it.name, level, it.actions))
+                elif level and "T" in it.actions:
+                    routes.append((it.name, level, "T"))  # Its root's TRUNCATE is still sent.
         if not routes:
             return None
 

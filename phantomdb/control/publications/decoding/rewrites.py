@@ -25,7 +25,8 @@ def differences(
     """Yield the old and the new row of each change, both with the new columns."""
     former = positions_of(before.table)
     present = positions_of(after.table)
-    key = [present[number] for number in after.table.primary_key] or list(present.values())
+    sent = [at for number, at in present.items() if not after.table.columns[number - 1].generated]
+    key = [present[number] for number in after.table.primary_key] or sent
     with closing(sqlite3.connect("")) as db:
         db.executescript(_SCHEMA)
         for *_, stored in source.changes([before], None, at - 1):
@@ -42,7 +43,8 @@ def differences(
             (rowid, text), *duplicates = found
             db.execute("DELETE FROM old WHERE rowid = ?", [rowid])
             # Under a new primary key, a subscriber may delete the wrong one of the duplicates.
-            if text != json.dumps(new) or (duplicates and after.table.primary_key):
+            is_ambiguous = duplicates and after.table.primary_key
+            if is_ambiguous or _text(json.loads(text), sent) != _text(new, sent):
                 yield json.loads(text), new
         for (text,) in db.execute("SELECT row FROM old"):
             yield json.loads(text), None

@@ -43,10 +43,10 @@ impl Publication {
     fn includes(&self, catalog: &CatalogSnapshot, table: &Table) -> bool {
         let has =
             |members: &[(u32, u32)], oid| members.binary_search_by_key(&oid, |it| it.0).is_ok();
+        let is_implied = self.has_all_tables
+            || catalog.schema_oid(&table.schema).is_some_and(|oid| has(&self.schemas, oid));
         table.is_publishable()
-            && (self.has_all_tables
-                || has(&self.tables, table.oid)
-                || catalog.schema_oid(&table.schema).is_some_and(|oid| has(&self.schemas, oid)))
+            && (has(&self.tables, table.oid) || is_implied && !table.has_unlogged_rows())
     }
 
     fn includes_ancestor(&self, catalog: &CatalogSnapshot, table: &Table) -> bool {
@@ -56,7 +56,7 @@ impl Publication {
     /// Whether it sends a table's changes, under any name.
     fn sends(&self, catalog: &CatalogSnapshot, table: &Table) -> bool {
         self.includes(catalog, table)
-            || table.is_publishable() && self.includes_ancestor(catalog, table)
+            || !table.has_unlogged_rows() && self.includes_ancestor(catalog, table)
     }
 
     /// The tables under whose names it sends changes.
@@ -80,10 +80,14 @@ impl Table {
     fn is_publishable(&self) -> bool {
         self.oid >= FIRST_USER_OID
             && self.view.is_none()
-            && !self.is_unlogged()
             && self.sequence.is_none()
             && !self.schema.starts_with("pg_")
             && self.schema != "phantom_subscription"
+    }
+
+    /// Whether only a publication that names it sends its rows.
+    fn has_unlogged_rows(&self) -> bool {
+        self.is_unlogged() && self.partitioning.is_none()
     }
 
     /// The OID of the index that is its replica identity.
@@ -101,9 +105,24 @@ impl Table {
             || self.hint((Hint::TABLE, 0), Hint::REPLICA_IDENTITY) == Some("f")
     }
 
+    /// The name of a column to which a rewrite may have given other values in the rows of `former`.
+    fn rewritten_column(&self, former: &Self) -> Option<&str> {
+        let itself = (Hint::TABLE, 0);
+        let is_truncated =
+            self.hint(itself, Hint::TRUNCATED) != former.hint(itself, Hint::TRUNCATED);
+        if self.storage_id == former.storage_id || is_truncated || self.partitioning.is_some() {
+            return None;
+        }
+        // Generated columns are not sent, but the decoder pairs rows by their primary key.
+        let (_, column) = (1..).zip(&self.columns).find(|(attnum, it)| {
+            (it.is_writable() || self.primary_key.contains(attnum))
+                && self.has_redefined(former, *attnum)
+        })?;
+        Some(&column.name)
+    }
+
     /// Whether a column has been added since `former`, or its values may have other texts.
-    fn has_redefined(&self, former: &Self, name: &str) -> bool {
-        let Some(attnum) = self.attnum(name) else { return false };
+    fn has_redefined(&self, former: &Self, attnum: u16) -> bool {
         let (Some(old), Some(new)) = (former.column(attnum), self.column(attnum)) else {
             return true;
         };
@@ -118,28 +137,24 @@ impl CatalogSnapshot {
     /// Checks that the writes of the transaction with this catalog can be sent. `former` is their table as committed.
     ///
     /// # Errors
-    /// `0A000` if the transaction also has a rewrite that changes values, which the decoder cannot tell from writes.
+    /// `0A000` if the transaction also changes the table so that the decoder cannot find its writes.
     pub fn check_published_writes(&self, former: &Table) -> Result<()> {
         let Some(table) = self.table_by_oid(former.oid) else { return Ok(()) };
-        let itself = (Hint::TABLE, 0);
-        let is_truncated =
-            table.hint(itself, Hint::TRUNCATED) != former.hint(itself, Hint::TRUNCATED);
-        if table.storage_id == former.storage_id || is_truncated || table.partitioning.is_some() {
-            return Ok(());
-        }
-
-        let mut publications = self.database().publications.iter();
-        if !publications.any(|it| it.actions.contains('U') && it.sends(self, table)) {
-            return Ok(());
-        }
-        let mut columns = table.columns.iter().filter(|it| !it.is_dropped);
-        let Some(column) = columns.find(|it| table.has_redefined(former, &it.name)) else {
-            return Ok(());
+        let is_sent = |table| {
+            let mut publications = self.database().publications.iter();
+            publications.any(|it| it.actions.contains('U') && it.sends(self, table))
         };
-        let what = format!(
-            "writing to published table \"{}\" in the transaction that rewrites its column \"{}\"",
-            table.name, column.name
-        );
+        let change = match table.rewritten_column(former) {
+            Some(name) if is_sent(table) => format!("rewrites it and defines column \"{name}\""),
+            _ if table.is_unlogged() != former.is_unlogged()
+                && is_sent(table) != is_sent(former) =>
+            {
+                "makes it logged or unlogged".to_owned()
+            }
+            _ => return Ok(()),
+        };
+        let what =
+            format!("writing to published table \"{}\" in a transaction that {change}", table.name);
         Err(Error::unsupported(what).with_hint("Run ALTER TABLE in a transaction of its own."))
     }
 

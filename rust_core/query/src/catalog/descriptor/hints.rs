@@ -47,7 +47,7 @@ impl Hint {
     pub const TRUNCATED: &str = "TRUNCATED";
     /// The mark of the last rewrite that may have changed a column's values. Each one changes its value.
     pub const CONVERTED: &str = "CONVERTED";
-    /// The mark of an unlogged table. It is as durable as any other, but is not published.
+    /// The mark of an unlogged table. It is as durable as any other, but is published only by name.
     pub const UNLOGGED: &str = "UNLOGGED";
 
     /// The name that marks an index which was made with ONLY, until a partition's index is attached to it.

@@ -228,7 +228,7 @@ pub(super) fn actions(
             kind == At::AtSetOptions,
         ),
         (kind @ (At::AtSetLogged | At::AtSetUnLogged), _) => {
-            hints::persistence(binder, table, kind == At::AtSetUnLogged)
+            Ok(hints::persistence(binder, table, kind == At::AtSetUnLogged))
         }
         (At::AtDropOids, _) => Ok(Vec::new()),
         (At::AtAddInherit, _) if binder.is_maintained(0) => Ok(Vec::new()),

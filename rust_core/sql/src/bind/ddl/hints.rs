@@ -34,7 +34,7 @@ pub(super) fn parameters<'a>(
             let message = "RESET must not include values for parameters";
             return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
-        if has_values && option.defname.contains('.') {
+        if has_values && (option.defname.contains('.') || option.defname == Hint::UNLOGGED) {
             let message = format!("unrecognized parameter \"{}\"", option.defname);
             return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
@@ -66,22 +66,8 @@ pub(super) fn with_persistence(mut hints: Vec<Hint>, range: &protobuf::RangeVar)
 }
 
 /// Binds SET LOGGED or SET UNLOGGED, which change only tables that store rows.
-pub(super) fn persistence(
-    binder: &mut Binder<'_>,
-    table: &Table,
-    is_unlogged: bool,
-) -> Result<Vec<Action>> {
-    binder.dependencies.is_single_use = true;
+pub(super) fn persistence(binder: &Binder<'_>, table: &Table, is_unlogged: bool) -> Vec<Action> {
     let catalog = binder.context.catalog;
-    let mut members = catalog.database().publications.iter().flat_map(|it| &it.tables);
-    if is_unlogged && members.any(|(oid, _)| *oid == table.oid) {
-        let message = format!(
-            "cannot change table \"{}\" to unlogged because it is part of a publication",
-            table.name
-        );
-        return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-            .with_detail("Unlogged relations cannot be replicated."));
-    }
     let stores_rows = catalog
         .table(&table.schema, &table.name)
         .is_some_and(|it| it.view.is_none() && it.sequence.is_none() && it.partitioning.is_none());
@@ -90,7 +76,7 @@ pub(super) fn persistence(
         Hint::UNLOGGED.to_owned(),
         is_unlogged.then(String::new),
     );
-    Ok(stores_rows.then_some(hint).into_iter().collect())
+    stores_rows.then_some(hint).into_iter().collect()
 }
 
 /// The action of `SET (..)` if it `has_values`, and of `RESET (..)` otherwise; none without options.
