@@ -88,6 +88,7 @@ def test_a_new_generated_column_changes_no_row(database, db):
 
 def test_a_write_beside_a_change_of_persistence_is_refused(db):
     db.execute(f"{TABLE}; CREATE PUBLICATION p FOR ALL TABLES")
+    db.execute("CREATE PUBLICATION by_name FOR TABLE t")
     for change in ("ALTER TABLE t SET UNLOGGED", "ALTER TABLE t SET LOGGED"):
         with pytest.raises(errors.FeatureNotSupported, match="logged or unlogged"):
             db.execute(f"INSERT INTO t VALUES (1, 1); {change}")

@@ -140,17 +140,14 @@ impl CatalogSnapshot {
     /// `0A000` if the transaction also changes the table so that the decoder cannot find its writes.
     pub fn check_published_writes(&self, former: &Table) -> Result<()> {
         let Some(table) = self.table_by_oid(former.oid) else { return Ok(()) };
-        let is_sent = |table| {
-            let mut publications = self.database().publications.iter();
-            publications.any(|it| it.actions.contains('U') && it.sends(self, table))
-        };
+        let of_rows = || self.database().publications.iter().filter(|it| it.actions.contains('U'));
+        let switches = table.is_unlogged() != former.is_unlogged()
+            && of_rows().any(|it| it.sends(self, table) != it.sends(self, former));
         let change = match table.rewritten_column(former) {
-            Some(name) if is_sent(table) => format!("rewrites it and defines column \"{name}\""),
-            _ if table.is_unlogged() != former.is_unlogged()
-                && is_sent(table) != is_sent(former) =>
-            {
-                "makes it logged or unlogged".to_owned()
+            Some(name) if of_rows().any(|it| it.sends(self, table)) => {
+                format!("rewrites it and defines column \"{name}\"")
             }
+            _ if switches => "makes it logged or unlogged".to_owned(),
             _ => return Ok(()),
         };
         let what =
