@@ -1,4 +1,7 @@
 //! The firings of constraint triggers that wait for the commit, or for SET CONSTRAINTS.
+//!
+//! PostgreSQL checks a deferred key for each row, between those firings. Here one check covers all rows, so it takes
+//! its turn after the last write that may have violated the key. An earlier turn could refuse a valid transaction.
 
 use phantom_base::{Map, Set};
 use phantom_types::RowEvent;
@@ -6,6 +9,8 @@ use phantom_types::RowEvent;
 /// A changed row, and the OID of a trigger that it fires.
 #[derive(Clone, Debug)]
 pub(crate) struct DeferredFiring {
+    /// Its position among the firings of the transaction.
+    pub number: usize,
     pub trigger: u32,
     pub event: RowEvent,
 }
@@ -17,6 +22,10 @@ pub struct DeferredTriggers {
     pending: Map<usize, DeferredFiring>,
     /// The firings that have run. A rollback to a savepoint may make them wait again.
     fired: Vec<(usize, DeferredFiring)>,
+    /// For each unchecked key, by OID: the number of the first firing that follows its check.
+    key_turns: Map<u32, usize>,
+    /// The turns that were taken. A rollback restores them like `fired`.
+    checked: Vec<(u32, usize)>,
     size_bytes: usize,
 }
 
@@ -25,13 +34,37 @@ pub struct DeferredTriggers {
 pub struct DeferredMark {
     added: usize,
     fired: usize,
+    checked: usize,
     size_bytes: usize,
 }
 
 impl DeferredTriggers {
     pub(crate) fn add(&mut self, trigger: u32, event: &RowEvent) {
         self.size_bytes += size_of::<DeferredFiring>() + event.size_bytes();
-        self.pending.insert(self.mark().added, DeferredFiring { trigger, event: event.clone() });
+        let number = self.next_number();
+        self.pending.insert(number, DeferredFiring { number, trigger, event: event.clone() });
+    }
+
+    /// The number that the next firing gets.
+    pub fn next_number(&self) -> usize {
+        self.pending.len() + self.fired.len()
+    }
+
+    /// Makes the check of a key wait for the firings whose numbers are below `turn`.
+    pub fn delay_key(&mut self, key: u32, turn: usize) {
+        let known = self.key_turns.entry(key).or_default();
+        *known = turn.max(*known);
+    }
+
+    /// Takes those of the `wanted` keys whose checks precede the firing with this number.
+    pub(crate) fn take_keys(&mut self, wanted: &Set<u32>, number: usize) -> Set<u32> {
+        let first = self.checked.len();
+        self.key_turns.retain(|key, turn| {
+            let is_due = *turn <= number && wanted.contains(key);
+            self.checked.extend(is_due.then_some((*key, *turn)));
+            !is_due
+        });
+        self.checked[first..].iter().map(|(key, _)| *key).collect()
     }
 
     /// Takes the pending firings of some triggers, in their order.
@@ -62,8 +95,12 @@ impl DeferredTriggers {
 
     /// The present state, for `roll_back_to`.
     pub fn mark(&self) -> DeferredMark {
-        let fired = self.fired.len();
-        DeferredMark { added: self.pending.len() + fired, fired, size_bytes: self.size_bytes }
+        DeferredMark {
+            added: self.next_number(),
+            fired: self.fired.len(),
+            checked: self.checked.len(),
+            size_bytes: self.size_bytes,
+        }
     }
 
     /// Forgets the firings that were added since a mark, and restores those that have run since.
@@ -71,5 +108,12 @@ impl DeferredTriggers {
         self.pending.extend(self.fired.drain(mark.fired..));
         drop(self.pending.split_off(&mark.added));
         self.size_bytes = mark.size_bytes;
+
+        for (key, turn) in self.checked.split_off(mark.checked) {
+            self.delay_key(key, turn);
+        }
+        for turn in self.key_turns.values_mut() {
+            *turn = mark.added.min(*turn);
+        }
     }
 }

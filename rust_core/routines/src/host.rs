@@ -26,6 +26,8 @@ pub trait Host {
     fn next_view(&mut self) -> u64;
     /// The transaction's deferred triggers.
     fn deferred_triggers(&mut self) -> &mut DeferredTriggers;
+    /// Calls `DeferredTriggers::delay_key` for the deferred keys that a statement may violate.
+    fn delay_keys(&mut self, statement: &Prepared, turn: usize);
     /// Creates a savepoint.
     fn savepoint(&mut self) -> Result<()>;
     /// Creates a savepoint from which a statement can start again. A rollback to it releases no lock.

@@ -2,8 +2,9 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_exec::CallResults;
+use phantom_exec::{CallResults, ForeignKeyChecks};
 use phantom_query::bound::{FIRST_VOLATILE_CALL, NEXT_FETCH, TRY_LOCKS, call_position};
+use phantom_query::catalog::Referential;
 use phantom_statements::routine::staged::{Callable, Event, Input, Staged, Verb};
 use phantom_statements::routine::view::{OpenView, Suspension};
 use phantom_statements::schema::SchemaChange;
@@ -325,6 +326,7 @@ impl StatementFrame {
         if let Err(stop) = self.advance(reply, cx) {
             return stop;
         }
+        self.delay_keys(cx);
         let mut rows = std::mem::take(&mut self.rows);
         if self.is_call() && self.staged.outputs.is_empty() {
             rows.clear();
@@ -333,6 +335,32 @@ impl StatementFrame {
             rows.count = rows.len() as u64;
         }
         Stop::Return(rows)
+    }
+
+    /// Puts the checks of its deferred keys behind the firings that may precede its last row.
+    fn delay_keys(&self, cx: &mut Context<'_>) {
+        let next = cx.host.deferred_triggers().next_number();
+        let Some(main) = self.staged.main.as_ref().filter(|_| next > 0) else { return };
+        let turn = match &self.phase {
+            Phase::After(queue) => queue.after_keys.filter(|_| self.has_all_events()),
+            _ => None,
+        };
+        cx.host.delay_keys(&main.statement, turn.unwrap_or(next));
+    }
+
+    /// Whether it is certain that each changed row has an event.
+    fn has_all_events(&self) -> bool {
+        let Some(planned) = self.staged.main_query() else { return false };
+        let keys = planned.tables.iter().flat_map(|it| &it.foreign_keys);
+        let mut actions = keys.flat_map(|it| [it.on_delete, it.on_update]);
+        let may_cascade = (ForeignKeyChecks::of_statement(&planned.query, &planned.tables)
+            .children
+            || planned.written_tables().any(|it| it.partitioning.is_some()))
+            && actions.any(|it| !matches!(it, Referential::NoAction | Referential::Restrict));
+        !may_cascade
+            && planned.query.with.iter().all(|it| !it.query.is_write())
+            && self.rows.count == self.events.len() as u64
+            && self.events.iter().all(|it| it.table == self.events[0].table)
     }
 
     /// Runs the phases in order. Each may stop, and resumes with the next reply.
@@ -369,6 +397,7 @@ impl StatementFrame {
                         Phase::After(Queue::after(&staged, &self.events, &self.begun_actions));
                 }
                 Phase::After(queue) => {
+                    queue.check_keys(&staged, cx)?;
                     return queue.fire(&reply, &staged.watched, &self.events, cx);
                 }
             }

@@ -7,12 +7,17 @@ use std::collections::VecDeque;
 
 use phantom_base::{Map, Result, Set};
 use phantom_query::catalog::{Timing, layout_of};
+use phantom_statements::routine::Callee;
 use phantom_statements::routine::staged::{Event, Firing, Staged, Verb, Watched};
+use phantom_statements::schema::foreign_keys::due;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, RowEvent, TypeId, pack_rows};
 
 use crate::context::{Context, Reply, Step, TriggerData};
 use crate::deferred::DeferredFiring;
+
+/// PostgreSQL checks keys in triggers of its own, whose names all sort before this one.
+const AFTER_KEY_TRIGGERS: &str = "Unique_ConstraintTrigger_:";
 
 /// One firing of a trigger: positions in the watched changes, in their firings, and in the events.
 #[derive(Clone, Copy)]
@@ -30,6 +35,10 @@ pub(crate) struct Queue {
     is_testing: bool,
     /// Whether the jobs have been deferred already, and so have passed their WHEN.
     were_deferred: bool,
+    /// For such jobs: `DeferredFiring::number` by event.
+    numbers: Vec<usize>,
+    /// The number of the first deferred firing that follows the key checks of the last event.
+    pub after_keys: Option<usize>,
     /// The row layouts, by table.
     layouts: Map<u32, RowLayout>,
     /// The packed transition tables, by watched change and by whether they hold the new rows.
@@ -73,7 +82,20 @@ impl Queue {
             Some(Job { watched, firing, event: Some(at) })
         };
         let jobs = firings.iter().enumerate().filter_map(job).collect();
-        Self { jobs, were_deferred: true, ..Self::default() }
+        let numbers = firings.iter().map(|it| it.number).collect();
+        Self { jobs, were_deferred: true, numbers, ..Self::default() }
+    }
+
+    /// Calls the check of the deferred keys whose turn precedes the next firing. Succeeds if there are none.
+    pub fn check_keys(&self, staged: &Staged, cx: &mut Context<'_>) -> Step {
+        let Some(job) = self.jobs.front() else { return Ok(()) };
+        let Some(number) = job.event.and_then(|at| self.numbers.get(at)) else { return Ok(()) };
+        let keys = cx.host.deferred_triggers().take_keys(&staged.deferred, *number);
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let check = Callee::action(&staged.watched[job.watched].table, due(&keys).text);
+        Err(TriggerData::default().call(&check))
     }
 
     pub fn is_empty(&self) -> bool {
@@ -146,6 +168,9 @@ impl Queue {
             && cx.host.settings().constraints().is_deferred(trigger.oid, trigger.deferral())
         {
             cx.host.settings().check_may_defer()?;
+            if event + 1 == events.len() && trigger.name.as_str() > AFTER_KEY_TRIGGERS {
+                self.after_keys.get_or_insert(cx.host.deferred_triggers().next_number());
+            }
             cx.host.deferred_triggers().add(trigger.oid, &events[event]);
             self.jobs.pop_front();
             is_tested = false;

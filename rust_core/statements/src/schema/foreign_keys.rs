@@ -63,9 +63,9 @@ pub fn due(keys: &Set<u32>) -> Step {
     immediate(BY_OID, keys)
 }
 
-/// The step that runs the deferred firings of these triggers.
-pub fn due_triggers(triggers: &Set<u32>) -> Step {
-    immediate(TRIGGERS_BY_OID, triggers)
+/// The step that runs the deferred firings of these triggers, and checks those of the keys whose turn comes earlier.
+pub fn due_triggers(triggers: &Set<u32>, keys: &Set<u32>) -> Step {
+    immediate(TRIGGERS_BY_OID, &(triggers | keys))
 }
 
 fn immediate(schema: &str, oids: &Set<u32>) -> Step {

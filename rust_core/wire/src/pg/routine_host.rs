@@ -4,6 +4,7 @@ use phantom_base::{Error, Result};
 use phantom_routines::{DeferredTriggers, Host, StatementShare};
 use phantom_sql::routine::view::Suspension;
 use phantom_sql::settings::{Replaced, Settings};
+use phantom_sql::statement::Prepared;
 use phantom_types::EvalContext;
 
 use super::buffers::Output;
@@ -45,6 +46,10 @@ impl Host for RoutineHost<'_> {
 
     fn deferred_triggers(&mut self) -> &mut DeferredTriggers {
         &mut self.savepoints.transaction.deferred_triggers
+    }
+
+    fn delay_keys(&mut self, statement: &Prepared, turn: usize) {
+        self.savepoints.transaction.delay_keys(self.savepoints.settings, statement, turn);
     }
 
     fn savepoint(&mut self) -> Result<()> {

@@ -13,8 +13,8 @@ use phantom_types::codec::comparison::KeySupport;
 use super::triggers::{Change, add_change};
 use crate::bind::Context;
 use crate::bind::rewrite::REFERENCING;
+use crate::routine::Callee;
 use crate::routine::staged::{Event, KeyAction};
-use crate::routine::{Callee, Code};
 use crate::schema::foreign_keys::due;
 
 /// Adds the changes that follow from `changes`. Returns the actions that the session must perform.
@@ -139,14 +139,9 @@ fn key_action(
         root_key: root_key.oid,
         table: Arc::clone(table),
         columns: key.columns.clone(),
-        delete: statement_on(table, format!("DELETE FROM {target} WHERE {filter}")),
-        update: statement_on(table, format!("UPDATE {target} SET {assignments} WHERE {filter}")),
+        delete: Callee::action(table, format!("DELETE FROM {target} WHERE {filter}")),
+        update: Callee::action(table, format!("UPDATE {target} SET {assignments} WHERE {filter}")),
     }
-}
-
-fn statement_on(table: &Arc<Table>, text: String) -> Arc<Callee> {
-    let code = Code::Action(text.into(), Arc::clone(table));
-    Arc::new(Callee::new(code, Vec::new(), Arc::default(), true))
 }
 
 /// The checks of the foreign keys to and from changed tables, as in `Staged::late_checks`.
@@ -157,7 +152,8 @@ pub(super) fn late_checks(changes: &[Change], context: Context<'_>) -> Map<u32, 
     let mut checks = Map::new();
     for child in children.into_iter().filter_map(|oid| context.catalog.table_by_oid(oid)) {
         for key in child.declared_keys() {
-            checks.insert(constraint_of(key.oid), statement_on(child, due(&[key.oid].into()).text));
+            checks
+                .insert(constraint_of(key.oid), Callee::action(child, due(&[key.oid].into()).text));
         }
     }
     checks

@@ -110,6 +110,12 @@ impl Callee {
         Self { code, parameters, columns, is_row, marks_null: false, domains: Map::new(), key }
     }
 
+    /// A callee that runs an internal statement, which may read `old` and `new` of a table.
+    pub fn action(table: &Arc<Table>, text: String) -> Arc<Self> {
+        let code = Code::Action(text.into(), Arc::clone(table));
+        Arc::new(Self::new(code, Vec::new(), Arc::default(), true))
+    }
+
     /// The same callee with `domains`.
     #[must_use]
     pub fn with_domains(self, domains: Map<usize, u32>) -> Self {

@@ -36,7 +36,7 @@ pub struct Staged {
     pub late_checks: Map<u32, Arc<Callee>>,
     /// For CALL: the position of each output among the arguments.
     pub outputs: Vec<Option<usize>>,
-    /// For SET CONSTRAINTS: the OIDs of the triggers whose deferred firings it runs.
+    /// For SET CONSTRAINTS: the OIDs of the triggers whose deferred firings it runs, and of the keys that it may check.
     pub deferred: Set<u32>,
 }
 

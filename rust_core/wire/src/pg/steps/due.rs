@@ -14,12 +14,15 @@ use phantom_sql::statement::{Body, Discard, Planned, Prepared, Utility};
 
 use super::super::transaction::Transaction;
 
+/// Whether a write changes no existing row.
+fn only_adds(write: &Query) -> bool {
+    matches!(&write.command, Command::Insert(insert) if insert.update.is_none())
+}
+
 /// The checks that a write may need. Its partitions may be chosen later, and have keys of their own.
 fn possible_checks(planned: &Planned) -> ForeignKeyChecks {
     let own = ForeignKeyChecks::of_statement(&planned.query, &planned.tables);
     let has_partitions = planned.written_tables().any(|it| it.partitioning.is_some());
-    let only_adds =
-        |it: &Query| matches!(&it.command, Command::Insert(insert) if insert.update.is_none());
     ForeignKeyChecks {
         parents: own.parents || has_partitions,
         children: own.children || has_partitions && !planned.query.writes().all(only_adds),
@@ -46,27 +49,66 @@ fn may_violate(planned: &Planned, child: &Table, key: &ForeignKey) -> bool {
     }
 }
 
+/// The OIDs of the deferred keys that a statement may violate, each with whether it may lose a parent.
+fn endangered_keys(settings: &Settings, statement: &Prepared) -> Vec<(u32, bool)> {
+    let mut found = Vec::new();
+    let Body::Query(planned) = &statement.body else { return found };
+    if !planned.query.is_write() {
+        return found;
+    }
+    let constraints = statement.constraints(settings.constraints());
+    for table in &planned.tables {
+        let keys = table.foreign_keys.iter().filter(|key| constraints.defers(key));
+        for key in keys.filter(|key| may_violate(planned, table, key)) {
+            found.push((key.oid, possible_checks(planned).children));
+        }
+    }
+
+    // The action of a foreign key may repeat a value too.
+    let indexes = planned.tables.iter().flat_map(|table| table.deferrable_keys());
+    for index in indexes.filter(|it| constraints.is_deferred(it.oid, it.deferral())) {
+        let checks = possible_checks(planned);
+        found.extend((checks.duplicates || checks.children).then_some((index.oid, false)));
+    }
+    found
+}
+
 impl Transaction {
     /// Records the deferred keys that a statement may violate, for checking at commit.
     pub(in crate::pg) fn note_due(&mut self, settings: &Settings, statement: &Prepared) {
-        let Body::Query(planned) = &statement.body else { return };
-        if !planned.query.is_write() {
-            return;
+        for (key, may_lose_parent) in endangered_keys(settings, statement) {
+            self.owed.insert(key);
+            self.owed_by_parents.extend(may_lose_parent.then_some(key));
         }
-        let constraints = statement.constraints(settings.constraints());
-        for table in &planned.tables {
-            let keys = table.foreign_keys.iter().filter(|key| constraints.defers(key));
-            for key in keys.filter(|key| may_violate(planned, table, key)) {
-                self.owed.insert(key.oid);
-                self.owed_by_parents.extend(possible_checks(planned).children.then_some(key.oid));
-            }
-        }
+        self.delay_keys(settings, statement, self.deferred_triggers.next_number());
+    }
 
-        // The action of a foreign key may repeat a value too.
-        let indexes = planned.tables.iter().flat_map(|table| table.deferrable_keys());
-        for index in indexes.filter(|it| constraints.is_deferred(it.oid, it.deferral())) {
-            let checks = possible_checks(planned);
-            self.owed.extend((checks.duplicates || checks.children).then_some(index.oid));
+    /// See `Host::delay_keys`.
+    pub(in crate::pg) fn delay_keys(
+        &mut self,
+        settings: &Settings,
+        statement: &Prepared,
+        turn: usize,
+    ) {
+        let Some(planned) =
+            statement.query().filter(|it| !self.owed.is_empty() && it.query.is_write())
+        else {
+            return;
+        };
+
+        // Any update of a new row postpones its checks in PostgreSQL, even one of other columns.
+        let may_update = planned
+            .query
+            .writes()
+            .any(|it| !only_adds(it) && !matches!(it.command, Command::Settle(_)));
+        let changed = planned.tables.iter().filter(|it| may_update && planned.may_change(it));
+        let of_changed = changed.flat_map(|table| {
+            let foreign = table.foreign_keys.iter().map(|it| it.oid);
+            foreign.chain(table.deferrable_keys().map(|it| it.oid))
+        });
+        let endangered = endangered_keys(settings, statement).into_iter().map(|(key, _)| key);
+        for key in endangered.chain(of_changed).filter(|it| self.owed.contains(it)) {
+            self.deferred_triggers.delay_key(key, turn);
         }
     }
 
@@ -83,10 +125,13 @@ impl Transaction {
                     oids.retain(|oid| named.as_ref().is_none_or(|named| named.contains(oid)));
                     Some(oids).filter(|it| !it.is_empty())
                 };
+                let keys = listed(self.owed.clone()).unwrap_or_default();
                 let triggers =
-                    listed(self.deferred_triggers.triggers()).map(|it| due_triggers(&it));
-                let keys = listed(self.owed.clone()).map(|it| due(&it));
-                return triggers.into_iter().chain(keys).collect();
+                    listed(self.deferred_triggers.triggers()).map(|it| due_triggers(&it, &keys));
+                return triggers
+                    .into_iter()
+                    .chain((!keys.is_empty()).then(|| due(&keys)))
+                    .collect();
             }
             Utility::Discard(Discard::All) if settings.uses_temporary() => {
                 Some(Step::of("DISCARD TEMP".to_owned()))

@@ -107,7 +107,8 @@ impl PgSession {
         let triggers = self.transaction.deferred_triggers.triggers();
         self.transaction.is_firing = !triggers.is_empty();
         if self.transaction.is_firing {
-            return self.run_steps(&[due_triggers(&triggers)], Activity::PreCommit { tag, after });
+            let step = due_triggers(&triggers, &self.transaction.owed);
+            return self.run_steps(&[step], Activity::PreCommit { tag, after });
         }
 
         if let Err(error) =
