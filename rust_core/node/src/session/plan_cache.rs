@@ -124,7 +124,7 @@ impl PlanCache {
                 (text, types.clone(), statement)
             }
             (PreparePurpose::Renewed(old), Bound::Statement(statement))
-                if old.former_formats(settings).is_none() =>
+                if !statement.has_former_literals(settings) =>
             {
                 (&old.text, declared_types(old), statement)
             }

@@ -125,7 +125,7 @@ impl Sessions {
         } else if is_valid(&old, &snapshot, session.pg.settings()) {
             self.resume(id, Outcome::Prepared(old, snapshot.version()));
         } else if old.exemptions.is_none()
-            && old.former_formats(session.pg.settings()).is_none()
+            && !old.has_former_literals(session.pg.settings())
             && let Some(renewed) =
                 self.cache.get(session, &mut self.catalogs, &old.text, &declared_types(&old))
         {
@@ -162,14 +162,8 @@ impl Sessions {
 
         // Copy the session's state, since binding runs on a worker.
         let mut eval = session.pg.eval();
-        let format = Arc::make_mut(&mut eval.format);
-        let names = std::mem::take(&mut format.names).measured(Arc::clone(&self.sizes));
-        if let PreparePurpose::Renewed(old) = &wanted
-            && let Some(former) = old.former_formats(session.pg.settings())
-        {
-            format.clone_from(former);
-        }
-        format.names = names;
+        let names = &mut Arc::make_mut(&mut eval.format).names;
+        *names = std::mem::take(names).measured(Arc::clone(&self.sizes));
         let task = Task {
             catalog,
             settings: session.pg.settings().clone(),

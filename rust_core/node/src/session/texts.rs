@@ -2,7 +2,6 @@
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
-use phantom_query::bound::CursorLocks;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::bind::{self, Splitter};
 use phantom_sql::parse::Shape;
@@ -37,7 +36,7 @@ pub enum TextWork {
     Split(Splitter, Option<Arc<Shape>>),
     Prepare(Arc<str>, Vec<u32>),
     Step(Arc<str>, Arc<Exemptions>),
-    Cursor(Arc<str>, Vec<u32>, CursorLocks),
+    Again(Arc<statement::Prepared>),
     Nested(Arc<routine::Binding>),
     Partitions(Arc<statement::Prepared>, Selection),
 }
@@ -92,9 +91,9 @@ impl Task {
                 let step = bind::prepare_step(&text, exemptions, self.context())?;
                 Stepped::Done(Bound::Statement(Arc::new(step)))
             }
-            TextWork::Cursor(text, types, locks) => {
-                let query = bind::prepare_cursor(&text, &types, locks, self.context())?;
-                Stepped::Done(Bound::Statement(Arc::new(query)))
+            TextWork::Again(old) => {
+                let new = bind::prepare_again(&old, &declared_types(&old), self.context())?;
+                Stepped::Done(Bound::Statement(self.with_verifier(new)))
             }
             TextWork::Partitions(statement, selection) => Stepped::Done(Bound::Statement(
                 bind::prepare_partitions(&statement, selection, self.context())?,
@@ -159,11 +158,10 @@ fn moved(error: Error, offset: u32) -> Error {
 }
 
 /// The text of a statement, and the work that binds it again.
-pub fn bound_anew(old: &statement::Prepared) -> (Arc<str>, TextWork) {
-    let work = match (&old.exemptions, old.cursor) {
-        (Some(exemptions), _) => TextWork::Step(old.text.clone(), Arc::clone(exemptions)),
-        (None, Some(locks)) => TextWork::Cursor(old.text.clone(), declared_types(old), locks),
-        (None, None) => TextWork::Prepare(old.text.clone(), declared_types(old)),
+pub fn bound_anew(old: &Arc<statement::Prepared>) -> (Arc<str>, TextWork) {
+    let work = match &old.exemptions {
+        Some(exemptions) => TextWork::Step(old.text.clone(), Arc::clone(exemptions)),
+        None => TextWork::Again(Arc::clone(old)),
     };
     (old.text.clone(), work)
 }

@@ -4,19 +4,19 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
 use phantom_query::bound::{Query, depth};
 use phantom_query::catalog::Table;
-use phantom_types::{EvalContext, Meter, SessionFormat};
+use phantom_types::{EvalContext, Meter};
 
 use super::expr::{collation, fold};
 use super::rewrite::{partitions, policies, selectors};
 use super::routines::subqueries;
 use super::scope::Range;
-use super::{Binder, Bound, BoundStatement, Context, access, names, temporary};
+use super::{Binder, Bound, BoundStatement, Context, access, literals, names, temporary};
 use crate::bind::stored::formulas;
 use crate::needs;
 use crate::schema::SchemaChange;
 use crate::simplify::{forget_unnamed, simplify};
 use crate::statement::partition_choice::Selection;
-use crate::statement::{Body, BoundFormats, Planned, Prepared};
+use crate::statement::{Body, Planned, Prepared};
 
 impl Binder<'_> {
     /// Completes a statement. Also returns its range table.
@@ -70,9 +70,12 @@ impl Binder<'_> {
         }
         let is_query = matches!(body, Body::Query(_) | Body::Staged(_));
         self.dependencies.follows_catalog |= self.routines.is_used && is_query;
+        let follows_formats = self.dependencies.follows_formats
+            || self.literals.has_inlined && !parameters.is_empty();
         let prepared = Prepared {
             search_path: Arc::clone(context.settings.names_rest_on()),
-            formats: self.dependencies.follows_formats.then(|| bound_formats(context)),
+            format_key: follows_formats.then(|| Arc::clone(context.settings.format_key())),
+            literals: is_query.then(|| literals::reading(&self)).flatten(),
             schema_usage: self.lookups.schemas.take(),
             absent_routines: self.routines.absent.into_iter().collect(),
             needs: self.lookups.applied_to(needs),
@@ -170,16 +173,4 @@ pub fn prepare_partitions(
         choice.keep(selection, Arc::clone(&plan));
     }
     Ok(plan)
-}
-
-fn bound_formats(context: super::Context<'_>) -> BoundFormats {
-    // A kept statement must not keep a catalog alive through its names.
-    let names = SessionFormat::default().names;
-    BoundFormats {
-        of_calls: Arc::clone(context.settings.format_key()),
-        of_literals: Arc::new(SessionFormat {
-            names,
-            ..SessionFormat::clone(&context.eval.format)
-        }),
-    }
 }

@@ -11,7 +11,7 @@ use phantom_query::bound::{CursorLocks, JoinKind, JoinTree, Query};
 use phantom_types::{TypeId, quoted};
 
 use super::cursor::text_of;
-use super::{Binder, prepare, prepare_cursor};
+use super::{Binder, prepare, prepare_query};
 use crate::bind::stored::parsed;
 use crate::statement::LockingCursor;
 
@@ -42,9 +42,10 @@ impl Binder<'_> {
             listing.target_list.push(node(Node::ResTarget(Box::new(target))));
         }
         let listing = text_of(&Node::SelectStmt(Box::new(listing))).ok()?;
-        let listing = prepare_cursor(&listing, &types, CursorLocks::AtFetch, self.context)
-            .ok()
-            .filter(|it| it.cursor.is_some())?;
+        let listing =
+            prepare_query(&listing, &types, Some(CursorLocks::AtFetch), None, self.context)
+                .ok()
+                .filter(|it| it.cursor.is_some())?;
 
         let lists: Vec<String> =
             (1..=keys.len()).map(|at| format!("${}", types.len() + at)).collect();

@@ -20,6 +20,7 @@ mod expr;
 mod finish;
 #[cfg(test)]
 mod hostile;
+mod literals;
 mod locking_cursor;
 mod names;
 mod objects;
@@ -53,7 +54,7 @@ use phantom_types::{EvalContext, Meter, TypeId};
 use crate::schema::{Exemptions, TableName};
 use crate::settings::Settings;
 use crate::statement::cluster_calls::ClusterCall;
-use crate::statement::{Body, Declared, Prepared, ResultColumn};
+use crate::statement::{Body, Declared, LiteralReading, Prepared, ResultColumn};
 use crate::{needs, parse};
 use dependencies::Dependencies;
 use dml::copy;
@@ -139,20 +140,35 @@ pub fn prepare_step(
     Ok(binder.finish(bound)?.0)
 }
 
-/// Parses and binds the query of a cursor with a locking clause. The plan cache never keeps the result.
+/// Binds a statement again, with the values of its literals if they last.
 ///
 /// # Errors
 /// As `prepare`.
-pub fn prepare_cursor(
+pub fn prepare_again(
+    old: &Prepared,
+    parameter_types: &[u32],
+    context: Context<'_>,
+) -> Result<Prepared> {
+    let kept = old.literals.clone().filter(|it| it.is_current(context.catalog, context.settings));
+    if old.cursor.is_none() && (kept.is_none() || old.explains) {
+        return prepare(&old.text, parameter_types, context);
+    }
+    prepare_query(&old.text, parameter_types, old.cursor, kept, context)
+}
+
+/// Parses and binds a query. `locks` is set for that of a cursor with a locking clause, which the plan cache never keeps.
+fn prepare_query(
     text: &str,
     parameter_types: &[u32],
-    locks: CursorLocks,
+    locks: Option<CursorLocks>,
+    kept: Option<Arc<LiteralReading>>,
     context: Context<'_>,
 ) -> Result<Prepared> {
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
     let mut binder = Binder::new(text, parameter_types, Context { eval: &eval, ..context })?;
-    binder.routines.cursor = Some(locks);
-    binder.dependencies.is_single_use = true;
+    binder.routines.cursor = locks;
+    binder.dependencies.is_single_use = locks.is_some();
+    binder.literals.kept = kept;
     let bound = binder.statement(&ddl::inherit::statement_of(text)?)?;
     Ok(binder.finish(bound)?.0)
 }
@@ -211,6 +227,7 @@ struct Binder<'a> {
     /// The views being expanded, innermost last.
     views: Vec<Arc<Table>>,
     dependencies: Dependencies,
+    literals: literals::SessionLiterals,
     /// The cursor that is declared for the query, if one is.
     declared: Option<Declared>,
     /// The statement's call of a function that the control plane runs.
@@ -275,6 +292,7 @@ impl<'a> Binder<'a> {
             unqualified: Vec::new(),
             views: Vec::new(),
             dependencies: Dependencies::default(),
+            literals: literals::SessionLiterals::default(),
             declared: None,
             cluster_call: None,
             copied: 0,

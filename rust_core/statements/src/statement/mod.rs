@@ -2,6 +2,7 @@
 
 pub mod cluster_calls;
 pub mod internal_requests;
+mod literals;
 pub mod partition_choice;
 pub mod routine;
 mod session_calls;
@@ -21,7 +22,7 @@ use phantom_query::bound::{
 use phantom_query::catalog::system::LOCKS;
 use phantom_query::catalog::{NEXTVAL, SETVAL, STATE, Table, UserType};
 use phantom_types::catalog::asks_catalog;
-use phantom_types::{Datum, Right, SessionFormat, TypeId, is_temporary};
+use phantom_types::{Datum, Right, TypeId, is_temporary};
 
 use crate::copy::{Copy, CopyWith};
 use crate::needs::{Need, SchemaUsage};
@@ -31,6 +32,7 @@ use crate::schema::{
 use crate::settings::{Constraints, Settings};
 use cluster_calls::ClusterCall;
 use internal_requests::{is_internal_request, locks_for_transaction};
+pub use literals::LiteralReading;
 use partition_choice::PartitionChoice;
 use routine::NestedUse;
 use routine::staged::{Staged, Verb};
@@ -65,7 +67,9 @@ pub struct Prepared {
     /// The search path and session identity with which its names were resolved.
     pub search_path: Arc<str>,
     /// The session's time zone and formats, if a routine's call has them bound into it.
-    pub formats: Option<BoundFormats>,
+    pub format_key: Option<Arc<str>>,
+    /// Set if it has literals whose values depend on the session.
+    pub literals: Option<Arc<LiteralReading>>,
     /// The names that it looked up, and whether each existed. If that changes, it must be bound
     /// again.
     pub looked_for: Vec<(TableName, bool)>,
@@ -98,15 +102,6 @@ pub struct Prepared {
     pub exemptions: Option<Arc<Exemptions>>,
     /// Set if it is bound as the query of a cursor with a locking clause.
     pub cursor: Option<CursorLocks>,
-}
-
-/// The time zone and formats that a statement was bound under.
-#[derive(Clone, Debug)]
-pub struct BoundFormats {
-    /// The `Settings::format_key` under which the calls of routines were bound.
-    pub of_calls: Arc<str>,
-    /// The formats in which the statement's literals were read. A later SET does not change them.
-    pub of_literals: Arc<SessionFormat>,
 }
 
 /// A result column, as RowDescription reports it.
@@ -498,7 +493,8 @@ impl Prepared {
             columns,
             is_single_use,
             asks_session: false,
-            formats: None,
+            format_key: None,
+            literals: None,
             explains,
             search_path,
             looked_for,
@@ -523,13 +519,12 @@ impl Prepared {
     pub fn is_bound_for(&self, settings: &Settings) -> bool {
         matches!(self.body, Body::Empty)
             || self.search_path == *settings.names_rest_on()
-                && self.former_formats(settings).is_none()
+                && self.format_key.as_ref().is_none_or(|it| it == settings.format_key())
     }
 
-    /// The formats of its literals, if it must be bound again because the session has others now.
-    pub fn former_formats(&self, settings: &Settings) -> Option<&SessionFormat> {
-        let formats = self.formats.as_ref().filter(|it| it.of_calls != *settings.format_key())?;
-        Some(&formats.of_literals)
+    /// Whether its literals were read in other formats than the session's, so that the plan cache does not apply.
+    pub fn has_former_literals(&self, settings: &Settings) -> bool {
+        self.literals.as_ref().is_some_and(|it| !it.has_formats_of(settings))
     }
 
     /// Whether binding has done a part of its work, so that it must be bound again before it runs again: it has

@@ -78,7 +78,7 @@ pub(super) struct Routines {
     /// The variables that the text being bound can read.
     variables: Option<Variables>,
     /// The bodies being inlined, innermost last, and the count of all so far.
-    inlining: Vec<u32>,
+    pub inlining: Vec<u32>,
     inlined: usize,
     /// The SECURITY DEFINER function whose role this binder has.
     definer: Option<u32>,

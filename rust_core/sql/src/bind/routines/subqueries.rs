@@ -168,7 +168,8 @@ fn inlined(
     binder.dependencies.follows_catalog = true;
     binder.dependencies.is_single_use |= inner.dependencies.is_single_use;
     binder.dependencies.asks_session |= inner.dependencies.asks_session;
-    binder.dependencies.follows_formats |= inner.dependencies.follows_formats;
+    binder.dependencies.follows_formats |=
+        inner.dependencies.follows_formats || inner.literals.has_inlined;
     binder.dependencies.additions |= inner.dependencies.additions;
     for relation in (first..binder.relations.len()).map(|at| at as u16) {
         let reader = inner.seen.owners.get(&relation).copied().or(definer);

@@ -18,7 +18,7 @@ use crate::bind::access::is_step;
 use crate::bind::expr::location_of;
 use crate::bind::routines::bound_names;
 use crate::bind::view::tokens::Editor;
-use crate::bind::{Binder, inner};
+use crate::bind::{Binder, inner, literals};
 
 /// The values of the literals that depend on the session, by byte offset. BETWEEN and IN can bind one literal
 /// as several types.
@@ -99,12 +99,13 @@ pub(in crate::bind) fn read_literal(
     if depends && is_stored(binder) {
         return format::read_stored(ty, typmod, text, &binder.context.eval_now());
     }
+    let eval = literals::note(binder, ty);
     if depends && (ty.element().unwrap_or(ty).is_registered() || ty.has_rows()) && !is_step(binder)
     {
         // This checks USAGE on the schemas that the literal names.
-        format::read_text(ty, typmod, text, &binder.context.eval_now())?;
+        format::read_text(ty, typmod, text, &eval)?;
     }
-    let read = format::read_literal(ty, typmod, text, &binder.context.eval_now())?;
+    let read = format::read_literal(ty, typmod, text, &eval)?;
     bound_names::note_constant(binder, &read.0);
     if depends && let Origin::Definition(literals) = &mut binder.origin {
         literals.entry(location).or_default().push((ty, read.0.clone()));

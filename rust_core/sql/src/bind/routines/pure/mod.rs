@@ -155,6 +155,7 @@ fn in_own_binder<T>(
         return None;
     }
     binder.dependencies.follows_formats |= inner.dependencies.follows_formats;
+    binder.literals.has_inlined |= inner.literals.has_inlined && !is_stored;
     binder.seen.routines.append(&mut inner.seen.routines);
     Some(call)
 }
