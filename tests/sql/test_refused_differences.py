@@ -122,6 +122,18 @@ def test_a_stored_call_that_would_round_to_its_domain(database):
         db.execute(table.format("third(cost::numeric)"))
 
 
+def test_a_stored_call_that_would_name_its_domain(database):
+    table = "CREATE TEMP TABLE kinds (v small, kind regtype GENERATED ALWAYS AS ({}) STORED)"
+    with database.connect() as db:
+        db.execute("""
+            CREATE FUNCTION kind_of(anyelement) RETURNS regtype IMMUTABLE LANGUAGE sql
+                AS 'SELECT pg_typeof($1)'
+        """)
+        with pytest.raises(FeatureNotSupported, match="polymorphic function kind_of"):
+            db.execute(table.format("kind_of(v)"))
+        db.execute(table.format("kind_of(v + 0)"))
+
+
 @pytest.mark.parametrize(
     ("setting", "body"),
     [

@@ -278,6 +278,11 @@ impl Routine {
         self.is_polymorphic() && may_ask_for_type(&self.source)
     }
 
+    /// Whether the type of an input is a domain.
+    pub fn has_domain_input(&self) -> bool {
+        self.inputs().any(|it| matches!(it.declared, Declared::Domain(_)))
+    }
+
     /// Whether it has a polymorphic parameter.
     pub fn is_polymorphic(&self) -> bool {
         self.parameters.iter().any(|it| matches!(it.declared, Declared::Polymorphic(_)))

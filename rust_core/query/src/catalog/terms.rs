@@ -36,8 +36,8 @@ pub enum Term {
     KeyPrefixes,
     /// The table has a vector index.
     VectorIndex,
-    /// The routine has a polymorphic parameter.
-    Polymorphic,
+    /// The routine has a polymorphic parameter, or an input of a domain.
+    TakesDomains,
 }
 
 impl Term {
@@ -105,8 +105,9 @@ fn terms_of(object: &Object) -> Vec<Term> {
     let mut terms = vec![Term::Schema(schema.to_owned()), Term::Owner(owner)];
     terms.extend(names.into_iter().map(|name| Term::name(schema, name)));
     terms.extend(dependencies.into_iter().map(Term::DependsOn));
-    if matches!(object, Object::Routine(routine) if routine.is_polymorphic()) {
-        terms.push(Term::Polymorphic);
+    if matches!(object, Object::Routine(routine) if routine.is_polymorphic() || routine.has_domain_input())
+    {
+        terms.push(Term::TakesDomains);
     }
     if let Some(table) = object.table() {
         terms.push(Term::DefaultsFrom(default_of(table.oid, 0)));

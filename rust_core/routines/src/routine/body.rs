@@ -326,7 +326,7 @@ impl Body {
             }
             op => {
                 if let Some((Query::Dynamic { .. }, rows_max)) = query_of(op, &code.loaded) {
-                    self.operands.execute(rows_max, reply, cx)?;
+                    self.operands.execute(&code.operands[self.at], rows_max, reply, cx)?;
                 }
                 self.act(op, std::mem::replace(reply, Reply::None), cx)?;
             }
@@ -492,6 +492,11 @@ impl Body {
         if let Op::ReturnQuery { .. } = op {
             let mut answer = rows_of(&mut self.operands.answer)?;
             let count = answer.rows.count;
+            let returned = if is_set { answer.rows.len() } else { 1 };
+            self.variables.note_result(
+                &answer.plan.fields,
+                (0..returned).filter_map(|at| answer.rows.get(at)),
+            );
             let appended = result::append(&loaded, &mut answer, &mut self.result, cx);
             self.operands.answer = Some(answer);
             appended?;
@@ -511,6 +516,11 @@ impl Body {
                 result::row_of(&loaded, self.operands.values.first(), &self.variables.values, cx)?
             }
         };
+        if let Some(fields) =
+            self.code.operands[self.at].first().and_then(|it| self.operands.fields(it))
+        {
+            self.variables.note_result(fields, row.as_deref().into_iter());
+        }
         if is_next {
             self.result.push(row.unwrap_or_else(|| vec![Datum::Null; loaded.callee.columns.len()]));
             return Ok(());

@@ -108,6 +108,11 @@ impl Operands {
         fits(plan, variables, cx).then_some(plan)
     }
 
+    /// The result columns of an operand that has been evaluated.
+    pub fn fields(&self, operand: &Operand) -> Option<&Fields> {
+        Some(&self.plans[operand.number].as_ref()?.fields)
+    }
+
     /// The values of a plan's parameters.
     pub fn parameters(&self, plan: &Plan, variables: &Variables) -> Vec<Datum> {
         sources(&plan.statement)
@@ -157,6 +162,7 @@ impl Operands {
                     names,
                     shapes,
                     domains: loaded.domains.clone(),
+                    using_domains: Vec::new(),
                     positional: loaded.positional,
                     conflict,
                     tables: Vec::new(),
@@ -255,7 +261,13 @@ impl Operands {
     }
 
     /// Runs the statements of an EXECUTE. The first value is their text, and the others are their parameters.
-    pub fn execute(&mut self, rows_max: usize, reply: &mut Reply, cx: &mut Context<'_>) -> Step {
+    pub fn execute(
+        &mut self,
+        operands: &[Operand],
+        rows_max: usize,
+        reply: &mut Reply,
+        cx: &mut Context<'_>,
+    ) -> Step {
         if self.script.is_none() {
             let text = self.values[0].shown(cx).ok_or_else(|| {
                 Error::new(
@@ -298,6 +310,11 @@ impl Operands {
                             self.values[1..].iter().map(Value::shape).collect();
                         let environment = Environment {
                             positional: shapes.len(),
+                            using_domains: operands
+                                .iter()
+                                .skip(1)
+                                .map(|it| self.fields(it)?.first()?.domain)
+                                .collect(),
                             is_cursor: rows_max == OPEN,
                             shapes,
                             ..Environment::default()

@@ -93,11 +93,11 @@ pub(super) fn checked(
     let mut checked = Rows::default();
     while let Some(mut row) = rows.pop() {
         for (at, domain) in &loaded.result_domains {
-            // A missing row and an unassigned output are NULL, whatever the domain of the arguments.
-            if row[*at] == Datum::Null && variables.has_given_domain(domain) {
-                continue;
+            if !row[*at].is_null() {
+                row[*at] = variables.cast_to_domain(row[*at].clone(), domain, cx)?;
+            } else if !variables.is_null_trusted(*at, domain) {
+                cx.cast(Datum::Null, domain)?;
             }
-            row[*at] = variables.cast_to_domain(row[*at].clone(), domain, cx)?;
         }
         checked.push(row);
     }

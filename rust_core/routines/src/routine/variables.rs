@@ -3,14 +3,14 @@
 //! An assignment converts all its values before it stores any. It can therefore wait for a cast, and be repeated.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, sqlstate};
+use phantom_base::{Error, Set, sqlstate};
 use phantom_query::bound::Expr;
 use phantom_statements::routine::program::Target;
 use phantom_statements::routine::{Fields, Loaded, Shape, field, no_field, not_assigned};
 use phantom_statements::statement::ResultColumn;
 use phantom_types::{Array, Datum, NO_TYPMOD, TypeId, record};
 
-use crate::context::{Context, Step};
+use crate::context::{Context, Step, Stop};
 use crate::shortcut::{Words, word_of};
 
 /// The limit on the elements that one assignment adds to an array. Other sessions wait meanwhile.
@@ -186,6 +186,8 @@ pub(super) struct Variables {
     /// The arguments that had their domains already, by slot. They are not checked again, even as a result:
     /// an outer join gives NULL, and a constraint can be NOT VALID.
     given: Vec<(usize, Datum)>,
+    /// The result columns that have been given a NULL of a type without a domain.
+    converted_nulls: Set<usize>,
 }
 
 /// A converted value with its destination: a slot, and the position of a field.
@@ -205,6 +207,7 @@ impl Variables {
             values: loaded.declared.iter().map(|it| Value::null(it.as_ref())).collect(),
             loaded,
             given: Vec::new(),
+            converted_nulls: Set::new(),
         }
     }
 
@@ -379,9 +382,25 @@ impl Variables {
         Ok(())
     }
 
-    /// Whether a polymorphic argument has this domain.
-    pub fn has_given_domain(&self, domain: &Expr) -> bool {
-        self.given.iter().any(|(slot, _)| self.loaded.domains.get(slot) == Some(domain))
+    /// Records the NULLs among returned rows that a polymorphic result must convert to its domain.
+    pub fn note_result<'r>(&mut self, fields: &Fields, rows: impl Iterator<Item = &'r [Datum]>) {
+        if self.given.is_empty() {
+            return;
+        }
+        for row in rows {
+            let both = fields.iter().zip(row).enumerate();
+            let converted =
+                both.filter(|(_, (field, value))| field.domain.is_none() && value.is_null());
+            self.converted_nulls.extend(converted.map(|(at, _)| at));
+        }
+    }
+
+    /// Whether NULL in a result column has its domain already, as that of a missing row or of an unassigned output does.
+    pub fn is_null_trusted(&self, at: usize, domain: &Expr) -> bool {
+        let is_given =
+            self.given.iter().any(|(slot, _)| self.loaded.domains.get(slot) == Some(domain));
+        is_given && !self.converted_nulls.contains(&at)
+            || self.is_given_element(&Datum::Null, domain)
     }
 
     /// Casts a value to a domain. An argument that had this domain already is not refused.
@@ -391,8 +410,19 @@ impl Variables {
         };
         match self.given.iter().find(is_same) {
             Some((_, given)) => Ok(given.clone()),
-            None => cx.cast(value, domain),
+            None => match cx.cast(value.clone(), domain) {
+                Err(Stop::Fail(_)) if self.is_given_element(&value, domain) => Ok(value),
+                cast => cast,
+            },
         }
+    }
+
+    /// Whether a subscript of a polymorphic argument, an array of this domain, can give a value.
+    fn is_given_element(&self, value: &Datum, domain: &Expr) -> bool {
+        let arrays = self.given.iter().filter(|(slot, _)| !self.loaded.domains.contains_key(slot));
+        self.loaded.is_polymorphic_domain(domain) && arrays.map(|(_, it)| it).any(|given| {
+value.is_null() || matches!(given, Datum::Array(array) if (0..array.len()).any(|at| array.elements().datum(at) == *value))
+})
     }
 
     /// Gives a variable its default, or NULL if it has none.

@@ -130,8 +130,14 @@ fn with_analysis(planned: &Planned, names: RelationNames, options: &Options) -> 
 }
 
 fn explaining(prepared: Prepared, body: Body, ty: TypeId) -> Prepared {
-    let column =
-        ResultColumn { name: COLUMN.to_owned(), table: 0, attnum: 0, ty, typmod: NO_TYPMOD };
+    let column = ResultColumn {
+        name: COLUMN.to_owned(),
+        table: 0,
+        attnum: 0,
+        ty,
+        typmod: NO_TYPMOD,
+        domain: None,
+    };
     Prepared {
         body,
         columns: vec![column],

@@ -256,8 +256,8 @@ struct Binder<'a> {
     keeps_keywords: bool,
     /// Whether result columns record their domains, which few statements need.
     tracks_domains: bool,
-    /// The aggregates whose results have lost a domain.
-    lost_domains: Vec<Expr>,
+    /// The aggregates that return arrays, each with its `domain_of`.
+    array_aggregates: Vec<(Expr, Option<u32>)>,
     /// Whether EXPLAIN shows the plan, which must then have its partitions.
     shows_plan: bool,
     routines: routines::Routines,
@@ -307,7 +307,7 @@ impl<'a> Binder<'a> {
             exemptions: None,
             keeps_keywords: false,
             tracks_domains: expr::domains::is_type_observed(text, context.catalog),
-            lost_domains: Vec::new(),
+            array_aggregates: Vec::new(),
             shows_plan: false,
             routines: routines::Routines::default(),
         })

@@ -318,8 +318,8 @@ fn only(columns: &[Visible], name: &str) -> Result<Option<Expr>> {
 }
 
 impl RangeColumn {
-    /// Its domain, unless that is `LOST`.
+    /// Its domain, if that can be named.
     pub fn known_domain(&self) -> Option<u32> {
-        self.domain.filter(|it| *it != super::expr::domains::LOST)
+        self.domain.filter(|it| super::expr::domains::is_known(*it))
     }
 }

@@ -151,6 +151,7 @@ fn setting_name(name: &str) -> String {
 
 fn text_column(name: &str) -> ResultColumn {
     ResultColumn {
+        domain: None,
         name: crate::settings::shown_name(name).to_owned(),
         table: 0,
         attnum: 0,

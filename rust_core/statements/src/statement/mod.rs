@@ -117,6 +117,8 @@ pub struct ResultColumn {
     pub ty: TypeId,
     /// Its type's modifier; -1 is none.
     pub typmod: i32,
+    /// The binder's record of its domain, if the statement tracks domains.
+    pub domain: Option<u32>,
 }
 
 /// The kinds of statements.

@@ -23,6 +23,6 @@ pub(in crate::bind) fn distribution_statement(
     let change = DistributionChange::new(function, arguments);
     let body = Body::Schema(SchemaChange::Distribution(Box::new(change)));
     let (name, ty) = (name.to_owned(), TypeId::VOID);
-    let column = ResultColumn { name, table: 0, attnum: 0, ty, typmod: NO_TYPMOD };
+    let column = ResultColumn { name, table: 0, attnum: 0, ty, typmod: NO_TYPMOD, domain: None };
     Ok(Some((Bound::Other(Box::new(body)), vec![column])))
 }

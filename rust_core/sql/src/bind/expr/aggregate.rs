@@ -94,9 +94,8 @@ impl Binder<'_> {
         aggregate: Aggregate,
         location: i32,
     ) -> Result<Expr> {
-        let loses_domain = super::domains::of_aggregate(self, "array_agg", &aggregate.arguments)
-            .is_some()
-            && aggregates("array_agg").any(|it| it.oid == aggregate.procedure);
+        let domain = super::domains::of_aggregate(self, "array_agg", &aggregate.arguments)
+            .filter(|_| aggregates("array_agg").any(|it| it.oid == aggregate.procedure));
         let ty = aggregate.ty;
         let mut operands =
             aggregate.arguments.iter().chain(&aggregate.keys).chain(&aggregate.filter);
@@ -110,7 +109,7 @@ impl Binder<'_> {
             self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, location, "too many aggregates")
         })?;
         let value = Expr { kind: ExprKind::AggregateRef(at), ty, typmod: NO_TYPMOD };
-        self.lost_domains.extend(loses_domain.then(|| value.clone()));
+        self.array_aggregates.extend(ty.is_array().then(|| (value.clone(), domain)));
         Ok(value)
     }
 

@@ -14,7 +14,7 @@ use crate::bind::{Binder, inner, words};
 
 /// The OIDs of unnamed procedures that implement array syntax.
 pub(super) const OF_ELEMENTS: u32 = 9020;
-const OF_ARRAYS: u32 = 9021;
+pub(super) const OF_ARRAYS: u32 = 9021;
 const SUBSCRIPT: u32 = 9022;
 const SLICE: u32 = 9023;
 /// The most dimensions of an array.

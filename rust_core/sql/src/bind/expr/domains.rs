@@ -9,20 +9,22 @@ use phantom_query::bound::{Command, Expr, ExprKind, Query, SubqueryKind};
 use phantom_query::catalog::{
     CatalogSnapshot, Declared, Mode, Routine, Table, Term, may_ask_for_type,
 };
-use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST, is_polymorphic, signature};
+use phantom_types::catalog::{
+    DOMAIN_CAST, DOMAIN_TEST, is_polymorphic, procedures_named, signature,
+};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use crate::bind::Binder;
 use crate::bind::routines::load::program_of;
 use crate::bind::stored::constants::is_stored;
-use crate::bind::stored::generation;
+use crate::bind::stored::{checks, domain_rules, generation};
 use crate::routine::{Callee, Environment, Shape, Source};
 use crate::schema::StepKind;
 
-/// Whether a statement may call `pg_typeof` or a polymorphic routine. Its subqueries are bound before
+/// Whether a statement may call `pg_typeof` or a routine that takes domains. Its subqueries are bound before
 /// that call, and must track domains already.
 pub(in crate::bind) fn is_type_observed(text: &str, catalog: &CatalogSnapshot) -> bool {
-    may_ask_for_type(text) || catalog.find(Term::Polymorphic).next().is_some()
+    may_ask_for_type(text) || catalog.find(Term::TakesDomains).next().is_some()
 }
 
 /// Whether a parameter takes the type of its argument even if that is a domain.
@@ -30,26 +32,92 @@ fn takes_domain(declared: TypeId) -> bool {
     matches!(declared, TypeId::ANYELEMENT | TypeId::ANYNONARRAY | TypeId::ANYCOMPATIBLE)
 }
 
-/// Stands for a domain, or an array of one, that PostgreSQL would give a value which has only the base type here.
-pub(in crate::bind) const LOST: u32 = 0;
+/// Marks a type that PostgreSQL would give a value, and that cannot be named here. Beside a domain's OID, this bit
+/// means an array of the domain. Alone, it means that the value may have a domain, or be an array of one.
+const LOST: u32 = 1 << 31;
 
-/// Whether PostgreSQL would carry the domain of an argument into a polymorphic result.
-fn loses_domain(
+/// Whether a result of `domain_of` is the OID of a domain.
+pub(in crate::bind) fn is_known(domain: u32) -> bool {
+    domain & LOST == 0
+}
+
+/// The domain that an argument gives to the family of its polymorphic parameter.
+fn given_domain(binder: &Binder<'_>, declared: TypeId, value: &Expr) -> Option<u32> {
+    let domain = domain_of(binder, value)?;
+    if takes_domain(declared) || domain == LOST {
+        return Some(domain);
+    }
+    (!is_known(domain)).then_some(domain & !LOST)
+}
+
+/// The domain that the arguments of a call give to a result of a declared type.
+fn carried_domain(
     binder: &Binder<'_>,
     declared: impl Iterator<Item = TypeId>,
     arguments: &[Expr],
-) -> bool {
-    let mut polymorphic = declared.zip(arguments).filter(|(ty, _)| is_polymorphic(*ty));
-    polymorphic
-        .any(|(ty, it)| domain_of(binder, it).is_some_and(|it| it == LOST || takes_domain(ty)))
+    result: TypeId,
+) -> Option<u32> {
+    let family = declared.zip(arguments).filter(|(ty, _)| is_same_family(*ty, result));
+    let mut given = family.map(|(ty, it)| given_domain(binder, ty, it));
+    let first = given.next()?;
+    if given.any(|it| it != first) {
+        return Some(LOST);
+    }
+    first.map(|it| if takes_domain(result) { it } else { it | LOST })
 }
 
-/// `LOST` if that holds for a call of a routine.
-fn lost_by_routine(binder: &Binder<'_>, routine: &Routine, arguments: &[Expr]) -> Option<u32> {
-    let inputs = routine.parameters.iter().filter(|it| it.mode.is_input());
-    let is_lost = matches!(routine.result, Declared::Polymorphic(_))
-        && loses_domain(binder, inputs.map(|it| TypeId(it.declared.oid())), arguments);
-    is_lost.then_some(LOST)
+/// Like `carried_domain`, for the result of a routine.
+fn carried_by_routine(binder: &Binder<'_>, routine: &Routine, arguments: &[Expr]) -> Option<u32> {
+    let declared = routine.inputs().map(|it| TypeId(it.declared.oid()));
+    carried_domain(binder, declared, arguments, TypeId(routine.result.oid()))
+}
+
+/// Like `carried_domain`, for the result of a built-in function.
+pub(in crate::bind) fn of_built_in(
+    binder: &Binder<'_>,
+    procedure: u32,
+    arguments: &[Expr],
+) -> Option<u32> {
+    let called = signature(procedure)?;
+    let domain = carried_domain(binder, called.args.iter().copied(), arguments, called.ret)?;
+    // Functions such as `json_populate_record` make a new row, and do not check it.
+    Some(if arguments.first()?.ty.is_row() { LOST } else { domain })
+}
+
+/// A value as one of its base type.
+pub(in crate::bind) fn without_domain(binder: &Binder<'_>, value: Expr) -> Expr {
+    if domain_of(binder, &value).is_none() {
+        return value;
+    }
+    Expr { ty: value.ty, typmod: value.typmod, kind: ExprKind::Relabel(Box::new(value)) }
+}
+
+/// Gives a call that the executor runs the domain of its routine's result, instead of that of its body.
+pub(in crate::bind) fn as_result(
+    binder: &mut Binder<'_>,
+    routine: &Routine,
+    call: Expr,
+) -> Result<Expr> {
+    if !matches!(routine.result, Declared::Polymorphic(_)) {
+        return Ok(without_domain(binder, call));
+    }
+
+    // The entries of an index must not change with the domain.
+    let is_written =
+        matches!(binder.level.no_aggregates_in, Some(checks::WHERE | generation::CLAUSE));
+    if !is_written || !is_stored(binder) || binder.routines.is_printed || call.draws() {
+        return Ok(call);
+    }
+    // The routine may return its argument, which can be NULL or older than a NOT VALID constraint.
+    let domain =
+        domain_of(binder, &call).and_then(|it| binder.context.catalog.user_type_by_oid(it));
+    let Some(domain) = domain.filter(|it| it.checks.iter().all(|check| !check.is_not_valid)) else {
+        return Ok(call);
+    };
+    let whens = vec![(super::is_null_test(binder.copy(&call)?), binder.copy(&call)?)];
+    let ty = call.ty;
+    let otherwise = Some(Box::new(domain_rules::as_domain(binder, Some(call), domain.oid)?));
+    Ok(Expr { kind: ExprKind::Case { whens, otherwise }, ty, typmod: NO_TYPMOD })
 }
 
 /// The domain of the result of an aggregate or a window function. Only those that return their arguments have one.
@@ -60,7 +128,8 @@ pub(in crate::bind) fn of_aggregate(
 ) -> Option<u32> {
     let domain = domain_of(binder, arguments.first()?)?;
     match name {
-        "array_agg" => Some(LOST),
+        "array_agg" if is_known(domain) && arguments[0].ty.is_array() => Some(LOST),
+        "array_agg" => Some(domain | LOST),
         // The third argument is the default, and the second an offset.
         "lag" | "lead" => common_domain(binder, arguments.iter().step_by(2)),
         "first_value" | "last_value" | "nth_value" => Some(domain),
@@ -70,23 +139,37 @@ pub(in crate::bind) fn of_aggregate(
 
 /// Refuses to reveal the type of a value that has lost a domain.
 pub(in crate::bind) fn check_type_is_known(binder: &Binder<'_>, value: &Expr) -> Result<()> {
-    if domain_of(binder, value) != Some(LOST) {
+    if domain_of(binder, value).is_none_or(is_known) {
         return Ok(());
     }
     let error = Error::unsupported("pg_typeof of an array or a polymorphic result over a domain");
     Err(error.with_hint("Cast the value to its base type first."))
 }
 
+/// The words of a routine's body that may be names.
+fn names_in(routine: &Routine) -> Set<String> {
+    let words = routine.source.split(|it: char| !it.is_alphanumeric() && it != '_');
+    words.flat_map(|it| [it.to_owned(), it.to_ascii_lowercase()]).collect()
+}
+
+/// Whether a routine may call a function whose overload depends on the domain of an argument.
+pub(in crate::bind) fn may_choose_overload(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
+    catalog.find(Term::TakesDomains).next().is_some()
+        && names_in(routine).iter().any(|name| {
+            let named = || catalog.find_name(name).filter_map(|oid| catalog.routine(oid));
+            named().any(|it| it.has_domain_input())
+                && named().count() + procedures_named(name).count() > 1
+        })
+}
+
 /// Whether a test holds for a routine, or for a polymorphic one that it may call.
-fn reaches(catalog: &CatalogSnapshot, routine: &Routine, test: fn(&Routine) -> bool) -> bool {
+fn reaches(catalog: &CatalogSnapshot, routine: &Routine, test: impl Fn(&Routine) -> bool) -> bool {
     let (mut pending, mut seen) = (vec![routine], Set::from([routine.oid]));
     while let Some(routine) = pending.pop() {
         if test(routine) {
             return true;
         }
-        let words = routine.source.split(|it: char| !it.is_alphanumeric() && it != '_');
-        let names: Set<String> =
-            words.flat_map(|it| [it.to_owned(), it.to_ascii_lowercase()]).collect();
+        let names = names_in(routine);
         let found = names
             .iter()
             .flat_map(|name| catalog.find_name(name))
@@ -118,7 +201,9 @@ fn reaches_conversion(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
 
 /// Whether the domains of NEW and OLD may matter to a trigger's function. Only the interpreter knows them.
 pub(in crate::bind) fn matter_to_trigger(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
-    may_ask_for_type(&routine.source) || reaches_conversion(catalog, routine)
+    may_ask_for_type(&routine.source)
+        || reaches_conversion(catalog, routine)
+        || reaches(catalog, routine, |it| may_choose_overload(catalog, it))
 }
 
 /// Whether a cast to a domain can change a value, and not only refuse it.
@@ -141,7 +226,7 @@ pub(in crate::bind) fn parameter_domains(
     }
     let is_asked = reaches(catalog, routine, Routine::asks_for_type);
     let converts = reaches_conversion(catalog, routine);
-    if !is_asked && !converts {
+    if !is_asked && !converts && !reaches(catalog, routine, |it| may_choose_overload(catalog, it)) {
         return Ok(domains);
     }
 
@@ -149,33 +234,29 @@ pub(in crate::bind) fn parameter_domains(
         if is_asked {
             check_type_is_known(binder, value)?;
         }
-        let is_plain_array = |it: &(usize, TypeId, &Expr)| {
-            it.1 == TypeId::ANYCOMPATIBLEARRAY
-                && it.2.ty != TypeId::UNKNOWN
-                && domain_of(binder, it.2) != Some(LOST)
-        };
-        if declared == TypeId::ANYCOMPATIBLE && given.iter().any(is_plain_array) {
-            continue;
-        }
         let family =
             given.iter().filter(|it| is_same_family(it.1, declared) && it.2.ty != TypeId::UNKNOWN);
-        let domain = common_domain(binder, family.map(|it| it.2)).filter(|it| *it != LOST);
+        let mut of_family = family.map(|it| given_domain(binder, it.1, it.2));
+        let domain = of_family
+            .next()
+            .flatten()
+            .filter(|first| is_known(*first) && of_family.all(|it| it == Some(*first)));
         let is_array = routine.parameters[place].mode == Mode::Variadic;
         if domain.is_some() && is_array && is_asked {
             return Err(Error::unsupported("pg_typeof of a variadic array over a domain"));
         }
-        domains.extend(
-            domain.filter(|_| !is_array && value.ty != TypeId::UNKNOWN).map(|it| (place, it)),
-        );
+        domains.extend(domain.filter(|_| value.ty != TypeId::UNKNOWN).map(|it| (place, it)));
     }
 
     // Only the interpreter knows these domains, and it cannot run the expressions that a table stores.
     if binder.is_kept() {
         let is_new_column =
             binder.level.no_aggregates_in == Some(generation::CLAUSE) && !is_stored(binder);
-        if is_new_column && converts && domains.values().any(|it| rounds(catalog, *it)) {
+        let is_rounded = converts && domains.values().any(|it| rounds(catalog, *it));
+        if is_new_column && (is_rounded || is_asked && !domains.is_empty()) {
+            let reason = if is_rounded { "with a precision" } else { "that pg_typeof would name" };
             let what = format!(
-                "storing a call of polymorphic function {} on a domain with a precision",
+                "storing a call of polymorphic function {} on a domain {reason}",
                 routine.name
             );
             return Err(
@@ -189,14 +270,13 @@ pub(in crate::bind) fn parameter_domains(
 
 /// Whether two declared types take the same domain from a call's arguments.
 fn is_same_family(a: TypeId, b: TypeId) -> bool {
-    takes_domain(a)
-        && takes_domain(b)
-        && (a == TypeId::ANYCOMPATIBLE) == (b == TypeId::ANYCOMPATIBLE)
+    let is_compatible = |ty| matches!(ty, TypeId::ANYCOMPATIBLE | TypeId::ANYCOMPATIBLEARRAY);
+    is_polymorphic(a) && is_polymorphic(b) && is_compatible(a) == is_compatible(b)
 }
 
 /// A type of a routine's declaration, or the domain that a call gives it.
 pub(in crate::bind) fn resolved(callee: &Callee, declared: Declared) -> Declared {
-    let (Declared::Polymorphic(_), Some(routine)) = (declared, callee.routine()) else {
+    let Some(routine) = callee.routine().filter(|_| takes_domain(TypeId(declared.oid()))) else {
         return declared;
     };
     let type_at = |place: usize| TypeId(routine.parameters[place].declared.oid());
@@ -217,11 +297,16 @@ pub(in crate::bind) fn track_variables(
         return;
     }
     let domain = |source: &Source| match *source {
-        Source::Scalar(slot) => domain_of(binder, environment.domains.get(&slot)?),
+        Source::Scalar(slot) => match environment.domains.get(&slot) {
+            Some(cast) => domain_of(binder, cast),
+            None => *environment.using_domains.get(slot)?,
+        },
         Source::Field(slot, at) => {
             let Shape::Row(fields) = environment.shapes.get(slot)? else { return None };
             let field = fields.get(at)?;
-            binder.context.catalog.table_by_oid(field.table)?.column(field.attnum)?.domain
+            field.domain.or_else(|| {
+                binder.context.catalog.table_by_oid(field.table)?.column(field.attnum)?.domain
+            })
         }
         Source::Presence(_) | Source::Table(_) => None,
     };
@@ -242,20 +327,28 @@ pub(in crate::bind) fn domain_of(binder: &Binder<'_>, value: &Expr) -> Option<u3
             _ => None,
         },
         ExprKind::Call(super::array::OF_ELEMENTS, of) => {
-            common_domain(binder, of.iter()).map(|_| LOST)
+            common_domain(binder, of.iter()).map(|it| it | LOST)
+        }
+        ExprKind::Call(super::array::OF_ARRAYS, of) => {
+            common_domain(binder, of.iter()).filter(|it| !is_known(*it))
         }
         ExprKind::Call(number, arguments) => {
             if let Some(callee) = binder.routines.callee(*number) {
                 return result_domain(binder.context.catalog, callee, 0)
-                    .or_else(|| lost_by_routine(binder, callee.routine()?, arguments));
+                    .or_else(|| carried_by_routine(binder, callee.routine()?, arguments));
             }
-            let declared = signature(*number).filter(|it| is_polymorphic(it.ret))?.args;
-            loses_domain(binder, declared.iter().copied(), arguments).then_some(LOST)
+            of_built_in(binder, *number, arguments)
         }
         ExprKind::Pure(pure, arguments) => {
-            lost_by_routine(binder, binder.context.catalog.routine(pure.routine)?, arguments)
+            carried_by_routine(binder, binder.context.catalog.routine(pure.routine)?, arguments)
         }
-        ExprKind::AggregateRef(_) => binder.lost_domains.contains(value).then_some(LOST),
+        ExprKind::AggregateRef(_) => {
+            // The aggregates of different queries can have the same number.
+            let mut found =
+                binder.array_aggregates.iter().filter(|(it, _)| it == value).map(|it| it.1);
+            let first = found.next()?;
+            if found.all(|it| it == first) { first } else { Some(LOST) }
+        }
         ExprKind::Param(at) => *binder.routines.parameter_domains.get(usize::from(*at))?,
         ExprKind::Collate(_, of) => domain_of(binder, of),
         ExprKind::Coalesce(of) | ExprKind::Extreme { of, .. } => common_domain(binder, of.iter()),
@@ -283,7 +376,12 @@ pub(in crate::bind) fn common_domain<'e>(
     mut values: impl Iterator<Item = &'e Expr>,
 ) -> Option<u32> {
     let first = domain_of(binder, values.next()?)?;
-    (first == LOST || values.all(|value| domain_of(binder, value) == Some(first))).then_some(first)
+    let is_empty =
+        |it: &Expr| matches!(&it.kind, ExprKind::Const(Datum::Array(array)) if array.is_empty());
+    if values.all(|it| domain_of(binder, it) == Some(first) || !is_known(first) && is_empty(it)) {
+        return Some(first);
+    }
+    (!is_known(first)).then_some(LOST)
 }
 
 /// The domain of a routine's result column, by its position.

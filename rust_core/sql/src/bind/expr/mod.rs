@@ -297,7 +297,8 @@ impl Binder<'_> {
         let (ty, typmod) = self.resolve_type(name)?;
         let mut value = match inner(cast.arg.as_deref()) {
             Some(Node::AArrayExpr(array)) if ty.is_array() && !ty.is_vector() => {
-                return self.array(array, Some((ty, typmod)));
+                let value = self.array(array, Some((ty, typmod)))?;
+                return Ok(domains::without_domain(self, value));
             }
             _ => self.child(cast.arg.as_deref())?,
         };
@@ -315,11 +316,8 @@ impl Binder<'_> {
             }
         }
         let value = self.coerce(value, ty, typmod, Context::Explicit, location)?;
-        if domains::domain_of(self, &value).is_some() {
-            // A cast to the base type changes nothing but the domain.
-            return Ok(Expr { kind: ExprKind::Relabel(Box::new(value)), ty, typmod });
-        }
-        Ok(value)
+        // A cast to the base type changes nothing but the domain.
+        Ok(domains::without_domain(self, value))
     }
 
     fn null_test(&mut self, test: &protobuf::NullTest) -> Result<Expr> {

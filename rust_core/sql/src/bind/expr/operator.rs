@@ -218,10 +218,20 @@ fn matches(given: &[TypeId], wanted: &[TypeId]) -> bool {
 
 /// The index of the best of `signatures` for operands of the `given` types, if there is one.
 pub(in crate::bind) fn choose(given: &[TypeId], signatures: &[Vec<TypeId>]) -> Option<usize> {
+    choose_with_domains(given, signatures, &|_, _| false)
+}
+
+/// Like `choose`. `is_domain` says whether a signature has a domain over its type at a position. Such a type is neither
+/// exact nor preferred.
+pub(in crate::bind) fn choose_with_domains(
+    given: &[TypeId],
+    signatures: &[Vec<TypeId>],
+    is_domain: &dyn Fn(usize, usize) -> bool,
+) -> Option<usize> {
     // An exact match wins. Otherwise keep the signatures that accept the operands.
     let mut left: Vec<usize> = Vec::new();
     for (at, wanted) in signatures.iter().enumerate() {
-        if given == wanted.as_slice() {
+        if given == wanted.as_slice() && !(0..given.len()).any(|place| is_domain(at, place)) {
             return Some(at);
         }
         if matches(given, wanted) {
@@ -230,10 +240,11 @@ pub(in crate::bind) fn choose(given: &[TypeId], signatures: &[Vec<TypeId>]) -> O
     }
 
     // Prefer the most exact types, then the most preferred types.
-    let wanted = |at: &usize| signatures.get(*at).expect("the candidate has a signature");
-    keep_best(&mut left, |at| {
-        given.iter().zip(wanted(at)).filter(|(g, w)| g == w && **g != TypeId::UNKNOWN).count()
-    });
+    let pairs = |at: usize| {
+        let all = given.iter().zip(&signatures[at]).enumerate();
+        all.filter(move |(place, _)| !is_domain(at, *place)).map(|(_, pair)| pair)
+    };
+    keep_best(&mut left, |at| pairs(*at).filter(|(g, w)| g == w && **g != TypeId::UNKNOWN).count());
     if left.len() > 1 {
         keep_best(&mut left, |at| {
             let fits = |(g, w): &(&TypeId, &TypeId)| {
@@ -241,13 +252,13 @@ pub(in crate::bind) fn choose(given: &[TypeId], signatures: &[Vec<TypeId>]) -> O
                     (unsupported::category(**g).0, unsupported::category(**w));
                 **g != TypeId::UNKNOWN && (g == w || (preferred && category == given))
             };
-            given.iter().zip(wanted(at)).filter(fits).count()
+            pairs(*at).filter(fits).count()
         });
     }
 
     // Break remaining ties by inferring the types of unknown operands.
     if left.len() > 1 && given.contains(&TypeId::UNKNOWN) {
-        left = by_unknown_categories(given, left, signatures);
+        left = by_unknown_categories(given, left, signatures, is_domain);
     }
     if left.len() > 1 {
         left = as_if_all_alike(given, left, signatures);
@@ -275,7 +286,13 @@ fn by_unknown_categories(
     given: &[TypeId],
     candidates: Vec<usize>,
     signatures: &[Vec<TypeId>],
+    is_domain: &dyn Fn(usize, usize) -> bool,
 ) -> Vec<usize> {
+    let category_at = |at: usize, position: usize| {
+        let (category, is_preferred) = unsupported::category(signatures[at][position]);
+        (category, is_preferred && !is_domain(at, position))
+    };
+
     // Choose a category for each unknown operand, or give up.
     let mut wanted: Vec<Option<(char, bool)>> = Vec::with_capacity(given.len());
     for (position, ty) in given.iter().enumerate() {
@@ -283,11 +300,8 @@ fn by_unknown_categories(
             wanted.push(None);
             continue;
         }
-        let categories: Vec<(char, bool)> = candidates
-            .iter()
-            .filter_map(|at| signatures.get(*at)?.get(position))
-            .map(|ty| unsupported::category(*ty))
-            .collect();
+        let categories: Vec<(char, bool)> =
+            candidates.iter().map(|at| category_at(*at, position)).collect();
         let Some((first, _)) = categories.first() else { return candidates };
         let category = if categories.iter().any(|(category, _)| *category == STRING) {
             STRING
@@ -301,10 +315,9 @@ fn by_unknown_categories(
 
     // Narrow the candidates, unless none would remain.
     let fits = |at: &usize| {
-        let signature = signatures.get(*at).expect("the candidate has a signature");
-        signature.iter().zip(&wanted).all(|(ty, wanted)| {
+        wanted.iter().enumerate().all(|(position, wanted)| {
             wanted.is_none_or(|(wanted, preferred)| {
-                let (category, is_preferred) = unsupported::category(*ty);
+                let (category, is_preferred) = category_at(*at, position);
                 category == wanted && (!preferred || is_preferred)
             })
         })

@@ -12,7 +12,7 @@ use phantom_query::window_functions;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::aggregate::choose_aggregate;
-use super::domains::{LOST, domain_of, of_aggregate};
+use super::domains::{domain_of, is_known, of_aggregate};
 use super::location_of;
 use crate::bind::calls::CallSite;
 use crate::bind::calls::builtin::{self, Overload};
@@ -56,13 +56,13 @@ impl Binder<'_> {
             && default.ty == TypeId::UNKNOWN
         {
             self.tracks_domains = true;
-            if let Some(domain) = domain_of(self, value).filter(|it| *it != LOST) {
+            if let Some(domain) = domain_of(self, value).filter(|it| is_known(*it)) {
                 *default = as_domain(self, Some(default.clone()), domain)?;
             }
         }
         let (procedure, arguments, ty) = self.window_function(name, arguments, call)?;
         let window = self.window(over)?;
-        let domain = of_aggregate(self, name, &arguments).filter(|it| *it != LOST);
+        let domain = of_aggregate(self, name, &arguments).filter(|it| is_known(*it));
         let typmod = domain.map_or(NO_TYPMOD, |_| arguments[0].typmod);
         let call_of = WindowCall { procedure, arguments, filter, ty };
         let (relation, attnum) = self.add_window_call(window, call_of, name).ok_or_else(|| {

@@ -19,7 +19,7 @@ use phantom_types::{NO_TYPMOD, TypeId, quoted};
 use super::select::{TARGETS_MAX, too_many_targets};
 use crate::bind::calls::CallSite;
 use crate::bind::calls::builtin::{Overload, types_of};
-use crate::bind::expr::domains::{domain_of, result_domain};
+use crate::bind::expr::domains::{domain_of, of_built_in, result_domain};
 use crate::bind::expr::location_of;
 use crate::bind::names::column_name;
 use crate::bind::routines::Resolved;
@@ -263,7 +263,8 @@ impl Binder<'_> {
             let own_name = if functions.len() == 1 { String::new() } else { column_name(node) };
             for (name, ty) in names.iter().zip(&call.types) {
                 let name = if name.is_empty() { &own_name } else { *name };
-                columns.push(column(name, *ty, NO_TYPMOD));
+                let domain = of_built_in(self, call.procedure, &call.arguments);
+                columns.push(RangeColumn { domain, ..column(name, *ty, NO_TYPMOD) });
             }
             of.push(call);
         }
@@ -334,6 +335,7 @@ impl Binder<'_> {
         field: usize,
     ) -> Result<Expr> {
         let ty = *call_of.types.get(field).expect("overloads have the same columns");
+        let carried = of_built_in(self, call_of.procedure, &call_of.arguments);
 
         // All set-returning calls of a select list form one derived relation.
         if self.level.listed.is_none() {
@@ -364,7 +366,8 @@ impl Binder<'_> {
             let range = self.ranges.get_mut(&relation).expect("the relation is in scope");
             let callee = self.routines.callee(call_of.procedure);
             for (at, ty) in call_of.types.iter().enumerate() {
-                let domain = callee.and_then(|it| result_domain(self.context.catalog, it, at));
+                let domain =
+                    callee.and_then(|it| result_domain(self.context.catalog, it, at)).or(carried);
                 range.columns.push(RangeColumn { domain, ..column(name, *ty, NO_TYPMOD) });
             }
             listed.calls.push(call_of);

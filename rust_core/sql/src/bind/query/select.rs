@@ -579,6 +579,7 @@ impl Binder<'_> {
 
 pub(super) fn result_column(column: RangeColumn) -> ResultColumn {
     ResultColumn {
+        domain: column.domain,
         name: column.name,
         table: column.origin.0,
         attnum: column.origin.1,

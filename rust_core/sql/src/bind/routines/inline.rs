@@ -18,6 +18,7 @@ use super::nested::only_value;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables, is_true};
 use crate::bind::expr::coerce::Context;
+use crate::bind::expr::domains::may_choose_overload;
 use crate::bind::expr::{fold, is_null_test};
 use crate::bind::query::rows::rewrite;
 use crate::bind::stored::constants::Origin;
@@ -151,7 +152,8 @@ impl Binder<'_> {
         let fits = routine.source.len() <= SOURCE_BYTES_MAX
             && routines.may_enter(routine.oid)
             && parse::check_depth_of([self.text, &routine.source].into_iter()).is_ok();
-        if !is_plain || !fits {
+        // An inlined body would see the domains of its arguments, and not those of its parameters.
+        if !is_plain || !fits || may_choose_overload(self.context.catalog, routine) {
             return None;
         }
 

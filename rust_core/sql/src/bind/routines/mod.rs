@@ -91,7 +91,7 @@ pub(super) struct Routines {
     /// Whether the statement depends on routines, so that any change of the catalog may change it.
     pub is_used: bool,
     /// Whether an expression is bound only to be printed, so that its calls must stay as they are.
-    is_printed: bool,
+    pub is_printed: bool,
     /// Whether stored calls take the session's zone and formats, instead of those of their definition.
     follows_writer: bool,
     /// Whether it is only explained, so that triggers which the session would fire are left out.

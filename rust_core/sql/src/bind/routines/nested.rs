@@ -16,8 +16,10 @@ use super::presence;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
 use crate::bind::expr::coerce::{self, can_coerce};
+use crate::bind::expr::domains::{domain_of, track_variables};
 use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::column;
+use crate::bind::scope::RangeColumn;
 use crate::bind::stored::constants::Origin;
 use crate::bind::{Binder, Bound as Statement, BoundStatement, Context, explain, inner};
 use crate::parse;
@@ -90,7 +92,7 @@ fn bind_text(
             | Node::CreateTableAsStmt(_)
     );
     let sources = if takes_variables { binder.see_variables(environment)? } else { Vec::new() };
-    crate::bind::expr::domains::track_variables(&mut binder, environment, &sources);
+    track_variables(&mut binder, environment, &sources);
     let ((mut body, columns), yields_row) = binder.nested_statement(node, usage)?;
     let mut used = Vec::new();
     if let Statement::Query(query) = &mut body {
@@ -265,8 +267,14 @@ impl Binder<'_> {
         self.settle_targets(&mut targets)?;
         let mut query = Query { filter, ..Query::select(Vec::new(), targets) };
         self.assign_each(query.targets.iter_mut().map(|it| &mut it.expr).chain(&mut query.filter))?;
-        let columns =
-            query.targets.iter().map(|it| column(&it.name, it.expr.ty, it.expr.typmod)).collect();
+        let columns = query
+            .targets
+            .iter()
+            .map(|it| RangeColumn {
+                domain: domain_of(self, &it.expr),
+                ..column(&it.name, it.expr.ty, it.expr.typmod)
+            })
+            .collect();
         Ok(self.outermost(Selected { query, columns }))
     }
 

@@ -14,7 +14,7 @@ use crate::bind::calls::matching::Matching;
 use crate::bind::calls::{CallSite, builtin, no_overload, value_of};
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::domains::result_domain;
-use crate::bind::expr::operator::{Unresolved, choose};
+use crate::bind::expr::operator::{Unresolved, choose_with_domains};
 use crate::bind::expr::{domains, location_of, polymorphic};
 use crate::bind::names::qualified;
 use crate::bind::query::rows::{column, set_named};
@@ -57,6 +57,8 @@ struct Candidate {
     places: Vec<usize>,
     /// The type that each argument must have.
     types: Vec<TypeId>,
+    /// The same, with domains in place of their base types.
+    declared: Vec<TypeId>,
     /// Whether the last arguments are elements of a variadic parameter.
     is_expanded: bool,
 }
@@ -110,6 +112,7 @@ impl Candidate {
 
         let mut places = Vec::new();
         let mut types = Vec::new();
+        let mut declared = Vec::new();
         for (at, argument) in matching.places.iter().zip(arguments) {
             let (place, parameter) = parameters[*at];
             let ty = match (scalar_type(parameter.declared, catalog), &argument.value) {
@@ -123,14 +126,48 @@ impl Candidate {
             };
             places.push(place);
             types.push(ty);
+            declared.push(if let Declared::Domain(oid) = parameter.declared {
+                TypeId(oid)
+            } else {
+                ty
+            });
         }
         Some(Self {
             routine: Arc::clone(routine),
             places,
             types,
+            declared,
             is_expanded: matching.expanded.is_some(),
         })
     }
+}
+
+/// The position of the best signature. Those of the candidates are the last ones.
+fn best_overload(
+    binder: &Binder<'_>,
+    arguments: &[Argument],
+    signatures: &[Vec<TypeId>],
+    candidates: &[Candidate],
+) -> Option<usize> {
+    let built_in = signatures.len() - candidates.len();
+    let with_domain = |it: &Argument| match &it.value {
+        ArgumentValue::Value(value) => domains::domain_of(binder, value)
+            .filter(|it| domains::is_known(*it))
+            .map_or(value.ty, TypeId),
+        ArgumentValue::Row(_) => ROW,
+    };
+    let is_exact = |it: &Candidate| {
+        it.declared != it.types && arguments.iter().map(with_domain).eq(it.declared.iter().copied())
+    };
+    if let Some(at) = candidates.iter().position(is_exact) {
+        return Some(built_in + at);
+    }
+
+    // Without an exact match, an argument counts as a value of its base type.
+    let types: Vec<TypeId> = arguments.iter().map(Argument::ty).collect();
+    choose_with_domains(&types, signatures, &|at, place| {
+        at >= built_in && candidates[at - built_in].declared[place].is_domain()
+    })
 }
 
 /// Whether a name is that of a built-in aggregate, window function or set-returning function.
@@ -258,6 +295,8 @@ impl Binder<'_> {
         }
         let inlined = self.executable_call(&strings_of(&call.funcname), &callee, &arguments);
         let inlined = self.at(call.location, inlined)?;
+        let inlined =
+            inlined.map(|it| domains::as_result(self, &chosen.routine, it)).transpose()?;
         let name = callee.columns[0].name.clone();
         let value = inlined.unwrap_or_else(|| {
             let ty = callee.columns.first().expect("a scalar function has one column").ty;
@@ -398,17 +437,20 @@ impl Binder<'_> {
             .filter_map(|it| Candidate::of(it, &site, arguments, self.context.catalog))
         {
             // Of two with the same types, the earlier schema wins, and then the one that is not variadic.
-            match candidates.iter_mut().find(|known| known.types == new.types) {
+            match candidates.iter_mut().find(|known| known.declared == new.declared) {
                 None => candidates.push(new),
                 Some(known) if known.routine.schema != new.routine.schema => {}
-                Some(known) if known.is_expanded == new.is_expanded => tied.push(new.types),
+                Some(known) if known.is_expanded == new.is_expanded => tied.push(new.declared),
                 Some(known) if known.is_expanded => *known = new,
                 Some(_) => {}
             }
         }
-        candidates.retain(|it| !signatures.contains(&it.types));
+        candidates.retain(|it| !signatures.contains(&it.declared));
         signatures.extend(candidates.iter().map(|it| it.types.clone()));
-        let chosen = choose(&types, &signatures).filter(|at| !tied.contains(&signatures[*at]));
+        let is_tied =
+            |at: usize| at >= built_in && tied.contains(&candidates[at - built_in].declared);
+        let chosen =
+            best_overload(self, arguments, &signatures, &candidates).filter(|at| !is_tied(*at));
         let Some(chosen) = chosen else {
             let is_ambiguous =
                 matches!(Unresolved::of(None, &types, &signatures), Unresolved::Ambiguous);

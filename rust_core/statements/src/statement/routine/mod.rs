@@ -11,9 +11,9 @@ pub mod view;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, sqlstate};
-use phantom_query::bound::Expr;
+use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::{Routine, Table, Volatility};
-use phantom_types::{NO_TYPMOD, TypeId};
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use crate::statement::{Prepared, ResultColumn};
 use program::{Conflict, Program};
@@ -26,13 +26,14 @@ pub type Fields = Arc<[ResultColumn]>;
 
 /// A field that is no column of a table.
 pub fn field(name: &str, ty: TypeId, typmod: i32) -> ResultColumn {
-    ResultColumn { name: name.to_owned(), table: 0, attnum: 0, ty, typmod }
+    ResultColumn { name: name.to_owned(), table: 0, attnum: 0, ty, typmod, domain: None }
 }
 
 /// The fields of a table's row type: its columns, except dropped ones.
 pub fn fields_of(table: &Table) -> Fields {
     let columns = (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped);
     let of_column = |(attnum, it): (u16, &phantom_query::catalog::Column)| ResultColumn {
+        domain: it.domain,
         table: table.oid,
         attnum,
         ..field(&it.name, it.ty, it.typmod)
@@ -88,7 +89,7 @@ pub struct Callee {
     /// Whether its result distinguishes NULL from a row of NULLs. A set then has an extra last column, which
     /// is true, unlike the NULLs that pad it beside a longer set. Other routines return no row for NULL.
     pub marks_null: bool,
-    /// The domains that the call gives to polymorphic parameters, by position.
+    /// The domains that the call gives to polymorphic parameters or to their elements, by position.
     pub domains: Map<usize, u32>,
     /// Identifies all of the above within one version of the catalog.
     pub key: u128,
@@ -194,6 +195,12 @@ impl Loaded {
         parameter.is_some_and(|(place, _)| self.callee.domains.contains_key(&place))
     }
 
+    /// Whether a cast is to a domain that the call gives to its polymorphic parameters.
+    pub fn is_polymorphic_domain(&self, cast: &Expr) -> bool {
+        let ExprKind::Call(_, arguments) = &cast.kind else { return false };
+        self.callee.domains.values().any(|it| arguments[1].kind == ExprKind::Const(Datum::Oid(*it)))
+    }
+
     /// Whether a variable or the result has a domain. Only the interpreter checks those.
     pub fn has_domains(&self) -> bool {
         !self.domains.is_empty() || !self.result_domains.is_empty()
@@ -208,6 +215,8 @@ pub struct Environment {
     pub names: Vec<(String, Option<usize>)>,
     /// The type of each slot.
     pub shapes: Vec<Shape>,
+    /// `ResultColumn::domain` for each value after the USING of an EXECUTE.
+    pub using_domains: Vec<Option<u32>>,
     /// See `Loaded::domains`.
     pub domains: Map<usize, Expr>,
     /// The number of leading slots that `$1`, `$2`, .. refer to.
