@@ -11,9 +11,12 @@
 //! - Last, `spread` repeats constants along equalities, and `narrow` moves conditions and limits into
 //!   the remaining subqueries of FROM.
 //!
+//! `fold` computes constants, and runs before these.
+//!
 //! Relations have one number in the whole statement, so parts move without being renamed.
 
 mod factor;
+pub mod fold;
 mod merged;
 mod narrow;
 mod parts;

@@ -6,7 +6,7 @@ use phantom_query::bound::{Query, depth};
 use phantom_query::catalog::Table;
 use phantom_types::{EvalContext, Meter};
 
-use super::expr::{collation, fold};
+use super::expr::collation;
 use super::rewrite::{partitions, policies, selectors};
 use super::routines::subqueries;
 use super::scope::Range;
@@ -14,6 +14,7 @@ use super::{Binder, Bound, BoundStatement, Context, access, literals, names, tem
 use crate::bind::stored::formulas;
 use crate::needs;
 use crate::schema::SchemaChange;
+use crate::simplify::fold;
 use crate::simplify::{forget_unnamed, simplify};
 use crate::statement::partition_choice::Selection;
 use crate::statement::{Body, Planned, Prepared};

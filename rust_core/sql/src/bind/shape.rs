@@ -8,9 +8,9 @@
 use phantom_query::bound::{Expr, ExprKind, Query};
 use phantom_types::{Datum, EvalContext, Meter};
 
-use super::expr::fold;
 use super::{Context, prepare, prepare_partitions};
 use crate::parse::Shape;
+use crate::simplify::fold;
 use crate::simplify::simplify;
 use crate::statement::{Body, Planned, Prepared};
 

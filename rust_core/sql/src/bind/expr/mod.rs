@@ -9,7 +9,6 @@ mod comparison;
 pub(super) mod composites;
 pub(super) mod domains;
 pub(super) mod fields;
-pub(super) mod fold;
 mod function;
 pub(super) mod operator;
 pub(super) mod percentile;

@@ -25,11 +25,12 @@ use super::shared::share_subqueries;
 use super::{
     conditions_on, derive_item, replace_item, select, substituted, tables_in_from, try_inside,
 };
-use crate::bind::expr::{collation, fold};
+use crate::bind::expr::collation;
 use crate::bind::routines::{for_all_nodes, for_all_queries};
 use crate::bind::scope::Range;
 use crate::bind::stored::{checks, generation};
 use crate::bind::{Binder, constraints};
+use crate::simplify::fold;
 use crate::simplify::narrow;
 use crate::statement::partition_choice::{PartitionUse, Selection};
 

@@ -19,7 +19,7 @@ use super::rows::RowValue;
 use super::variables::{VariableValue, Variables, is_true};
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::domains::may_choose_overload;
-use crate::bind::expr::{fold, is_null_test};
+use crate::bind::expr::is_null_test;
 use crate::bind::query::rows::rewrite;
 use crate::bind::stored::constants::Origin;
 use crate::bind::{Binder, inner};
@@ -27,6 +27,7 @@ use crate::parse;
 use crate::routine::program::{Op, Query, Sql, Target};
 use crate::routine::{Callee, Loaded, Shape};
 use crate::schema::StepKind;
+use crate::simplify::fold::{self, is_repeatable};
 use crate::statement::internal_requests::is_internal_request;
 use crate::statement::is_asked;
 
@@ -51,11 +52,6 @@ pub(in crate::bind) fn expression_of(select: &str) -> Result<Node> {
         }
         _ => Err(too_complex()),
     }
-}
-
-/// Whether an expression can be evaluated any number of times, or not at all.
-pub(super) fn is_repeatable(expr: &Expr) -> bool {
-    !expr.draws() && !expr.has_subquery()
 }
 
 /// Whether an expression has a call that the session answers once before a statement, and whose answer may differ

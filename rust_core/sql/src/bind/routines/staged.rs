@@ -8,12 +8,13 @@ use phantom_types::TypeId;
 use super::inputs::{self, Hoisting};
 use super::triggers::{Change, Triggers};
 use super::{compact_parameters, pauses};
-use crate::bind::expr::{collation, fold};
+use crate::bind::expr::collation;
 use crate::bind::rewrite::policies::merge_plain_checks;
 use crate::bind::{Binder, names, temporary};
 use crate::routine::field;
 use crate::routine::staged::{Callable, Event, Part, Staged, Verb, Watched};
 use crate::schema::{SchemaChange, Truncate};
+use crate::simplify::fold;
 use crate::statement::{Body, Prepared};
 
 /// The calls of a plan under construction.

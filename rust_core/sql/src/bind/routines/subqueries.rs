@@ -12,14 +12,14 @@ use phantom_query::catalog::{NO_COLOCATION, Volatility};
 use phantom_types::catalog::asks_catalog;
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, is_temporary};
 
-use super::inline::{Symbolic, expression_of, is_repeatable, may_fail, strict, too_complex};
+use super::inline::{Symbolic, expression_of, may_fail, strict, too_complex};
 use super::{for_all_nodes, for_all_queries};
-use crate::bind::expr::fold::fold_query;
 use crate::bind::rewrite::items;
 use crate::bind::stored::constants::Origin;
 use crate::bind::{Binder, Context};
 use crate::routine::program::{self, Op};
 use crate::routine::{Callee, Shape};
+use crate::simplify::fold::{fold_query, is_repeatable};
 use crate::statement::{SessionUse, is_asked};
 use crate::{needs, parse};
 

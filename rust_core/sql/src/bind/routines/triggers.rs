@@ -10,12 +10,11 @@ use phantom_query::catalog::{CatalogSnapshot, Firing as Enabled, Formula, Table,
 use phantom_types::TypeId;
 
 use super::cascades::{add_cascades, late_checks};
-use super::inline::{Symbolic, either, is_repeatable};
+use super::inline::{Symbolic, either};
 use super::pure::pure_trigger;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
 use crate::bind::expr::domains::matter_to_trigger;
-use crate::bind::expr::fold::fold_query;
 use crate::bind::stored::constants::bind_stored;
 use crate::bind::stored::generation;
 use crate::bind::{Binder, Context};
@@ -23,6 +22,7 @@ use crate::routine::program::Conflict;
 use crate::routine::staged::{Event, Firing, KeyAction, Watched};
 use crate::routine::{Callee, Code, field, fields_of};
 use crate::schema::StepKind;
+use crate::simplify::fold::{fold_query, is_repeatable};
 use crate::simplify::{Values, replace};
 
 /// The relations that stand for NEW and OLD while a trigger is inlined.

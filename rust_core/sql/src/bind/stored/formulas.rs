@@ -9,8 +9,8 @@ use phantom_query::catalog::{Collation, Formula, Index, Table};
 
 use super::row_scope;
 use crate::bind::Binder;
-use crate::bind::expr::fold;
 use crate::bind::stored::constants::bind_stored;
+use crate::simplify::fold;
 
 /// The clause names that PostgreSQL uses in errors, for index expressions and predicates.
 pub(in crate::bind) const EXPRESSIONS: &str = "index expressions";

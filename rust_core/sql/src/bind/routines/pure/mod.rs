@@ -14,15 +14,16 @@ use phantom_query::bound::{Expr, ExprKind, Pure, PureOp, depth};
 use phantom_query::catalog::{Language, NEXTVAL, Routine, SETVAL, Volatility};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TimeZone, TypeId, catalog, quoted};
 
-use super::inline::{always_evaluates, expression_of, is_repeatable, may_fail, needs_session};
+use super::inline::{always_evaluates, expression_of, may_fail, needs_session};
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::domains::matter_to_trigger;
-use crate::bind::expr::{collation, fold, is_null_test};
+use crate::bind::expr::{collation, is_null_test};
 use crate::bind::{Binder, Context};
 use crate::routine::program::{Op, Over, Query, Raise, Sql, Target};
 use crate::routine::{Callee, Loaded, Shape};
+use crate::simplify::fold::{self, substitute};
 pub(super) use trigger::pure_trigger;
 
 /// The limit on the nesting of a body's expression. The bodies that it calls add theirs on the same stack.
@@ -60,14 +61,6 @@ fn text(value: &str) -> Expr {
     Expr::constant(Datum::text(value), TypeId::TEXT)
 }
 
-/// Replaces each parameter with a value.
-fn substitute(expr: &mut Expr, value: &dyn Fn(u16, TypeId) -> Expr) {
-    match expr.kind {
-        ExprKind::Param(slot) => *expr = value(slot, expr.ty),
-        _ => expr.for_each_operand_mut(&mut |operand| substitute(operand, value)),
-    }
-}
-
 /// The volatility of an expression over variables.
 fn volatility_of(expr: &Expr) -> Volatility {
     let mut closed = expr.clone();
@@ -91,23 +84,6 @@ pub(super) fn empty(routine: &Routine) -> Pure {
         slots: 0,
         code: Vec::new(),
     }
-}
-
-/// The value of a call as an ordinary expression, if the body is one and its arguments can be repeated.
-pub(in crate::bind) fn unwrapped(pure: &Pure, arguments: &[Expr]) -> Option<Expr> {
-    const NODES_MAX: usize = 1_000;
-    let [PureOp::Return(value)] = pure.code.as_slice() else { return None };
-    let size = value.size() * arguments.iter().map(Expr::size).max().unwrap_or(1);
-    if pure.is_strict
-        || pure.ignores_session
-        || size > NODES_MAX
-        || !arguments.iter().all(is_repeatable)
-    {
-        return None;
-    }
-    let mut value = value.clone();
-    substitute(&mut value, &|slot, _| arguments[usize::from(slot)].clone());
-    Some(value)
 }
 
 /// Binds a routine's body under its own settings, and with `zone` under the fixed ones. `None` if it is not pure.

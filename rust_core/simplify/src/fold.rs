@@ -13,7 +13,7 @@
 //!   its errors may come and go.
 
 use phantom_base::Result;
-use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Nested, Query, Rows};
+use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Nested, Pure, PureOp, Query, Rows};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::catalog::{self, Volatility};
 use phantom_types::{Category, Datum, EvalContext, TypeId};
@@ -22,7 +22,7 @@ use phantom_types::{Category, Datum, EvalContext, TypeId};
 ///
 /// # Errors
 /// The error of the first call on constants that fails.
-pub(in crate::bind) fn fold_query(query: &mut Query, eval: &EvalContext) -> Result<()> {
+pub fn fold_query(query: &mut Query, eval: &EvalContext) -> Result<()> {
     Folder { eval }.query(query)
 }
 
@@ -30,7 +30,7 @@ pub(in crate::bind) fn fold_query(query: &mut Query, eval: &EvalContext) -> Resu
 ///
 /// # Errors
 /// As `fold_query`.
-pub(in crate::bind) fn fold(expr: &mut Expr, eval: &EvalContext) -> Result<()> {
+pub fn fold(expr: &mut Expr, eval: &EvalContext) -> Result<()> {
     Folder { eval }.fold(expr)
 }
 
@@ -212,7 +212,7 @@ impl Folder<'_> {
     fn pure(&self, expr: &mut Expr) -> Result<()> {
         let ExprKind::Pure(pure, arguments) = &mut expr.kind else { return Ok(()) };
         self.fold_all(arguments)?;
-        let Some(value) = crate::bind::routines::pure::unwrapped(pure, arguments) else {
+        let Some(value) = unwrapped(pure, arguments) else {
             return Ok(());
         };
         expr.kind = value.kind;
@@ -422,4 +422,34 @@ fn nested(operand: &mut Expr, decides: bool) -> Option<Vec<Expr>> {
         ExprKind::Or(of) if decides => Some(std::mem::take(of)),
         _ => None,
     }
+}
+
+/// The value of a call as an ordinary expression, if the body is one and its arguments can be repeated.
+fn unwrapped(pure: &Pure, arguments: &[Expr]) -> Option<Expr> {
+    const NODES_MAX: usize = 1_000;
+    let [PureOp::Return(value)] = pure.code.as_slice() else { return None };
+    let size = value.size() * arguments.iter().map(Expr::size).max().unwrap_or(1);
+    if pure.is_strict
+        || pure.ignores_session
+        || size > NODES_MAX
+        || !arguments.iter().all(is_repeatable)
+    {
+        return None;
+    }
+    let mut value = value.clone();
+    substitute(&mut value, &|slot, _| arguments[usize::from(slot)].clone());
+    Some(value)
+}
+
+/// Replaces each parameter with a value.
+pub fn substitute(expr: &mut Expr, value: &dyn Fn(u16, TypeId) -> Expr) {
+    match expr.kind {
+        ExprKind::Param(slot) => *expr = value(slot, expr.ty),
+        _ => expr.for_each_operand_mut(&mut |operand| substitute(operand, value)),
+    }
+}
+
+/// Whether an expression can be evaluated any number of times, or not at all.
+pub fn is_repeatable(expr: &Expr) -> bool {
+    !expr.draws() && !expr.has_subquery()
 }
