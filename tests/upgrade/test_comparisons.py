@@ -11,11 +11,22 @@ TRIGGER = """
     CREATE TRIGGER look BEFORE DELETE ON hits FOR EACH ROW EXECUTE FUNCTION look()"""
 
 
+def check_equal_queries(db):
+    db.execute("CREATE TABLE plain PARTITION OF parted FOR VALUES IN ('a')")
+    db.execute("INSERT INTO parted SELECT q FROM searches")
+    for table in ("searches", "parted"):
+        for condition in ("= 'a'", "= 'a:B'", "IN ('a:*', 'b')", "= 'a' FOR UPDATE"):
+            found = db.execute(f"SELECT q FROM {table} WHERE q {condition}").fetchall()
+            assert sorted(found) == [("'a'",), ("'a':*",)]
+    assert db.execute("UPDATE searches SET n = 1 WHERE q = 'a:B'").rowcount == 2
+
+
 def check_keys(node):
     with session(node) as db:
         assert db.execute("SELECT k FROM pairs ORDER BY h LIMIT 1").fetchall() == [(1,)]
         assert db.execute("SELECT k FROM pairs WHERE h = 'z=>1'").fetchall() == [(2,)]
         db.execute("CREATE TABLE part PARTITION OF parted DEFAULT; ALTER TABLE searches ADD n int")
+        check_equal_queries(db)
         db.execute(f"{TRIGGER}; DELETE FROM searches WHERE k = 1")
         assert db.execute("TABLE hits").fetchall() == [("'a':*", 2)]
 

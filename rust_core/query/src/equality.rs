@@ -46,3 +46,9 @@ pub fn can_refer(column: TypeId, referenced: TypeId) -> bool {
         || is_moment(column) && is_moment(referenced)
         || catalog::cast(column, compared).is_some_and(|it| it.context == CastContext::Implicit)
 }
+
+/// Whether equal values of a type can have different stored keys, so that one key does not find them all.
+/// Only earlier releases have made primary and partition keys of such a type.
+pub fn has_several_keys(ty: TypeId) -> bool {
+    ty.element().unwrap_or(ty) == TypeId::TSQUERY
+}

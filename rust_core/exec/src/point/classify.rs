@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query, WaitPolicy};
 use phantom_query::catalog::{ForeignKey, Table, layout_of};
-use phantom_query::equality::is_equality;
+use phantom_query::equality::{has_several_keys, is_equality};
 use phantom_types::TypeId;
 use phantom_types::catalog::{LOCK_TOKEN, ROW_VERSION};
 use phantom_types::codec::row::RowLayout;
@@ -50,6 +50,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         return None;
     }
     let parents = if is_insert { parents(query, tables)? } else { Vec::new() };
+    let is_required = || calls(query, LOCK_TOKEN) || calls(query, ROW_VERSION);
     let made = |table: Option<&Arc<Table>>, keys| PointPlan {
         parents: parents.clone(),
         query: query.clone(),
@@ -57,7 +58,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         keys,
         is_key_list: false,
         watches_locks: table.is_some() && watches_locks(query),
-        is_required: calls(query, LOCK_TOKEN) || calls(query, ROW_VERSION),
+        is_required: is_required(),
         indexes: table.map_or_else(Indexes::default, |table| written(query, table)),
         layout: table.map_or_else(|| RowLayout::new(&[]), |table| layout_of(table)),
     };
@@ -87,6 +88,10 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
                 return None;
             }
             if written(query, table).iter().any(|kept| kept.index.is_unique) {
+                return None;
+            }
+            let mut key_columns = table.primary_key.iter().filter_map(|it| table.column(*it));
+            if key_columns.any(|it| has_several_keys(it.ty)) && !is_required() {
                 return None;
             }
             let filter = query.filter.as_ref()?;

@@ -6,6 +6,7 @@
 use phantom_base::sync::Arc;
 use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query};
 use phantom_query::catalog::Table;
+use phantom_query::equality::has_several_keys;
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::codec;
 
@@ -47,7 +48,7 @@ impl KeyPrefixes {
             let value = |attnum: &u16| {
                 let mut values =
                     all.iter().chain(arm).filter_map(|it| equal_to(table, *attnum, it));
-                values.find(|value| !value.draws())
+                values.find(|value| !value.draws() && !has_several_keys(value.ty))
             };
             table.primary_key.iter().map_while(value).collect()
         };

@@ -14,7 +14,7 @@ use phantom_types::{
 
 use crate::bound::{Expr, ExprKind, Test};
 use crate::catalog::{BoundValue, CatalogSnapshot, PartitionBound, Strategy, Table};
-use crate::equality::{is_equality, same_keys};
+use crate::equality::{has_several_keys, is_equality, same_keys};
 use pruning::{KeySpan, KeyTest};
 
 /// Sorts after the encoding of every value.
@@ -134,7 +134,7 @@ impl PartitionMap {
 
     /// The keys whose first part has this value; `None` if that says nothing about their partition.
     pub fn span_of(&self, value: Datum, ty: TypeId) -> Option<KeySpan> {
-        if !same_keys(ty, self.types[0]) {
+        if !same_keys(ty, self.types[0]) || has_several_keys(ty) {
             return None;
         }
         let value = match (self.strategy, self.types.len()) {
@@ -209,7 +209,7 @@ impl PartitionMap {
         // Only a value that is fixed for the whole scan can prune, and a hash only by equality.
         let test = |operator: &'static str, value: &Expr| {
             let ty = if operator == "any" { value.ty.element()? } else { value.ty };
-            if !same_keys(ty, key.ty) || !is_fixed(value) {
+            if !same_keys(ty, key.ty) || has_several_keys(ty) || !is_fixed(value) {
                 return None;
             }
             let value = match (self.strategy, operator, self.types.len()) {
