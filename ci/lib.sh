@@ -100,6 +100,6 @@ build_rust_tests() {
     stage "build Rust tests" offline .venv/bin/python tests/kit/crates.py
 }
 
-# Quick tests of real nodes spend part of their time waiting, so there is a worker more than cores.
+# One worker for each core. Each keeps several nodes running, and a starved leader loses its lease.
 # shellcheck disable=SC2034 # The lanes use it.
-parallel=(--numprocesses="$(($(nproc) < 8 ? $(nproc) + 1 : 8))" --dist=loadfile)
+parallel=(--numprocesses="$(($(nproc) < 8 ? $(nproc) : 8))" --dist=loadfile)
