@@ -219,3 +219,18 @@ def test_a_page_with_calls_stays_on_one_thread(quiet_node, db):
     before = switches()
     assert len(result(db, f"SELECT noted(id) FROM doc ORDER BY id LIMIT {calls}")) == calls
     assert switches() - before < calls
+
+
+def test_rounds_of_deferred_triggers_do_not_each_check_the_deferred_keys(db, rows, at_most):
+    rounds = 30
+    db.execute("""
+        CREATE TABLE link (doc int REFERENCES doc INITIALLY DEFERRED);
+        CREATE FUNCTION again() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+            RAISE NOTICE 'call'; INSERT INTO link VALUES (1);
+            INSERT INTO audit VALUES (NEW.id - 1); RETURN NULL; END $$;
+        CREATE CONSTRAINT TRIGGER again AFTER INSERT ON audit INITIALLY DEFERRED
+            FOR EACH ROW WHEN (NEW.id > 0) EXECUTE FUNCTION again()
+    """)
+    # One check reads three keys for each row.
+    with at_most(calls=rounds, keys=12 * rows):
+        db.execute(f"INSERT INTO link SELECT id FROM doc; INSERT INTO audit VALUES ({rounds})")

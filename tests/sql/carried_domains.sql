@@ -37,6 +37,22 @@ CREATE FUNCTION kind_of(anyelement) RETURNS text LANGUAGE sql AS 'SELECT kind($1
 
 SELECT kind_of(size), kind_of(id) FROM goods ORDER BY id
 
+CREATE FUNCTION standard_kind(x small) RETURNS text RETURN kind(x)
+
+SELECT standard_kind(size) FROM goods
+
+CREATE FUNCTION report() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE NOTICE '%', (SELECT max(kind(size)) FROM changed); RETURN NULL; END $$
+
+CREATE TRIGGER report AFTER UPDATE ON goods REFERENCING NEW TABLE AS changed EXECUTE FUNCTION report()
+
+UPDATE goods SET note = ''
+
+DROP TRIGGER describe ON goods
+
+MERGE INTO goods g USING goods o ON g.id = o.id WHEN MATCHED THEN UPDATE SET note = kind(g.size) || kind(o.size)
+
+SELECT note FROM goods
+
 # The elements of an array keep their domain.
 CREATE FUNCTION scaled(anyelement, numeric) RETURNS anyelement IMMUTABLE LANGUAGE sql AS 'SELECT $1 * $2'
 

@@ -90,6 +90,9 @@ TABLE toy
 
 DROP TABLE toy
 
+# A check is no write.
+DO $$ BEGIN INSERT INTO seat VALUES (90, 90); INSERT INTO chore VALUES (90, 'SELECT'); SET LOCAL transaction_read_only = on; END $$
+
 # A dropped key needs no check.
 DO $$ BEGIN UPDATE pet SET owner = 2 WHERE false; ALTER TABLE pet DROP CONSTRAINT owned; INSERT INTO chore VALUES (40, 'SELECT'); END $$
 

@@ -122,6 +122,23 @@ def test_a_stored_call_that_would_round_to_its_domain(database):
         db.execute(table.format("third(cost::numeric)"))
 
 
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT kind(v{}) FROM json_populate_record(NULL::t, json_build_object('v', 1))",
+        "SELECT kind((array_agg(v))[1]{}) FROM t, (SELECT array_agg(1)) other",
+    ],
+)
+def test_an_overload_that_depends_on_a_lost_domain(database, query):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        for name in ("small", "int"):
+            db.execute(f"CREATE FUNCTION kind({name}) RETURNS text RETURN '{name}'")
+        for name in ("small", "int"):
+            assert db.execute(query.format(f"::{name}")).fetchall() == [(name,)]
+        with pytest.raises(FeatureNotSupported, match="choosing an overload"):
+            db.execute(query.format(""))
+
+
 def test_a_stored_call_that_would_name_its_domain(database):
     table = "CREATE TEMP TABLE kinds (v small, kind regtype GENERATED ALWAYS AS ({}) STORED)"
     with database.connect() as db:

@@ -682,6 +682,7 @@ impl Prepared {
         match &self.body {
             Body::Schema(change) if change.reindex().is_some() => None,
             Body::Query(planned) if writes_temporary(planned) || self.is_analysis() => None,
+            Body::Query(planned) if matches!(planned.query.command, Command::Settle(_)) => None,
             Body::Query(_) if self.is_merge() => Some("MERGE".to_owned()),
             Body::Query(planned) if planned.query.is_write() => {
                 planned.query.command.tag(0).split(' ').next().map(str::to_owned)

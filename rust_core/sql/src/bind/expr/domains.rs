@@ -34,7 +34,7 @@ fn takes_domain(declared: TypeId) -> bool {
 
 /// Marks a type that PostgreSQL would give a value, and that cannot be named here. Beside a domain's OID, this bit
 /// means an array of the domain. Alone, it means that the value may have a domain, or be an array of one.
-const LOST: u32 = 1 << 31;
+pub(in crate::bind) const LOST: u32 = 1 << 31;
 
 /// Whether a result of `domain_of` is the OID of a domain.
 pub(in crate::bind) fn is_known(domain: u32) -> bool {

@@ -142,6 +142,26 @@ impl Candidate {
     }
 }
 
+/// Refuses to choose an overload by an argument that may have lost its domain.
+fn check_domains_are_known(
+    binder: &Binder<'_>,
+    arguments: &[Argument],
+    candidates: &[Candidate],
+) -> Result<()> {
+    for (at, argument) in arguments.iter().enumerate() {
+        let ArgumentValue::Value(value) = &argument.value else { continue };
+        let may_match =
+            |it: &Candidate| it.declared[at] != it.types[at] && it.types[at] == value.ty;
+        if candidates.iter().any(may_match)
+            && !domains::domain_of(binder, value).is_none_or(domains::is_known)
+        {
+            let error = Error::unsupported("choosing an overload by the domain of this value");
+            return Err(error.with_hint("Cast the value to its domain or its base type."));
+        }
+    }
+    Ok(())
+}
+
 /// The position of the best signature. Those of the candidates are the last ones.
 fn best_overload(
     binder: &Binder<'_>,
@@ -447,6 +467,9 @@ impl Binder<'_> {
         }
         candidates.retain(|it| !signatures.contains(&it.declared));
         signatures.extend(candidates.iter().map(|it| it.types.clone()));
+        if signatures.len() > 1 {
+            check_domains_are_known(self, arguments, &candidates)?;
+        }
         let is_tied =
             |at: usize| at >= built_in && tied.contains(&candidates[at - built_in].declared);
         let chosen =

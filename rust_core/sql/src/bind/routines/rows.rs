@@ -13,9 +13,10 @@ use super::table_rows::{TableRows, row_type};
 use super::variables::is_true;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::composites::named_row;
+use crate::bind::expr::domains::LOST;
 use crate::bind::expr::{is_null_test, location_of, not};
 use crate::bind::query::rows::column;
-use crate::bind::scope::Visible;
+use crate::bind::scope::{RangeColumn, Visible};
 use crate::bind::{Binder, inner, strings_of, view};
 use crate::routine::{Fields, field};
 use crate::statement::ResultColumn;
@@ -125,9 +126,12 @@ impl Binder<'_> {
         // The base row determines the result's columns.
         let (mut columns, mut fields) = (Vec::new(), Vec::new());
         let mut base = self.row(base)?;
+        let table = base.table.and_then(|it| self.context.catalog.table_by_oid(it));
         for (name, value) in &mut base.values {
             *value = self.settle(value.clone(), call.location)?;
-            columns.push(column(name, value.ty, value.typmod));
+            // The new value is not checked against its column's domain.
+            let domain = table.and_then(|it| it.column(it.attnum(name)?)?.domain).map(|_| LOST);
+            columns.push(RangeColumn { domain, ..column(name, value.ty, value.typmod) });
             fields.push(Visible { name: name.clone(), value: value.clone() });
         }
 

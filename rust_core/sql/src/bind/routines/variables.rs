@@ -12,7 +12,7 @@ use phantom_types::{Datum, TypeId};
 use super::rows::RowValue;
 use crate::bind::Binder;
 use crate::bind::query::rows::column;
-use crate::bind::scope::{Item, Scope, Visible};
+use crate::bind::scope::{Item, RangeColumn, Scope, Visible};
 use crate::routine::Fields;
 use crate::routine::program::Conflict;
 
@@ -191,7 +191,10 @@ impl<'a> Binder<'a> {
         let found = tables.find(|(name, ..)| range.schemaname.is_empty() && *name == range.relname);
         let Some((_, fields, packed)) = found else { return Ok(None) };
         let rows = packed_rows(packed.clone(), fields.iter().map(|it| it.ty).collect(), false);
-        let columns = fields.iter().map(|it| column(&it.name, it.ty, it.typmod)).collect();
+        let columns = fields
+            .iter()
+            .map(|it| RangeColumn { domain: it.domain, ..column(&it.name, it.ty, it.typmod) })
+            .collect();
         let own = protobuf::Alias { aliasname: range.relname.clone(), colnames: Vec::new() };
         self.range_of(rows, columns, Some(range.alias.as_ref().unwrap_or(&own))).map(Some)
     }

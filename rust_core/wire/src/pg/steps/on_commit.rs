@@ -105,9 +105,11 @@ impl PgSession {
     /// empty.
     pub(in crate::pg) fn commit(&mut self, tag: String, after: After) {
         let triggers = self.transaction.deferred_triggers.triggers();
-        self.transaction.is_firing = !triggers.is_empty();
+        let has_fired = std::mem::replace(&mut self.transaction.is_firing, !triggers.is_empty());
         if self.transaction.is_firing {
-            let step = due_triggers(&triggers, &self.transaction.owed);
+            // A check covers all rows of the transaction, so one in each round would make the cost quadratic.
+            let keys = if has_fired { &phantom_base::Set::new() } else { &self.transaction.owed };
+            let step = due_triggers(&triggers, keys);
             return self.run_steps(&[step], Activity::PreCommit { tag, after });
         }
 

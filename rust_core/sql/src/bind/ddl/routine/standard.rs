@@ -9,6 +9,7 @@ use phantom_types::{Datum, KEPT_ROUTINES, SessionFormat, format, quoted};
 
 use crate::bind::access::check_named_tables;
 use crate::bind::cursor::text_of;
+use crate::bind::expr::domains::track_variables;
 use crate::bind::routines::{bound_names, stars};
 use crate::bind::stored::constants::{Literals, bind_definition, write_literals};
 use crate::bind::view::tokens::Editor;
@@ -31,6 +32,10 @@ fn parameters_of(binder: &Binder<'_>, routine: &Routine) -> Result<Environment> 
     let mut environment = Environment { conflict: Conflict::UseColumn, ..Environment::default() };
     for (slot, parameter) in routine.inputs().enumerate() {
         environment.names.extend(parameter.name.clone().map(|name| (name, Some(slot))));
+        environment.using_domains.push(match parameter.declared {
+            Declared::Domain(oid) => Some(oid),
+            _ => None,
+        });
         environment.shapes.push(match parameter.declared.base(binder.context.catalog) {
             Declared::Scalar(ty) => Shape::of(ty),
             Declared::Row(table) => Shape::Row(binder.fields_of_table(table)?),
@@ -55,7 +60,9 @@ fn bind<'a>(
 ) -> Result<(Binder<'a>, Literals)> {
     let node = parsed(text)?;
     let mut binder = Binder::new(text, &[], context)?;
-    binder.see_variables(&parameters_of(&binder, routine)?)?;
+    let environment = parameters_of(&binder, routine)?;
+    let sources = binder.see_variables(&environment)?;
+    track_variables(&mut binder, &environment, &sources);
     binder.routines.bound_names = Some(Set::new().into());
     let (_, literals) = bind_definition(&mut binder, |binder| binder.statement(&node))?;
     check_named_tables(&binder)?;
