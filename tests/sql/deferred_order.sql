@@ -90,6 +90,9 @@ TABLE toy
 
 DROP TABLE toy
 
+# A trigger that another one defers comes too late to repair a key.
+DO $$ BEGIN INSERT INTO chore VALUES (80, $c$INSERT INTO chore VALUES (81, 'DELETE FROM seat WHERE id = 81')$c$); INSERT INTO seat VALUES (80, 80), (81, 80); END $$
+
 # A check is no write.
 DO $$ BEGIN INSERT INTO seat VALUES (90, 90); INSERT INTO chore VALUES (90, 'SELECT'); SET LOCAL transaction_read_only = on; END $$
 

@@ -126,6 +126,11 @@ def test_a_stored_call_that_would_round_to_its_domain(database):
     "query",
     [
         "SELECT kind(v{}) FROM json_populate_record(NULL::t, json_build_object('v', 1))",
+        "SELECT kind(coalesce(t.v, p.v){}) FROM t, json_populate_record(NULL::t, '{{}}') p",
+        (
+            "SELECT DISTINCT kind(v{}) FROM"
+            " (TABLE t UNION ALL SELECT * FROM json_populate_record(NULL::t, '{{}}')) both_"
+        ),
         "SELECT kind((array_agg(v))[1]{}) FROM t, (SELECT array_agg(1)) other",
     ],
 )

@@ -59,6 +59,8 @@ pub(super) struct Transaction {
     pub deferred_triggers: DeferredTriggers,
     /// Whether its commit is firing deferred triggers, which may defer further work.
     pub is_firing: bool,
+    /// The number of rounds in which its commit has fired them.
+    pub firing_rounds: u64,
     /// The statement that ends it in place of a commit, and the name in that statement.
     pub two_phase: Option<(TwoPhaseVerb, String)>,
     pub lone_change: Option<LoneChange>,

@@ -207,20 +207,8 @@ pub(super) fn actions(
             let of = (table.schema.clone(), table.name.clone());
             Ok(vec![Action::SetType(retype::new_type(binder, definition, &command.name, &of)?)])
         }
-        (At::AtSetRelOptions | At::AtResetRelOptions, Some(Node::List(list)))
-            if table.is_view() =>
-        {
-            let has_values = command.subtype() == At::AtSetRelOptions;
-            if has_values {
-                super::view::allow_new_options(binder, table, &list.items)?;
-            }
-            hints::actions(HintTarget::Table, &list.items, has_values)
-        }
         (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {
-            let has_values = kind == At::AtSetRelOptions;
-            let own = table_options::actions(&list.items, has_values)?;
-            let others = list.items.iter().filter(|it| !table_options::is_own(it));
-            Ok([own, hints::actions(HintTarget::Table, others, has_values)?].concat())
+            option_actions(binder, table, &list.items, kind == At::AtSetRelOptions)
         }
         (kind @ (At::AtSetOptions | At::AtResetOptions), Some(Node::List(list))) => hints::actions(
             HintTarget::Column(command.name.clone()),
@@ -241,6 +229,24 @@ pub(super) fn actions(
         (At::AtSetTableSpace, _) if command.name == "pg_default" => Ok(Vec::new()),
         _ => Ok(vec![action(binder, command, table)?]),
     }
+}
+
+/// Binds `SET (..)` of a table or view if it `has_values`, and `RESET (..)` otherwise.
+fn option_actions(
+    binder: &mut Binder<'_>,
+    table: &Table,
+    options: &[protobuf::Node],
+    has_values: bool,
+) -> Result<Vec<Action>> {
+    if table.is_view() {
+        if has_values {
+            super::view::allow_new_options(binder, table, options)?;
+        }
+        return hints::actions(HintTarget::Table, options, has_values);
+    }
+    let own = table_options::actions(options, has_values)?;
+    let others = options.iter().filter(|it| !table_options::is_own(it));
+    Ok([own, hints::actions(HintTarget::Table, others, has_values)?].concat())
 }
 
 fn action(

@@ -142,7 +142,9 @@ pub(in crate::bind) fn check_type_is_known(binder: &Binder<'_>, value: &Expr) ->
     if domain_of(binder, value).is_none_or(is_known) {
         return Ok(());
     }
-    let error = Error::unsupported("pg_typeof of an array or a polymorphic result over a domain");
+    let error = Error::unsupported(
+        "pg_typeof of an array, a populated field or a polymorphic result over a domain",
+    );
     Err(error.with_hint("Cast the value to its base type first."))
 }
 
@@ -378,10 +380,16 @@ pub(in crate::bind) fn common_domain<'e>(
     let first = domain_of(binder, values.next()?)?;
     let is_empty =
         |it: &Expr| matches!(&it.kind, ExprKind::Const(Datum::Array(array)) if array.is_empty());
-    if values.all(|it| domain_of(binder, it) == Some(first) || !is_known(first) && is_empty(it)) {
-        return Some(first);
-    }
-    (!is_known(first)).then_some(LOST)
+    let mut others = values.filter(|it| is_known(first) || !is_empty(it));
+    let common =
+        others.try_fold(first, |common, it| shared_domain(Some(common), domain_of(binder, it)));
+    common.or((!is_known(first)).then_some(LOST))
+}
+
+/// The domain of a value that is one of two others.
+pub(in crate::bind) fn shared_domain(one: Option<u32>, other: Option<u32>) -> Option<u32> {
+    let (one, other) = one.zip(other)?;
+    if one == other { Some(one) } else { (one == LOST || other == LOST).then_some(LOST) }
 }
 
 /// The domain of a routine's result column, by its position.

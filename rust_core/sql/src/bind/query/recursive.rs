@@ -16,6 +16,7 @@ use super::nested::{Selected, rename};
 use super::select::refuse_absent_clauses;
 use super::set::Arm;
 use super::with::Named;
+use crate::bind::expr::domains::LOST;
 use crate::bind::expr::location_of;
 use crate::bind::scope::RangeColumn;
 use crate::bind::{Binder, inner};
@@ -124,10 +125,11 @@ impl Binder<'_> {
             return Ok((self.arranged(select, arm.selected, true)?, None));
         }
         self.refuse_arrangement(select)?;
+        let certain = |domain: Option<u32>| domain.filter(|it| *it != LOST);
         if shown
             .iter()
             .zip(&right.selected.columns)
-            .any(|(first, next)| first.domain != next.domain)
+            .any(|(first, next)| certain(first.domain) != certain(next.domain))
         {
             // A value without the domain can reach any column in a later round.
             for column in &mut shown {

@@ -11,6 +11,7 @@ use super::nested::Selected;
 use crate::bind::dml::insert::queries_of;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::domains::common_domain;
+use crate::bind::expr::domains::shared_domain;
 use crate::bind::expr::location_of;
 use crate::bind::scope::RangeColumn;
 use crate::bind::{Binder, inner, words};
@@ -110,7 +111,7 @@ impl Binder<'_> {
         let mut columns = left.selected.columns.clone();
         for (column, other) in columns.iter_mut().zip(&right.selected.columns) {
             column.origin = (0, 0);
-            column.domain = column.domain.filter(|it| other.domain == Some(*it));
+            column.domain = shared_domain(column.domain, other.domain);
             if column.typmod != other.typmod {
                 column.typmod = NO_TYPMOD;
             }

@@ -105,10 +105,14 @@ impl PgSession {
     /// empty.
     pub(in crate::pg) fn commit(&mut self, tag: String, after: After) {
         let triggers = self.transaction.deferred_triggers.triggers();
-        let has_fired = std::mem::replace(&mut self.transaction.is_firing, !triggers.is_empty());
+        self.transaction.is_firing = !triggers.is_empty();
         if self.transaction.is_firing {
+            // The keys that the client's own writes endanger have their turns by the start of the second round.
             // A check covers all rows of the transaction, so one in each round would make the cost quadratic.
-            let keys = if has_fired { &phantom_base::Set::new() } else { &self.transaction.owed };
+            self.transaction.firing_rounds += 1;
+            let none = phantom_base::Set::new();
+            let keys =
+                if self.transaction.firing_rounds <= 2 { &self.transaction.owed } else { &none };
             let step = due_triggers(&triggers, keys);
             return self.run_steps(&[step], Activity::PreCommit { tag, after });
         }
