@@ -204,6 +204,8 @@ class NodeSettings:
     auto_analyze_s: float = AUTO_ANALYZE_S_DEFAULT
     #: The seconds for which a node must be hot; 0 turns balancing by load off.
     balance_after_s: float = field(default=BALANCE_AFTER_S_DEFAULT, kw_only=True)
+    #: The size above which a shard is split; 0 turns that off.
+    split_above_bytes: int = field(default=0, kw_only=True)
     #: How much of the log is kept for absent members.
     log_bytes: int = LOG_BYTES_DEFAULT
     #: The highest rate of all snapshots in each direction.

@@ -305,6 +305,11 @@ def _join_entry(text: str) -> Address | Source:
     help="Seconds of high load on a node before shards move away; 0 turns balancing by load off.",
 )
 @click.option(
+    "--split-above",
+    type=_Bytes(1 << 20),
+    help="Split a shard in two once it exceeds this size, such as 20GiB.  [default: never]",
+)
+@click.option(
     "--join",
     type=_Text(),
     default="",
@@ -459,6 +464,7 @@ def start(
     tracked_statements: int,
     auto_analyze_s: float,
     balance_after_s: float,
+    split_above: int | None,
     scrub_interval_s: int,
     join: tuple[Address | Source, ...],
     replace: bool,
@@ -529,6 +535,7 @@ def start(
         tracked_statements=tracked_statements,
         auto_analyze_s=auto_analyze_s,
         balance_after_s=balance_after_s,
+        split_above_bytes=split_above or 0,
         scrub_interval_s=scrub_interval_s,
         session_threads=session_threads,
         log_bytes=log_retention,

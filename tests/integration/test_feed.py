@@ -8,6 +8,7 @@ import pytest
 from kit.backups import apply_lines, attempt, rows_of, run
 from kit.certified import certified_cluster, made_certificates
 from kit.cluster import session
+from kit.splits import halve
 from kit.spread import distribute
 
 from phantomdb.base.errors import PhantomError, Refused
@@ -158,6 +159,27 @@ def test_a_change_that_leaves_no_versions_resets_the_table(db, source, statement
     assert second.tables[0].is_reset == is_reset
     copy = apply_lines(printed(first) + printed(second))
     assert rows_of(copy, "fed.t") == sorted(db.execute("TABLE fed.t"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("table", ["fed.t", "fed.keyless"])
+def test_a_feed_has_each_change_once_and_in_order_across_splits(db, source, table):
+    db.execute("CREATE TABLE fed.keyless (k int, v text) PARTITION BY RANGE (k)")
+    db.execute("CREATE TABLE fed.part PARTITION OF fed.keyless DEFAULT")
+    db.execute(f"SELECT create_distributed_table('{table}', 'k', 'hash', 'none', 1)")
+    db.execute(f"INSERT INTO {table} SELECT generate_series(1, 20), 0")
+    starts = []
+    for number in (1, 2, 3):
+        starts.append(source.now())
+        db.execute(f"UPDATE {table} SET v = {number}")
+        halve(db, table)
+
+    for first, start in enumerate(starts):
+        window, by_key = source.window([table], start), {}
+        assert not window.tables[0].is_reset
+        for it in window.changes():
+            by_key.setdefault(str(it.key), []).append((int(it.before["v"]), int(it.after["v"])))
+        assert list(by_key.values()) == [[(0, 1), (1, 2), (2, 3)][first:]] * 20
 
 
 @pytest.mark.slow

@@ -10,9 +10,11 @@ from functools import cache
 from pathlib import Path
 
 from kit.frontend import Frontend
+from kit.splits import SPLIT, WIDEST
 
 SHARDS = 4
 _CREATE = re.compile(r'CREATE TABLE (?!IF NOT EXISTS)("[^"]+"|[\w.]+)\s[^;]*', re.IGNORECASE)
+_INSERT = re.compile(r'INSERT INTO ("[^"]+"|[\w.]+)', re.IGNORECASE)
 _COLUMN = """
     SELECT attname FROM pg_attribute
     LEFT JOIN pg_constraint ON conrelid = attrelid AND contype = 'p'
@@ -52,3 +54,21 @@ class Distributor:
             arguments = f"{table}, {_literal(column.decode())}, shard_count => {SHARDS}"
             answer = self._frontend.query(f"SELECT create_distributed_table({arguments})")
         return [f"cannot distribute {table}: {error['M']}" for error in answer.errors]
+
+
+class Splitter(Distributor):
+    """Also splits a shard after a table's first INSERT outside a transaction block."""
+
+    def after(self, sql: str) -> list[str]:
+        inserted = _INSERT.match(sql)
+        if not inserted or self._frontend.query("").status != "I":
+            return super().after(sql)
+        table = _literal(inserted[1])
+        is_due = f"""
+            SELECT FROM citus_tables, pg_roles WHERE table_name = {table}::regclass
+                AND shard_count = {SHARDS} AND rolname = current_user AND rolsuper"""
+        if not self._frontend.query(is_due).rows:
+            return []
+        [widest] = self._frontend.query(WIDEST.format(table=table)).values()
+        answer = self._frontend.query(SPLIT.format(*widest))
+        return [f"cannot split {table}: {error['M']}" for error in answer.errors]

@@ -10,6 +10,7 @@ from kit.cluster import running_cluster, session, wait_until
 from kit.databases import Database
 from kit.publications import CREATE_SLOT, Stream, decoder_held, end_lsn, slot
 from kit.rebalancing import local_groups
+from kit.splits import halve
 from kit.steady import settled
 
 from phantomdb.tools.processes import COMMAND
@@ -45,6 +46,16 @@ def test_homes_and_reference_tables_send_their_writes_but_not_their_moves(databa
             db.execute(f"SELECT {move}")
             db.execute(f"UPDATE t SET v = {number}")
     assert new_rows(database) == [f"1,{number}" for number in range(len(moves))]
+
+
+def test_a_split_sends_no_rows_and_loses_no_write(database, db, node):
+    db.execute(f"{SCHEMA}; {DISTRIBUTE}; INSERT INTO t VALUES (1), (2), (3)")
+    db.execute(CREATE_SLOT)
+    with decoder_held(node):
+        for number in range(4):
+            halve(db, "t")
+            db.execute(f"UPDATE t SET v = {number} WHERE k = 1")
+    assert new_rows(database) == [f"1,{number}" for number in range(4)]
 
 
 def test_each_write_during_a_redistribution_is_sent_once(database, db):

@@ -71,6 +71,19 @@ def test_a_link_copies_replicates_resumes_and_keeps_both_versions(pair, tmp_path
 
 
 @pytest.mark.slow
+def test_a_link_replicates_across_splits(pair, tmp_path):
+    query = "SELECT * FROM divided ORDER BY k"
+    run_sql(pair, "CREATE TABLE divided (k int PRIMARY KEY, v int)")
+    run_sql(pair, "SELECT create_distributed_table('divided', 'k', 'hash', 'none', 1)")
+    with linked("divided", pair, "divided", tmp_path) as link:
+        link.start()
+        for k, (writer, other) in enumerate([pair, pair[::-1]]):
+            run_sql([writer], f"INSERT INTO divided VALUES ({k}, 0); UPDATE divided SET v = {k}")
+            run_sql([other, writer], f"SELECT isolate_tenant_to_new_shard('divided', {k})")
+            assert wait_equal(link, pair, query) == [(it, k) for it in range(k + 1)]
+
+
+@pytest.mark.slow
 def test_a_link_copies_and_replicates_between_homes(pair, tmp_path):
     eu, us = pair
     query = "SELECT * FROM tenant.people ORDER BY k"

@@ -10,7 +10,7 @@ from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster
 from kit.cold import cold_node
 from kit.databases import fresh_database
 from kit.disguises import DISGUISES, ColdCache, Disguise, pinned_differences
-from kit.distributing import Distributor, exceptions
+from kit.distributing import Distributor, Splitter, exceptions
 from kit.frontend import Frontend
 from kit.gauges import metric
 from kit.marks import slow_except
@@ -44,15 +44,16 @@ def file_node(name: str, node: NodeProcess, tmp_path: Path) -> Iterator[NodeProc
         yield cluster.nodes[0]
 
 
-def run_file(name, protocol, wanted, found, *, is_distributed=False, disguise=Disguise, pinned=()):
+def run_file(name, protocol, wanted, found, *, spread=None, disguise=Disguise, pinned=()):
     """Run a file on both servers, and fail with all differences. Return `Disguise.counts`.
 
+    `spread` is the class that distributes its tables.
     `pinned` has the statements that must differ under the disguise, each with its answer.
     """
     path = HERE / name
     sessions = [disguise(frontend, path.read_text()) for frontend in (wanted, found)]
     meant = differences(DIFFERENCES)
-    distributor = Distributor(found, exceptions(UNDISTRIBUTED).get(name, {}))
+    distributor = spread and spread(found, exceptions(UNDISTRIBUTED).get(name, {}))
     wrong = []
     unseen = set(pinned)
     tables: set[str] = set()
@@ -62,7 +63,7 @@ def run_file(name, protocol, wanted, found, *, is_distributed=False, disguise=Di
             tables |= set(_TABLE.findall(sql))
             theirs, ours = (session.ask(sql, protocol) for session in sessions)
             differs = compare(theirs, ours, sql)
-            if is_distributed and not ours.errors:
+            if distributor and not ours.errors:
                 wrong += [f"{name}:{statement.line}: {it}" for it in distributor.after(sql)]
             if sessions[1].shows_in(sql) or (sql in meant and disguise is not Disguise):
                 for session in sessions:
@@ -152,7 +153,7 @@ def test_distributed_tables_have_postgresqls_answer(
     oracle: int, file_node: NodeProcess, name: str
 ) -> None:
     with Frontend.connect(oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
-        run_file(name, "simple", wanted, found, is_distributed=True)
+        run_file(name, "simple", wanted, found, spread=Distributor)
 
 
 @pytest.mark.slow
@@ -163,7 +164,7 @@ def test_distributed_tables_on_three_nodes_have_postgresqls_answer(
     leader = leader_of(sharding_cluster, ROWS_GROUP)
     port = next(node for node in sharding_cluster.nodes if node is not leader).pg.port
     with Frontend.connect(oracle) as wanted, Frontend.connect(port) as found:
-        run_file(name, "simple", wanted, found, is_distributed=True)
+        run_file(name, "simple", wanted, found, spread=Distributor)
 
 
 @pytest.mark.parametrize("name", slow_except(FILES, QUICK_IN_DISGUISE))
@@ -175,6 +176,13 @@ def test_tables_in_a_home_have_postgresqls_answer(oracle, file_node, name):
         Frontend.connect(file_node.pg.port, database="homed") as found,
     ):
         run_file(name, "simple", wanted, found)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", FILES)
+def test_tables_with_split_shards_have_postgresqls_answer(oracle, file_node, name):
+    with Frontend.connect(oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
+        run_file(name, "simple", wanted, found, spread=Splitter)
 
 
 @pytest.fixture(scope="module")
@@ -193,7 +201,7 @@ def test_a_node_without_shards_has_postgresqls_answer(
     oracle: int, empty_node: NodeProcess, name: str
 ) -> None:
     with Frontend.connect(oracle) as wanted, Frontend.connect(empty_node.pg.port) as found:
-        run_file(name, "simple", wanted, found, is_distributed=True)
+        run_file(name, "simple", wanted, found, spread=Distributor)
 
 
 def test_remote_shards_are_read_in_pages_under_a_transactions_own_writes(

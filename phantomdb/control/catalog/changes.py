@@ -44,6 +44,7 @@ from phantomdb.control.catalog.descriptors import (
 )
 from phantomdb.control.catalog.distribution import tables as distribution
 from phantomdb.control.catalog.distribution.homes import WithHome
+from phantomdb.control.catalog.distribution.splits import SplitShard
 from phantomdb.control.catalog.foreign_keys import (
     MANY,
     Draft,
@@ -292,6 +293,7 @@ _CHANGES: dict[str, Callable[..., Change]] = {
     "alter_table": AlterTable,
     "truncate": Truncate,
     "distribute": distribution.distribute,
+    "split_shard": SplitShard,
     "create_view": CreateView,
     "create_sequence": CreateSequence,
     "alter_sequence": AlterSequence,

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 import cbor2
 
-from phantomdb.control.catalog.keys import FIRST_SET
+from phantomdb.control.catalog.keys import FIRST_SET, SHARD_ID_FACTOR
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
 from phantomdb.control.catalog.roles.descriptor import DATABASE, Database, Role
 from phantomdb.control.catalog.roles.descriptor import KIND as ROLE
@@ -484,6 +484,12 @@ class Table:
     def groups(self) -> Sequence[int]:
         """The groups that store its rows."""
         return self.sharding.groups if self.sharding else [self.colocation + 1]
+
+    def shard_ids(self) -> dict[int, int]:
+        """Return the id of its shard in each of its groups."""
+        numbers = [it.number for it in self.sharding.shards] if self.sharding else [0]
+        ids = (self.oid * SHARD_ID_FACTOR + number for number in numbers)
+        return dict(zip(self.groups, ids, strict=True))
 
     @property
     def kind(self) -> str:

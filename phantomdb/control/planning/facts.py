@@ -27,7 +27,8 @@ class Table:
     name: str
     #: An estimate.
     rows: int
-    #: The first set and the number of its shards; None for a local or reference table.
+    #: A number that tables with the same shards share, and the count of those. None for a local
+    #: or reference table.
     shards: tuple[int, int] | None
     #: The column that it can be split by: the distribution column, or else the first column of the
     #: primary key. 0 if there is none.

@@ -10,6 +10,7 @@ safe, since every table has its own keys within a set.
 
 from collections import Counter
 from collections.abc import Collection
+from dataclasses import replace
 
 from phantomdb.base.errors import LimitExceeded
 from phantomdb.control.catalog.distribution.tables import ShardRequest
@@ -23,6 +24,16 @@ HOMES_MAX = 64
 
 class TooManyShards(LimitExceeded):
     """The new shard groups would exceed the cluster's limit."""
+
+
+def join_split(request: ShardRequest, unfit: Collection[int]) -> ShardRequest:
+    """Make a request name its default colocation, if that has been split."""
+    even = _existing(request, unfit)
+    for it in sorted(request.joinable):
+        is_alike = (it.count, it.type_oid) == (request.count, request.type_oid)
+        if is_alike and it.sets()[0] not in unfit and (even is None or it.first_set <= even):
+            return replace(request, colocate_with=it.first_set, splits=it.splits)
+    return request
 
 
 def choose(request: ShardRequest, unfit: Collection[int] = ()) -> range:
@@ -44,23 +55,27 @@ def _existing(request: ShardRequest, unfit: Collection[int]) -> int | None:
         return min(sorted(tenants), key=tenants.__getitem__) if len(tenants) >= HOMES_MAX else None
     unfit = {*unfit, *request.homes}
     wanted = request.count, request.type_oid
-    alike = (it.first_set for it in request.in_use if (it.count, it.type_oid) == wanted)
+    even = (it for it in request.in_use if not it.splits)
+    alike = (it.first_set for it in even if (it.count, it.type_oid) == wanted)
     return min((first for first in alike if first not in unfit), default=None)
 
 
 def _unused(request: ShardRequest, unfit: Collection[int]) -> int:
     """Return the start of the first run of unused sets that is long enough."""
     first = FIRST_SHARD_SET
-    taken = [(it.first_set, it.count) for it in request.in_use]
-    taken += [(it, 1) for it in (*unfit, *request.homes)]
-    for start, count in sorted(taken):
-        if first + request.count <= start:
+    for taken in sorted(request.used_sets().union(unfit)):
+        if first + request.count <= taken:
             break
-        first = max(first, start + count)
-    if first + request.count > FIRST_SHARD_SET + SHARDS_MAX:
+        first = max(first, taken + 1)
+    check_limit(range(first, first + request.count))
+    return first
+
+
+def check_limit(sets: range) -> None:
+    """Raise `TooManyShards` for sets that a cluster cannot have."""
+    if sets.stop > FIRST_SHARD_SET + SHARDS_MAX:
         raise TooManyShards(
-            f"the cluster cannot hold {request.count} more shards",
+            f"the cluster cannot hold {len(sets)} more shards",
             detail=f"A cluster has at most {SHARDS_MAX} shard groups; colocated tables share them.",
             hint="Colocate the table with another one, or give a smaller shard_count.",
         )
-    return first

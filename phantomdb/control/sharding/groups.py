@@ -5,6 +5,7 @@ never allocate overlapping ranges. Each node follows the rows, and creates the g
 as a founder.
 """
 
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Protocol
@@ -14,9 +15,13 @@ import trio
 
 from phantomdb.base.errors import Conflict, NoLeader, PhantomError, Refused, UnknownOutcome
 from phantomdb.base.groups import SYSTEM_GROUP
-from phantomdb.control.catalog.distribution.tables import ShardRequest
+from phantomdb.control.catalog.changes import Change
+from phantomdb.control.catalog.distribution.homes import WithHome
+from phantomdb.control.catalog.distribution.splits import SplitShard
+from phantomdb.control.catalog.distribution.tables import Distribute, ShardRequest
 from phantomdb.control.catalog.keys import SHARD_RANGES
-from phantomdb.control.sharding import colocation, planner
+from phantomdb.control.catalog.sharding import shards_of
+from phantomdb.control.sharding import colocation, planner, splits
 from phantomdb.control.sharding.leaders import preferred_leader
 from phantomdb.control.sharding.placement import COPIES, Condition, Hosts, Placement
 from phantomdb.control.sharding.store import PlacementStore
@@ -39,6 +44,7 @@ LEADERS_CHECK_S = 0.01
 LEADERS_CHECK_S_MAX = 0.1
 #: A chosen home counts as used for this long, since its transaction may not have committed yet.
 RESERVED_S = 60.0
+_CONTENDED = "too many nodes allocate shards at once"
 
 
 class ClusterFacts(Protocol):
@@ -69,6 +75,19 @@ class ShardGroups:
         #: The homes that this node has chosen lately, each with its expiry.
         self._reserved: dict[int, float] = {}
 
+    async def place_change(self, change: Change) -> Change:
+        """Give a schema change the sets that it needs, if any. Raises as `place` does."""
+        if isinstance(change, SplitShard):
+            return replace(change, first_set=await self._place_children(change))
+        if isinstance(change, Distribute | WithHome) and isinstance(change.target, ShardRequest):
+            request = change.target
+            if request.joinable:
+                await self._store.refresh()
+                request = colocation.join_split(request, self._unfit(request))
+            first_set, copies = await self.place(request)
+            return replace(change, target=replace(request, copies=copies), first_set=first_set)
+        return change
+
     async def place(self, request: ShardRequest) -> tuple[int, int]:
         """Return the first set of a table's shards and their copies, once they have leaders.
 
@@ -76,11 +95,29 @@ class ShardGroups:
         cancellation remain for later tables.
         """
         sets = await self._allocate(request)
-        if not await self.wait_for_leaders(range(sets.start + 1, sets.stop + 1), LEADERS_WAIT_S):
-            raise NoLeader(f"the table's shards have no leaders after {LEADERS_WAIT_S:g} s")
-        return sets.start, self._store.placements[sets.start + 1].copies
+        groups = [it.group for it in shards_of(sets.start, len(sets), request.splits)]
+        await self._require_leaders(groups)
+        return sets.start, self._store.placements[groups[0]].copies
 
-    async def wait_for_leaders(self, groups: range, limit_s: float) -> bool:
+    async def _place_children(self, change: SplitShard) -> int:
+        store = self._store
+        taken = change.request.used_sets() | change.left_sets()
+        for _ in range(ALLOCATE_TRIES):
+            await store.refresh()
+            hosts = self._cluster.hosts()
+            children = splits.place_children(change.split, store.placements, taken, hosts)
+            new = [it for it in children if it.group > store.end]
+            if not new:
+                await self._require_leaders([it.group for it in children])
+                return children[0].group - 1
+            await self._append(new, hosts)
+        raise Conflict(_CONTENDED)
+
+    async def _require_leaders(self, groups: Collection[int]) -> None:
+        if not await self.wait_for_leaders(groups, LEADERS_WAIT_S):
+            raise NoLeader(f"the table's shards have no leaders after {LEADERS_WAIT_S:g} s")
+
+    async def wait_for_leaders(self, groups: Collection[int], limit_s: float) -> bool:
         """Return whether all of `groups` have leaders. The limit restarts with each new one."""
         fewest, pause_s = len(groups), LEADERS_CHECK_S
         with trio.move_on_after(limit_s) as waiting:
@@ -97,28 +134,32 @@ class ShardGroups:
         for _ in range(ALLOCATE_TRIES):
             await store.refresh()
             hosts = self._cluster.hosts()
-            shards = [it for it in store.placements.values() if it.is_shard]
-            unfit = {it.group - 1 for it in shards if not _fits(it, request.copies, hosts)}
-            sets = colocation.choose(self._with_reserved(request), unfit)
+            sets = colocation.choose(self._with_reserved(request), self._unfit(request))
             if sets.stop <= store.end:
                 if request.colocate_with == "home":
                     self._reserved[sets.start] = trio.current_time() + RESERVED_S
                 return sets
             placed = self._founded(range(store.end + 1, sets.stop + 1), request.copies, hosts)
-            # A node that gets no share now is given one once it is up again.
-            absent = {host.id for host in hosts.values() if not host.is_up}
-            state = store.state
-            if state.balanced is not None:
-                state = replace(state, balanced=state.balanced - absent)
-            value = cbor2.dumps([store.end, sets.stop - store.end])
-            rows = [
-                RowWrite(SHARD_RANGES, [store.end], value, seen=0),
-                *store.writes(state, placed),
-            ]
-            # The next read tells whether a write with an unknown outcome has happened.
-            with suppress(Conflict, UnknownOutcome):
-                await self._node.write_rows(SYSTEM_GROUP, rows)
-        raise Conflict("too many nodes allocate shards at once")
+            await self._append(placed, hosts)
+        raise Conflict(_CONTENDED)
+
+    async def _append(self, placed: Sequence[Placement], hosts: Hosts) -> None:
+        """Try to allocate the next groups. The next read shows whether that has succeeded."""
+        store = self._store
+        # A node that gets no share now is given one once it is up again.
+        absent = {host.id for host in hosts.values() if not host.is_up}
+        state = store.state
+        if state.balanced is not None:
+            state = replace(state, balanced=state.balanced - absent)
+        value = cbor2.dumps([store.end, len(placed)])
+        rows = [RowWrite(SHARD_RANGES, [store.end], value, seen=0), *store.writes(state, placed)]
+        with suppress(Conflict, UnknownOutcome):
+            await self._node.write_rows(SYSTEM_GROUP, rows)
+
+    def _unfit(self, request: ShardRequest) -> set[int]:
+        hosts = self._cluster.hosts()
+        shards = (it for it in self._store.placements.values() if it.is_shard)
+        return {it.group - 1 for it in shards if not _fits(it, request.copies, hosts)}
 
     def _with_reserved(self, request: ShardRequest) -> ShardRequest:
         if request.colocate_with != "home":

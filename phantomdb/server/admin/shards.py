@@ -3,7 +3,6 @@
 from phantomdb.base.errors import UsageError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.descriptors import Table
-from phantomdb.control.catalog.keys import SHARD_ID_FACTOR
 from phantomdb.control.sharding.rebalancing import abandoning
 from phantomdb.server.admin.calls import Call, Response, Routes, taken
 from phantomdb.server.admin.login import Power
@@ -24,14 +23,14 @@ async def _list_shards(call: Call) -> Response:
                 "table": f"{table.schema}.{table.name}",
                 "type": "distributed" if table.sharding else "reference",
                 "column": _column(table),
-                "shard": table.oid * SHARD_ID_FACTOR + index,
+                "shard": shard,
                 "group": group,
                 "leader": leaders.get(group),
                 "replicas": [name_of(holder) for holder in survey.holders(group)],
                 "needs_repair": group in repairing,
             }
             for database, table in tables
-            for index, group in enumerate(_groups(table))
+            for group, shard in table.shard_ids().items()
         ]
     )
 
@@ -39,12 +38,6 @@ async def _list_shards(call: Call) -> Response:
 def _column(table: Table) -> str | None:
     number = table.sharding and table.sharding.column
     return table.columns[number - 1].name if number else None
-
-
-def _groups(table: Table) -> range:
-    sharding = table.sharding
-    first, count = (sharding.first_set, sharding.count) if sharding else (table.colocation, 1)
-    return range(first + 1, first + 1 + count)
 
 
 async def _abandon(call: Call) -> Response:

@@ -72,7 +72,7 @@ def block(
     groups: Sequence[Group],
     is_up: Mapping[str, bool],
     moves: Sequence[Mapping[str, Any]],
-    tables: Mapping[str, range],
+    tables: Mapping[str, Sequence[int]],
 ) -> Block:
     """Return a block. `moves` are those of the running job, and `tables` have their groups."""
     moving = {}
@@ -91,6 +91,6 @@ def block(
             kind = "leader"
         return Cell(kind, f"Group {group.id} on {node}: {_MEANINGS[kind]}")
 
-    first, last = groups[0].id, groups[-1].id
-    names = [name for name, its in tables.items() if its.start <= last and first < its.stop]
+    shown = {it.id for it in groups}
+    names = [name for name, its in tables.items() if not shown.isdisjoint(its)]
     return Block(groups, names, {node: [cell(it, node) for it in groups] for node in is_up})

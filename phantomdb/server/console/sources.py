@@ -53,7 +53,7 @@ class PlacedTable:
     oid: int
     name: str
     column: str | None
-    groups: range
+    groups: Sequence[int]
 
 
 async def attempt(read: Callable[[], Awaitable[_T]]) -> _T | Missing:
@@ -174,9 +174,8 @@ class Sources:
 def _placed(database: str, descriptor: bytes) -> PlacedTable:
     table = Table.decode(descriptor)
     sharding = table.sharding
-    first, count = (sharding.first_set, sharding.count) if sharding else (table.colocation, 1)
     name = table.name if table.schema == "public" else f"{table.schema}.{table.name}"
     column = None
     if sharding:
         column = "<none>" if sharding.is_home else table.columns[sharding.column - 1].name
-    return PlacedTable(database, table.oid, name, column, range(first + 1, first + 1 + count))
+    return PlacedTable(database, table.oid, name, column, table.groups)

@@ -36,6 +36,7 @@ from phantomdb.control.publications.service import SlotService
 from phantomdb.control.repair.record import Record
 from phantomdb.control.scaling.monitor import Monitor
 from phantomdb.control.scaling.operations import Operations as ScalingOperations
+from phantomdb.control.sharding.rebalancing import splitting
 from phantomdb.control.sharding.rebalancing.functions import ClusterFunctions
 from phantomdb.control.sharding.rebalancing.primary import PrimaryRegion
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -125,6 +126,7 @@ class Parts:
         self.event_history = EventHistory(node, roster)
         survey = self._make_survey(settings)
         self.shards = ShardServices(survey, roster, self._publish)
+        self._splitter = splitting.Splitter(survey, disks.of, settings.split_above_bytes)
         self._primary_region = PrimaryRegion(survey, self.switcher)
         stopping.transfer_targets = self._transfer_targets
         self._elections = self._make_elections(world, settings, stopping)
@@ -285,7 +287,7 @@ class Parts:
             Decisions(
                 self.node,
                 nursery,
-                self.shards.groups.place,
+                self.shards.groups.place_change,
                 functions.answer,
                 prefixes,
                 decide=self._migration.decide,
@@ -333,6 +335,7 @@ class Parts:
         reading = "read the cluster's configuration"
         await house.see_to(reading, self.configured.follow)
         await self.shards.start(nursery, house)
+        nursery.start_soon(house.keep, "split large shards", self._splitter.step, splitting.CHECK_S)
         nursery.start_soon(house.keep, reading, self.configured.follow)
         nursery.start_soon(house.keep, "read the reports of backups", self.health.reported.follow)
         nursery.start_soon(house.keep, "read the prepared transactions", self._prepared.follow)

@@ -40,7 +40,7 @@ class Fixture:
         self.decisions = Decisions(
             node,
             nursery,
-            AsyncMock(),
+            AsyncMock(side_effect=lambda change: change),
             AsyncMock(),
             AsyncMock(),
             decide=lambda it, oids: it.decide(oids),

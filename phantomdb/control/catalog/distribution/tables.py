@@ -14,7 +14,7 @@ from phantomdb.base.errors import Notice, NotSupported
 from phantomdb.control.catalog.decisions import WARNING, Decision, updated
 from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
 from phantomdb.control.catalog.messages import call
-from phantomdb.control.catalog.sharding import Reference, Sharding
+from phantomdb.control.catalog.sharding import Reference, Sharding, Splits, shards_of
 
 #: Types whose equal values have equal keys, and so equal hashes: integers; text and varchar.
 _HASH_FAMILIES = (frozenset({20, 21, 23}), frozenset({25, 1043}))
@@ -30,6 +30,11 @@ class Colocation:
     first_set: int
     count: int
     type_oid: int
+    splits: Splits = ()
+
+    def sets(self) -> list[int]:
+        """Return the sets of its present shards."""
+        return [it.group - 1 for it in shards_of(self.first_set, self.count, self.splits)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +52,14 @@ class ShardRequest:
     copies: int = _COPIES
     #: The set of each schema and database with a home.
     homes: tuple[int, ...] = ()
+    #: The splits of the shards that `colocate_with` names.
+    splits: Splits = ()
+    #: The split colocations of the table's own database, if a default may choose them.
+    joinable: tuple[Colocation, ...] = ()
+
+    def used_sets(self) -> set[int]:
+        """Return the sets of all tables and homes."""
+        return set(self.homes).union(*(it.sets() for it in self.in_use))
 
     def warnings(self, subject: str) -> tuple[Notice, ...]:
         """Return a warning if `subject` has too few copies to survive the loss of a node."""
@@ -136,7 +149,7 @@ class Distribute:
         if not isinstance(self.target, ShardRequest):
             return self.target
         assert self.first_set is not None, "shards are placed before the change is decided"
-        return Sharding(column, self.first_set, self.target.count)
+        return Sharding(column, self.first_set, self.target.count, self.target.splits)
 
 
 def distribute(

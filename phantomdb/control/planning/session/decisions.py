@@ -7,7 +7,6 @@ statement fails with that error.
 
 import logging
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import replace
 from typing import Protocol
 
 import trio
@@ -15,8 +14,6 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.control.catalog import changes
 from phantomdb.control.catalog.decisions import Change, Decision
-from phantomdb.control.catalog.distribution.homes import WithHome
-from phantomdb.control.catalog.distribution.tables import Distribute, ShardRequest
 from phantomdb.control.catalog.statements.context import LookupsNeeded
 from phantomdb.control.planning import messages, route
 from phantomdb.control.planning.plan import Query
@@ -70,7 +67,7 @@ class Decisions:
         self,
         node: Node,
         nursery: trio.Nursery,
-        place: Callable[[ShardRequest], Awaitable[tuple[int, int]]],
+        place: Callable[[Change], Awaitable[Change]],
         call: Callable[[int, CallWanted], Awaitable[None]],
         prefixes: PrefixBarrier,
         *,
@@ -138,13 +135,7 @@ class Decisions:
 
     async def _change(self, session: int, event: int, encoded: bytes) -> None:
         try:
-            change = changes.decode(encoded, check_syntax)
-            if isinstance(change, Distribute | WithHome) and isinstance(
-                change.target, ShardRequest
-            ):
-                first_set, copies = await self._place(change.target)
-                target = replace(change.target, copies=copies)
-                change = replace(change, target=target, first_set=first_set)
+            change = await self._place(changes.decode(encoded, check_syntax))
             if isinstance(change, Decision) and change.unused_database:
                 database, name = change.unused_database
                 await self._prepared.check_unused(database, name)

@@ -104,6 +104,8 @@ class _Window:
                 if former.storage_id != new.table.storage_id:
                     old = old or replace(new, table=former, encoded=former.encode())
                     replaced[oid] = self._of_new_storage(old, new, at)
+                elif former.sharding != new.table.sharding:
+                    replaced[oid] = iter(())  # The commit of a split has only copies of rows.
             elif new.encoded in written:
                 replaced[oid] = self._all_rows(new, at)
         return replaced

@@ -185,14 +185,14 @@ class ClusterFunctions:
             [
                 [
                     str(table.oid),
-                    str(table.oid * SHARD_ID_FACTOR + _groups(table).index(move.group)),
+                    str(table.shard_ids()[move.group]),
                     str(sizes.get((table.oid, move.group), 0)),
                     *self._address(move.source),
                     *self._address(move.target),
                 ]
                 for move in moves
                 for table in tables.values()
-                if move.copies_data and move.group in _groups(table)
+                if move.copies_data and move.group in table.groups
             ]
         )
 
@@ -210,7 +210,7 @@ class ClusterFunctions:
         excluded = {_group_of(shard, tables) for shard in shards}
 
         def choose(cluster: ClusterState) -> list[Move]:
-            groups = frozenset(_groups(table) if table else cluster.placements) - excluded
+            groups = frozenset(table.groups if table else cluster.placements) - excluded
             rules = Rules(given.get("drain_only") != "t", threshold, groups=groups)
             moves = [it for it in cluster.plan(rules) if it.group in groups]
             kept = set(list(dict.fromkeys(it.group for it in moves))[: int(most) if most else None])
@@ -331,14 +331,10 @@ def _check_choices(call: CallWanted) -> None:
             raise UsageError(f'invalid value for {name}: "{value}"', hint=hint)
 
 
-def _groups(table: Table) -> range:
-    assert table.sharding is not None, "only distributed tables are listed"
-    return range(table.sharding.first_set + 1, table.sharding.first_set + 1 + table.sharding.count)
-
-
 def _group_of(shard: int, tables: dict[int, Table]) -> int:
-    oid, index = divmod(shard, SHARD_ID_FACTOR)
-    if oid not in tables or index >= len(_groups(tables[oid])):
-        hint = "See pg_dist_shard. Reference tables are on every node, and do not move."
-        raise UsageError(f"no distributed table has shard {shard}", hint=hint)
-    return _groups(tables[oid])[index]
+    table = tables.get(shard // SHARD_ID_FACTOR)
+    for group, shard_id in table.shard_ids().items() if table else ():
+        if shard_id == shard:
+            return group
+    hint = "See pg_dist_shard. Reference tables are on every node, and do not move."
+    raise UsageError(f"no distributed table has shard {shard}", hint=hint)

@@ -20,7 +20,7 @@ from phantomdb.control.catalog.keys import TABLES
 from phantomdb.control.sharding.placement import Placement
 from phantomdb.core import Node
 from phantomdb.core.changes import Changes
-from phantomdb.server.admin.changes.partitions import Tree, Version, descriptor
+from phantomdb.server.admin.changes.partitions import Tree, Version, descriptor, with_splits
 
 #: The positions of the kind and the name in every descriptor.
 _KIND, _NAME = 5, 7
@@ -63,7 +63,7 @@ class Followed:
 
     def reset_if_emptied(self, placements: Mapping[int, Placement], upto: int) -> Self:
         """Send all rows if a shard was abandoned in the window, which has left no versions."""
-        groups = self.table.sharding.groups if self.table.sharding else ()
+        groups = {group for leaf in self.leaves for group in leaf.sources(self.after)}
         emptied = (placements[it].emptied_at for it in groups if it in placements)
         is_emptied = any(self.after is not None and self.after <= at < upto for at in emptied if at)
         return replace(self, after=None) if is_emptied else self
@@ -112,6 +112,7 @@ async def follow(
             tree = Tree(changes, start, upto, partial(_is_continued, by_number=by_number))
             leaves = await tree.read(oid)
             altered, start = tree.altered, tree.after
+        leaves = [await with_splits(changes, it, start) for it in leaves]
         tables.append(Followed(name, table, leaves, altered, start))
     return tables
 
@@ -172,7 +173,8 @@ def _numbers(table: Table) -> dict[str, int]:
 
 def _is_continued(old: Table, new: Table, *, by_number: bool) -> bool:
     has_filled_column = any(it.missing is not None for it in new.columns[len(old.columns) :])
-    storage = [(it.storage_id, it.sharding, it.primary_key) for it in (old, new)]
+    # Only a split changes the shards and keeps the storage id.
+    storage = [(it.storage_id, it.primary_key) for it in (old, new)]
     if storage[0] != storage[1] or has_filled_column or not _has_name_of(old, new):
         return False
     before = _numbers(old)

@@ -5,7 +5,7 @@ dropping one adds or removes rows without leaving versions, and so resets the co
 """
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
 
@@ -22,6 +22,15 @@ class Version:
     altered: int
     encoded: bytes
     table: Table
+    #: If a shard was split in the window: the groups of all its shards, parents first, each with
+    #: the commit that has filled it, or 0.
+    filled_at: Mapping[int, int] = field(default_factory=dict)
+
+    def sources(self, after: int | None) -> Mapping[int, int | None]:
+        """Return the groups to read for a window, each with the start of its own part of it."""
+        if after is None or not self.filled_at:
+            return dict.fromkeys(self.table.groups, after)
+        return {group: max(after, at) for group, at in self.filled_at.items()}
 
     def ranges(self) -> list[KeyRange]:
         """Return the table's keys in each shard."""
@@ -33,6 +42,32 @@ async def descriptor(changes: Changes, oid: int, at: int) -> tuple[int, bytes] |
     """Return an object's descriptor as of a timestamp, after its own commit timestamp."""
     found = await changes.version_at(TABLES, oid, at)
     return found or await changes.version_at(FORMER_TABLES, oid, at)
+
+
+async def _history(changes: Changes, oid: int, after: int | None, upto: int) -> list[Version]:
+    """Return a table's descriptors from a window's start or its creation on, oldest first."""
+    versions, at = [], upto
+    while found := await descriptor(changes, oid, at):
+        versions.append(Version(*found, Table.decode(found[1])))
+        if after is None or found[0] <= after:
+            break
+        at = found[0] - 1
+    if not versions:
+        raise by_sqlstate("42P01", f"table {oid} does not exist at timestamp {upto}")
+    return versions[::-1]
+
+
+async def with_splits(changes: Changes, last: Version, after: int | None) -> Version:
+    """Add the splits of a window. Their commits only copy rows, so readers must skip them."""
+    sharding = last.table.sharding
+    if after is None or last.altered <= after or not (sharding and sharding.splits):
+        return last
+    first, *later = await _history(changes, last.table.oid, after, last.altered)
+    filled_at = dict.fromkeys(first.table.groups, 0)
+    for version in later:
+        for group in version.table.groups:
+            filled_at.setdefault(group, version.altered)
+    return replace(last, filled_at=filled_at)
 
 
 @dataclass(slots=True)
@@ -56,25 +91,13 @@ class Tree:
 
         New ones come last, because a key can pass to them from a default partition.
         """
-        await self._visit(await self._history(oid), 0)
+        await self._visit(await _history(self.changes, oid, self.after, self.upto), 0)
         self._leaves.sort(key=lambda it: it[0])
         for created, leaf in self._leaves:
             # One commit could have moved a key, which would give it two changes at one timestamp.
             if created and self._has_default and await self._has_rows(leaf, created):
                 self.after = None
         return [leaf for _, leaf in self._leaves]
-
-    async def _history(self, oid: int) -> list[Version]:
-        """Return a table's descriptors from the window's start or its creation on, oldest first."""
-        versions, at = [], self.upto
-        while found := await descriptor(self.changes, oid, at):
-            versions.append(Version(*found, Table.decode(found[1])))
-            if self.after is None or found[0] <= self.after:
-                break
-            at = found[0] - 1
-        if not versions:
-            raise by_sqlstate("42P01", f"table {oid} does not exist at timestamp {self.upto}")
-        return versions[::-1]
 
     async def _visit(self, versions: list[Version], created: int) -> None:
         last = versions[-1]
@@ -87,7 +110,7 @@ class Tree:
             self.after = None
 
         for oid in last.table.partitions:
-            own = await self._history(oid)
+            own = await _history(self.changes, oid, self.after, self.upto)
             first, present = own[0], own[-1].table
             renamed = replace(first.table, schema=present.schema, name=present.name)
             was_attached = any(it.table.partition != present.partition for it in own)
@@ -98,7 +121,8 @@ class Tree:
             await self._visit(own, first.altered if is_new else 0)
 
     async def _has_rows(self, leaf: Version, at: int) -> bool:
-        for keys in leaf.ranges():
+        [then] = await _history(self.changes, leaf.table.oid, None, at)
+        for keys in then.ranges():
             page = await self.changes.read(keys, None, at, 1, for_text=True)
             if page.rest or bytes(page.versions):
                 return True

@@ -39,7 +39,7 @@ async def _abandoned(survey: Survey) -> list[int]:
             dead.append(placement.group)
     for _, encoded in await survey.node.distributed_tables() if dead else ():
         if sharding := Table.decode(encoded).sharding:
-            dead = [it for it in dead if not 0 < it - sharding.first_set <= sharding.count]
+            dead = [it for it in dead if it not in sharding.groups]
     return dead
 
 

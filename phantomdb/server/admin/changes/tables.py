@@ -40,12 +40,17 @@ class Part(NamedTuple):
     position: int
     leaf: Version
     keys: KeyRange
+    after: int | None
 
 
 def parts_of(tables: Sequence[Followed]) -> list[Part]:
     """Return all parts of a window."""
-    leaves = ((at, leaf) for at, table in enumerate(tables) for leaf in table.leaves)
-    return [Part(at, leaf, keys) for at, leaf in leaves for keys in leaf.ranges()]
+    return [
+        Part(at, leaf, KeyRange.of_relation(group, leaf.table.storage_id), after)
+        for at, table in enumerate(tables)
+        for leaf in table.leaves
+        for group, after in leaf.sources(table.after).items()
+    ]
 
 
 @dataclass(slots=True)
@@ -84,7 +89,7 @@ class Reading:
             table = self.tables[part.position]
             try:
                 page = await self.changes.read(
-                    part.keys, table.after, self.upto, _PAGE_BYTES, for_text=True
+                    part.keys, part.after, self.upto, _PAGE_BYTES, for_text=True
                 )
                 text = await self.changes.text(self.database, part.leaf.encoded, page)
                 results[at] = as_parent(text, part.leaf.table, table.table), page.rest

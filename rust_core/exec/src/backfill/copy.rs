@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use phantom_base::{Error, Result};
 use phantom_types::{EvalContext, QueryMemory};
 
-use super::{DrainStep, Fill, RowMapping, RunWriter, SortedEntries, SortedRun};
+use super::{DrainStep, Fill, RowMapping, RunWriter, SortedEntries, SortedRun, position_of_set};
 use crate::entries::Indexes;
 use crate::memory::{Memory, Reservation};
 
@@ -51,7 +51,7 @@ impl RowCopy {
         let buffered_bytes = (BUFFERED_RUNS * run_bytes).min(memory.spare_bytes() / 4);
         eval.meter.begin(memory.free());
         Self {
-            limits_bytes: (run_bytes, run_bytes.min(buffered_bytes / shards.len())),
+            limits_bytes: (run_bytes, run_bytes.min(buffered_bytes / target.read_sets().count())),
             mapping: RowMapping::new(fill, &indexes),
             eval,
             memory,
@@ -74,7 +74,7 @@ impl RowCopy {
         }
         let target = &self.mapping.fill.target;
         let set = target.set_of(&key);
-        let run = &mut self.shards[(set - target.sets().start) as usize];
+        let run = &mut self.shards[position_of_set(target, set) as usize];
         while !run.try_push(&key, row, self.limits_bytes.1) {
             self.ready.push_back(run.take(target, set));
         }

@@ -84,7 +84,7 @@ impl SortedEntries {
             }
             self.sorter.advance()?;
         }
-        Ok(DrainStep::Run(run.take(&kept.relation, kept.relation.sets().start + shard)))
+        Ok(DrainStep::Run(run.take(&kept.relation, kept.relation.sets().at(shard))))
     }
 
     /// The error for a row that repeats a value in the index at a position.

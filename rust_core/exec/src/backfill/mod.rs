@@ -1,4 +1,5 @@
-//! Fills new storage from a table's rows: a new index, or the table under another distribution.
+//! Fills new storage from a table's rows: a new index, the table under another distribution, or the children of a
+//! split shard.
 //!
 //! Nobody else can see that storage yet, so it is written without reading or locking it. The first
 //! fill yields *runs*, each with sorted rows of one relation in one shard.
@@ -19,7 +20,7 @@ use std::borrow::Cow;
 
 use phantom_base::sorted::SortedWriter;
 use phantom_base::sync::Arc;
-use phantom_base::{Result, Set};
+use phantom_base::{Result, Set, mutant};
 use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::{Index, Table, layout_of};
 use phantom_types::Datum;
@@ -40,7 +41,7 @@ const ROW_OVERHEAD_BYTES: usize = 32;
 /// The storage to fill for one table.
 #[derive(Clone, Debug)]
 pub struct Fill {
-    /// The table as it is.
+    /// The table as it is. Only its `read_sets` are read.
     pub source: Arc<Table>,
     /// The table as it will be. If its storage differs, the rows move there.
     pub target: Arc<Table>,
@@ -51,9 +52,31 @@ pub struct Fill {
 }
 
 impl Fill {
-    /// Whether the rows move to new storage.
+    /// The fills of a split. Each index is copied like a table and routed by its own keys, because the entries of a
+    /// global index belong to rows of other shards.
+    pub fn of_split(old: &Table, new: &Table) -> Vec<Self> {
+        let indexes = old.indexes.iter().filter(|index| {
+            index.method.has_entries()
+                && !(mutant!("split_without_global_entries") && index.is_global(old))
+        });
+        let relations = indexes.map(|index| (index.relation(old), index.relation(new)));
+        let fill = |(source, target): (Table, Table)| Self {
+            source: Arc::new(source.narrowed(|set| !new.sets().contains(&set))),
+            target: Arc::new(target.narrowed(|set| !old.sets().contains(&set))),
+            indexes: Vec::new(),
+            formulas: Vec::new(),
+        };
+        [(old.clone(), new.clone())].into_iter().chain(relations).map(fill).collect()
+    }
+
+    /// Whether the rows move to new storage, or to new shards.
     pub fn moves_rows(&self) -> bool {
-        self.source.storage_id != self.target.storage_id
+        !self.source.shares_storage_with(&self.target)
+    }
+
+    /// Whether rows get other keys. Only a hidden row id can change, because it ends with hash bits.
+    fn changes_keys(&self) -> bool {
+        self.target.primary_key.is_empty() && self.source.storage_id != self.target.storage_id
     }
 
     /// The indexes to fill.
@@ -104,7 +127,7 @@ struct RowMapping {
 
 impl RowMapping {
     fn new(fill: Fill, indexes: &Indexes) -> Self {
-        let sharding = fill.target.hashing().filter(|_| fill.target.primary_key.is_empty());
+        let sharding = fill.target.hashing().filter(|_| fill.changes_keys());
         let read = indexes.iter().flat_map(|kept| kept.index.reads());
         let read = read.chain(sharding.map(|it| it.column));
         let columns = read.map(|attnum| usize::from(attnum) - 1).collect();
@@ -124,10 +147,10 @@ impl RowMapping {
         Ok(values)
     }
 
-    /// A row's key in the target. Only a hidden row id changes, because it ends with hash bits.
+    /// A row's key in the target.
     fn key<'k>(&self, key: &'k [u8], values: &[Datum]) -> Cow<'k, [u8]> {
         let Fill { source, target, .. } = &self.fill;
-        if !target.primary_key.is_empty() {
+        if !self.fill.changes_keys() {
             return key.into();
         }
         let id = key.split_last_chunk::<2>().filter(|_| source.hashing().is_some());
@@ -138,7 +161,12 @@ impl RowMapping {
 /// The part under which a `Sorter` keeps a key: its shard, then the position of its relation.
 #[inline]
 fn part_of(relation: &Table, position: usize, key: &[u8]) -> u32 {
-    (relation.set_of(key) - relation.sets().start) << 16 | position as u32
+    position_of_set(relation, relation.set_of(key)) << 16 | position as u32
+}
+
+#[inline]
+fn position_of_set(relation: &Table, set: u32) -> u32 {
+    relation.sets().position_of(set).expect("a key is routed to a set of its relation")
 }
 
 /// The shard and the position that make up a part.

@@ -231,7 +231,7 @@ impl Store for KeyStore<'_> {
         self.resolve(mode);
         let (table, _) = self.access.table.as_ref()?;
         if table.sets().len() == 1 {
-            return Some(table.sets().start);
+            return Some(table.sets().first());
         }
         Some(table.set_of(&codec::key::lookup(&[Datum::Bytes(id.into())])?))
     }

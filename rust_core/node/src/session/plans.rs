@@ -299,13 +299,17 @@ impl Sessions {
                 self.may_read_catalog(services, id, (statement, route), result);
             }
             (Awaited::Decision, Ok(())) => self.decide_change(services, id),
+            (Awaited::Recheck, Ok(())) => self.resume_split(services, id),
             (Awaited::TableLocks, Ok(())) => self.end_locking(services, id),
             // Without a leader, the local catalog must suffice.
             (Awaited::Login, _) => self.answer_login(services, id),
             // The change is committed even if the barrier failed.
             (Awaited::Commit, _) => self.end_commit(services, id),
             (
-                Awaited::Text(PreparePurpose::Again) | Awaited::Decision | Awaited::TableLocks,
+                Awaited::Text(PreparePurpose::Again)
+                | Awaited::Decision
+                | Awaited::Recheck
+                | Awaited::TableLocks,
                 Err(error),
             ) => {
                 self.fail_running(services, id, error);
@@ -365,6 +369,8 @@ pub(super) enum Awaited {
     Query(u64, Route),
     /// Have the control plane decide a schema change.
     Decision,
+    /// The split of a shard, which holds its locks.
+    Recheck,
     /// LOCK TABLE checks that it has locked the tables that its names now mean.
     TableLocks,
     /// Report to the client that its schema change has committed.

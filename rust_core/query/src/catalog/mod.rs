@@ -32,7 +32,10 @@ pub use codec::never_omitted;
 pub use collation::Collation;
 pub use descriptor::{Column, ColumnDefault, Hint, Hnsw, Identity, KeyPrefixes, Table, layout_of};
 pub use descriptor::{Inverted, InvertedKind, Method, NamedClass, class_refuses};
-pub use distribution::{Distribution, FIRST_SHARD_SET, SHARD_COUNT_MAX, Sharding};
+pub use distribution::{
+    Distribution, FIRST_SHARD_SET, SHARD_COUNT_MAX, SHARD_ID_FACTOR, Sets, Shard, ShardMap,
+    Sharding, Split,
+};
 pub use inheritance::Inheritance;
 pub use namespace::CATALOG_SET;
 pub use namespace::Namespace;

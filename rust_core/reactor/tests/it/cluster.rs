@@ -85,6 +85,8 @@ pub struct Cluster {
     pub limits: Limits,
     /// How many shard groups a node adds when it starts.
     pub shards: u32,
+/// The number of further shard groups, for the children of splits.
+pub spare_shards: u32,
     /// The feature bits that the nodes announce to each other.
     pub features: u64,
     /// Whether queries fence on demand, and prefer their gateway's replica to the leader.
@@ -168,7 +170,7 @@ impl Cluster {
             hosts: (0..plan.nodes).map(host).collect(),
             net,
             limits: Limits::default(),
-            shards: 0,
+            shards: 0, spare_shards: 0,
             features: FEATURES,
             spreads_reads: true,
             lazy_ns: [0, 2, 10, 40][draws.below(4) as usize] * MS / (1 + draws.below(2)),
@@ -423,7 +425,7 @@ impl Simulation for Cluster {
             Control::new(n, self.plan.nodes, incarnation, self.shards, random.fork(3));
         control.features = self.features;
         control.spreads_reads = self.spreads_reads;
-        let groups = shards::sets(self.shards).map(shards::group_of);
+        let groups = shards::sets(self.shards + self.spare_shards).map(shards::group_of);
         let commands = groups.map(Command::AddGroup).chain([Command::OpenClients]).collect();
         let (wakes_at, written) = (self.now(), Map::new());
         Ok(Up { connections, threads, runtime, control, commands, wakes_at, written })

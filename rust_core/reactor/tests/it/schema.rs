@@ -1,12 +1,12 @@
 //! Schema changes, as a control plane decides them for its sessions: each is decided at once, from
-//! the descriptors in the request. Supports CREATE and DROP of tables and indexes, ADD COLUMN and
-//! DROP COLUMN.
+//! the descriptors in the request. Supports CREATE and DROP of tables and indexes, ADD COLUMN,
+//! DROP COLUMN and the split of a shard.
 
 use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, sqlstate};
 use phantom_node::control::encode_unanswered;
-use phantom_query::catalog::{Column, Index, IndexKey, Table};
+use phantom_query::catalog::{Column, Distribution, FIRST_SHARD_SET, Index, IndexKey, Split, Table};
 
 use crate::shards::distribution;
 
@@ -33,12 +33,13 @@ impl Changes {
     pub fn decide(&mut self, body: &[u8]) -> Vec<u8> {
         let request = Value(body);
         let existing = request.field("existing").elements();
-        let (there, others) = existing.split_first().expect("a change names something");
+let (kind, change) = request.field("change").variant();
+if kind == "split_shard" { return split_shard(change.field("split"), &existing); }
+let (there, others) = existing.split_first().expect("a change names something");
         if others.iter().any(|other| other.bytes().is_some()) {
             return refused(sqlstate::DUPLICATE_TABLE, "another is there");
         }
 
-        let (kind, change) = request.field("change").variant();
         match (kind, there.table()) {
             ("create_table", None) => {
                 let table = self.numbered(change.field("table").table().unwrap());
@@ -161,14 +162,30 @@ fn alter(change: Value<'_>, table: &mut Table) {
     table.columns.push(column);
 }
 
-fn decided(oid: u32, table: Option<&Table>) -> Vec<u8> {
+/// Gives the children the sets that follow all former ones of the tables.
+fn split_shard(request: Value<'_>, existing: &[Value<'_>]) -> Vec<u8> {
+let mut tables: Vec<Table> = existing.iter().map(|it| it.table().unwrap()).collect();
+for table in &mut tables {
+let Distribution::Hash(sharding) = &mut table.distribution else { panic!("{} has no shards", table.name) };
+let split = Split { parent: minicbor::decode(request.field("parent").0).unwrap(), first_set: FIRST_SHARD_SET + sharding.map.next_number(), points: minicbor::decode(request.field("points").0).unwrap() };
+sharding.map = sharding.map.with_splits(vec![split]).unwrap();
+table.version += 1;
+}
+all_decided(&tables.iter().map(|table| (table.oid, Some(table))).collect::<Vec<_>>())
+}
+
+fn decided(oid: u32, table: Option<&Table>) -> Vec<u8> { all_decided(&[(oid, table)]) }
+
+fn all_decided(tables: &[(u32, Option<&Table>)]) -> Vec<u8> {
     let mut answer = Vec::new();
     let mut out = Encoder::new(&mut answer);
-    out.array(3).unwrap().u8(1).unwrap().array(1).unwrap().array(2).unwrap().u32(oid).unwrap();
+    out.array(3).unwrap().u8(1).unwrap().array(tables.len() as u64).unwrap();
+for (oid, table) in tables {
+out.array(2).unwrap().u32(*oid).unwrap();
     match table {
         Some(table) => out.bytes(&table.encode()).unwrap(),
         None => out.null().unwrap(),
-    };
+};}
     out.array(0).unwrap();
     answer
 }

@@ -87,10 +87,11 @@ impl Catalog {
         for table in
             self.snapshot().tables_with(Term::NotLocal).filter(|table| table.is_distributed())
         {
-            for (set, relations) in sizes.range_mut(table.sets()) {
+            for set in table.sets() {
+                let Some(relations) = sizes.get_mut(&set) else { continue };
                 let numbers =
                     table.indexes.iter().map(|it| it.storage_id).chain([table.storage_id]);
-                relations.extend(numbers.map(|number| (number, self.local_bytes_of(*set, number))));
+                relations.extend(numbers.map(|number| (number, self.local_bytes_of(set, number))));
             }
         }
         sizes

@@ -13,7 +13,7 @@ use phantom_exec::{
     VectorSearch,
 };
 use phantom_query::bound::LockStrength;
-use phantom_query::catalog::Table;
+use phantom_query::catalog::{Sets, Table};
 use phantom_runtime::{Mailbox, Runtime, Steps};
 
 use super::demand::Misses;
@@ -187,7 +187,7 @@ impl ShardedStorage {
         };
         let sets = table.sets_of_span(start, end);
         if sets.len() == 1 {
-            return open(sets.start);
+            return open(sets.first());
         }
         self.require(table, sets.clone())?;
         let (mut heads, mut skipped) = (BinaryHeap::with_capacity(sets.len()), 0);
@@ -239,7 +239,7 @@ impl Storage for ShardedStorage {
         let mut by_set: Map<u32, Vec<&Place>> = Map::new();
         for place in places {
             let sets = match place {
-                Place::Key(key) => table.set_of(key)..table.set_of(key) + 1,
+                Place::Key(key) => Sets::one(table.set_of(key)),
                 Place::Span(span) => table.sets_of_span(span.bounds().0, span.bounds().1),
             };
             for set in sets.filter(|set| table.reads_set(*set)) {

@@ -27,6 +27,7 @@ use super::message::{Outcome, Request};
 use super::restart::{self, LoneChange};
 use super::savepoints::{Savepoint, Savepoints};
 use super::session::PgSession;
+use super::steps::SplitCall;
 use super::two_phase;
 
 /// The state of the transaction block.
@@ -64,6 +65,7 @@ pub(super) struct Transaction {
     /// The statement that ends it in place of a commit, and the name in that statement.
     pub two_phase: Option<(TwoPhaseVerb, String)>,
     pub lone_change: Option<LoneChange>,
+    pub split: Option<SplitCall>,
     /// The settings at the start of the transaction; `None` until it changes one.
     settings_before: Option<Box<Settings>>,
     /// The settings last reported to the client, if they may have changed since.
@@ -282,6 +284,14 @@ impl PgSession {
     pub(super) fn refusal(&self, statement: &Prepared) -> Option<Error> {
         if let Some(error) = self.transaction.refusal_of_failed(Some(statement)) {
             return Some(error);
+        }
+        if self.transaction.split.is_some() {
+            // Feeds skip the commit of a split, so it must have no other writes.
+            let message = "no statement can follow the split of a shard in its transaction";
+            return Some(
+                Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message)
+                    .with_hint("End the pipeline after the call."),
+            );
         }
         if matches!(statement.body, Body::Lock(_)) && self.transaction.block == Block::None {
             return Some(outside_block("LOCK TABLE"));

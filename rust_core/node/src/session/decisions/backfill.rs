@@ -59,6 +59,13 @@ impl Filling {
         catalog: &CatalogSnapshot,
         objects: &OwnObjects,
     ) -> (Vec<Fill>, bool) {
+        if matches!(change, SchemaChange::Distribution(call) if call.function.is_split()) {
+            let fills = objects.iter().filter_map(|(oid, object)| {
+                Some(Fill::of_split(catalog.table_by_oid(*oid)?, object.as_ref()?.table()?))
+            });
+            return (fills.flatten().collect(), true);
+        }
+
         let is_move = matches!(change, SchemaChange::Distribution(_));
         let is_online = is_move || change.forbids_transaction_block() && self.is_first_write;
         let tables = || objects.iter().filter_map(|(_, object)| object.as_ref()?.table());

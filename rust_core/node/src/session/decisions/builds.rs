@@ -22,7 +22,10 @@ pub struct BuildWait {
 pub(super) fn new_indexes(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Vec<u32> {
     let mut new = Vec::new();
     for table in objects.iter().filter_map(|(_, object)| object.as_ref()?.table()) {
-        let old = catalog.table_by_oid(table.oid).map_or(&[][..], |old| &old.indexes);
+        let old = catalog
+            .table_by_oid(table.oid)
+            .filter(|old| old.shares_storage_with(table))
+            .map_or(&[][..], |old| &old.indexes);
         let ids =
             table.indexes.iter().filter(|it| it.method.hnsw().is_some()).map(|it| it.storage_id);
         new.extend(ids.filter(|id| old.iter().all(|old| old.storage_id != *id)));

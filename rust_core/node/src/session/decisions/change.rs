@@ -1,11 +1,12 @@
 //! The stages of a schema change, as a state machine. It sends nothing: `schema` runs the steps that it returns.
 //!
 //! ```text
-//! [LockingSchemas -> AwaitingCatalog] -> Deciding -> [LockingTables] -> WritingDescriptors -> [Enforcing] -> Ended
+//! [LockingSchemas -> AwaitingCatalog] -> Deciding -> [LockingTables [-> Rechecking]]
+//!     -> WritingDescriptors -> [Enforcing] -> Ended
 //! Committing -> Committed -> Ended
 //! ```
 //!
-//! The second line is the COMMIT of a transaction that made changes. A change outside a transaction commits
+//! The last line is the COMMIT of a transaction that made changes. A change outside a transaction commits
 //! with its descriptors, and so goes from `WritingDescriptors` to `Committed`.
 
 use phantom_base::sync::Arc;
@@ -14,11 +15,14 @@ use phantom_query::catalog::CatalogSnapshot;
 use phantom_txn::leader::work::RowPut;
 use phantom_wire::pg::Outcome;
 
+use super::colocation::ColocationGuard;
+
 /// The state of a running schema change, or of the commit of a transaction that made some.
 pub struct Change {
     stage: ChangeStage,
     /// Notices to send to the client on success.
     notices: Vec<Error>,
+    pub(super) guard: Option<ColocationGuard>,
 }
 
 enum ChangeStage {
@@ -30,6 +34,8 @@ enum ChangeStage {
     Deciding { catalog: Arc<CatalogSnapshot>, database: u32 },
     /// A job locks its tables, after filling their new storage if they are large.
     LockingTables { descriptors: Vec<RowPut>, then: Enforcement },
+    /// A split holds its locks, and waits for the catalog that their previous holders have left.
+    Rechecking { descriptors: Vec<RowPut>, then: Enforcement },
     /// The descriptors are at the catalog's leader.
     WritingDescriptors { then: Enforcement },
     /// The descriptors are written, so the statement can no longer start again.
@@ -54,6 +60,8 @@ pub(super) struct Enforcement {
 pub(super) enum ChangeStep {
     /// Wait for the newest catalog, and have the control plane decide.
     Decide,
+    /// Wait for the newest catalog, and go on.
+    Recheck,
     WriteDescriptors(Vec<RowPut>),
     /// Write schema keys in shards, by set.
     WriteShardKeys(Map<u32, Vec<RowPut>>),
@@ -68,15 +76,19 @@ pub(super) enum ChangeStep {
 
 impl Change {
     pub(super) fn locking_schemas() -> Self {
-        Self { stage: ChangeStage::LockingSchemas, notices: Vec::new() }
+        Self { stage: ChangeStage::LockingSchemas, notices: Vec::new(), guard: None }
     }
 
     pub(super) fn deciding(catalog: Arc<CatalogSnapshot>, database: u32) -> Self {
-        Self { stage: ChangeStage::Deciding { catalog, database }, notices: Vec::new() }
+        Self {
+            stage: ChangeStage::Deciding { catalog, database },
+            notices: Vec::new(),
+            guard: None,
+        }
     }
 
     pub fn committing() -> Self {
-        Self { stage: ChangeStage::Committing, notices: Vec::new() }
+        Self { stage: ChangeStage::Committing, notices: Vec::new(), guard: None }
     }
 
     /// The catalog and the database for which a decision is awaited.
@@ -107,7 +119,14 @@ impl Change {
                 self.stage = ChangeStage::AwaitingCatalog;
                 ChangeStep::Decide
             }
-            ChangeStage::LockingTables { descriptors, then } => self.write(descriptors, then),
+            ChangeStage::LockingTables { descriptors, then }
+                if matches!(self.guard, Some(ColocationGuard::Splits(..))) =>
+            {
+                self.stage = ChangeStage::Rechecking { descriptors, then };
+                ChangeStep::Recheck
+            }
+            ChangeStage::LockingTables { descriptors, then }
+            | ChangeStage::Rechecking { descriptors, then } => self.write(descriptors, then),
             ChangeStage::WritingDescriptors { then: rest } | ChangeStage::Enforcing { rest } => {
                 self.enforce(rest)
             }
@@ -144,6 +163,10 @@ impl Change {
     pub(super) fn end(&mut self) -> Outcome {
         self.stage = ChangeStage::Ended;
         Outcome::Done { rows: 0, notices: std::mem::take(&mut self.notices) }
+    }
+
+    pub(super) fn is_rechecking(&self) -> bool {
+        matches!(self.stage, ChangeStage::Rechecking { .. })
     }
 
     pub fn is_enforcing(&self) -> bool {

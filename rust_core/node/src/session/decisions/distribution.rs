@@ -5,6 +5,7 @@ use phantom_query::catalog::CatalogSnapshot;
 use phantom_replication::features::SHARDS;
 use phantom_replication::require_features;
 use phantom_sql::schema::{CallContext, SchemaChange};
+use phantom_types::Addition;
 
 use super::backfill::Filling;
 use crate::session::TxnServices;
@@ -17,7 +18,7 @@ impl Session {
     /// # Errors
     /// For bad arguments, and while some member's release does not support shards.
     pub(super) fn resolve_call(
-        &self,
+        &mut self,
         services: &TxnServices<'_>,
         catalogs: &SessionCatalogs,
         change: &SchemaChange,
@@ -25,7 +26,8 @@ impl Session {
     ) -> Result<Option<SchemaChange>> {
         let SchemaChange::Distribution(call) = change else { return Ok(None) };
         // The control plane allocates shard groups before any descriptor is written.
-        require_features(SHARDS, services.leaders.common_features())
+        let of_splits = if call.function.is_split() { Addition::Level(1).bit() } else { 0 };
+        require_features(SHARDS | of_splits, services.leaders.common_features())
             .map_err(|refused| refused.to_client_error())?;
         let cluster = catalogs.of_cluster(self);
         let filling = Filling::of(&catalogs.applied, services, self);
@@ -39,6 +41,9 @@ impl Session {
             cluster: &cluster,
             moves_online: &|tables| filling.moves_online(change, tables),
         })?;
+        if let Some(split) = &resolved.split {
+            self.pg.note_split(split.tenant_shard())?;
+        }
         Ok(Some(SchemaChange::Distribution(Box::new(resolved))))
     }
 }

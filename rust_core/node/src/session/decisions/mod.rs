@@ -6,6 +6,7 @@
 //! calls   functions that the control plane runs
 //! change  the stages of a schema change
 //! lookups catalog look-ups of delegated statements
+//! colocation  tables that join a colocation during its split
 //! cursors changes that open cursors forbid
 //! replication  replication connections, and the positions of slots
 //! ```
@@ -14,6 +15,7 @@ mod backfill;
 pub(super) mod builds;
 mod calls;
 pub mod change;
+mod colocation;
 mod cursors;
 mod distribution;
 pub(super) mod homes;

@@ -1,7 +1,7 @@
 //! The catalog rows that a schema change writes: descriptors, names and schema keys. The schema keys ensure
 //! that the objects still have the versions that the change was decided for.
 
-use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_base::{Error, Map, Result, Set, mutant, sqlstate};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::{
@@ -74,13 +74,20 @@ pub fn puts(
 /// The schema keys that changed tables get or lose in shards, by set. The key beside a table's descriptor guards
 /// them all, so nothing is compared.
 pub fn shard_puts(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Map<u32, Vec<RowPut>> {
-    let shards =
-        |table: Option<&Table>| table.filter(|it| it.is_distributed()).map_or(0..0, Table::sets);
+    let shards = |table: Option<&Table>| {
+        table.filter(|it| it.is_distributed()).map_or_else(|| (0..0).into(), Table::sets)
+    };
     let mut puts: Map<u32, Vec<RowPut>> = Map::new();
     for (oid, object) in objects {
         let old = shards(catalog.table_by_oid(*oid).map(|table| &**table));
         let new = shards(object.as_ref().and_then(Object::table));
-        for set in old.chain(new.clone()).collect::<Set<u32>>() {
+        for set in old.clone().chain(new.clone()).collect::<Set<u32>>() {
+            if mutant!("split_keeps_versions_in_other_shards")
+                && old.contains(&set)
+                && new.contains(&set)
+            {
+                continue;
+            }
             let value = object.as_ref().filter(|_| new.contains(&set)).map(schema_value);
             puts.entry(set).or_default().push(put(
                 RelationId::schema(set),
@@ -190,6 +197,11 @@ fn schema_put(object: &Object) -> RowPut {
     put(relation, number_key(object.oid()), Some(value.clone()), Expected::Row(Some(value)))
 }
 
+/// The lock that keeps an object unchanged until the transaction ends.
+pub fn shared_lock(object: &Object) -> RowPut {
+    RowPut { value: None, expected: Expected::Held(schema_value(object)), ..schema_put(object) }
+}
+
 /// Locks for the schemas that gain an object, and for the types and routines that objects start to use, with their schemas.
 /// They keep those from being dropped until the transaction ends.
 ///
@@ -229,10 +241,11 @@ fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> 
 
     // A row that the change writes needs no separate lock.
     let is_written = |oid: &u32| objects.iter().any(|(written, _)| written == oid);
-    let held = held.into_iter().filter(|oid| !is_written(oid)).filter_map(|oid| {
-        let RowPut { relation, key, value, .. } = schema_put(&catalog.object_by_oid(oid)?);
-        Some(RowPut { relation, key, value: None, expected: Expected::Held(value?) })
-    });
+    let held = held
+        .into_iter()
+        .filter(|oid| !is_written(oid))
+        .filter_map(|oid| catalog.object_by_oid(oid))
+        .map(|object| shared_lock(&object));
     Ok(held.collect())
 }
 

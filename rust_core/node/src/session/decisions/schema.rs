@@ -43,6 +43,7 @@ use super::super::{SessionId, Sessions, TxnServices};
 use super::Decision;
 use super::backfill::{Filling, changed_tables};
 use super::change::{Change, ChangeStep, Enforcement};
+use super::colocation::ColocationGuard;
 use super::cursors::check_unused;
 use super::rows::{emptied, locking_puts, puts, shard_puts, table_locking};
 use super::validation::Validation;
@@ -159,11 +160,30 @@ impl Sessions {
         }
     }
 
+    /// Continues a split that has waited for the newest catalog, unless it was cancelled.
+    pub(in crate::session) fn resume_split(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+    ) {
+        let change = self.live.running(id).and_then(|running| running.procedure.change());
+        if change.is_some_and(Change::is_rechecking) {
+            self.part_ended(services, id, Outcome::Done { rows: 0, notices: Vec::new() });
+        }
+    }
+
     fn run_change_step(&mut self, services: &mut TxnServices<'_>, id: SessionId, step: ChangeStep) {
         let session = &mut self.live[id];
         match step {
             ChangeStep::Decide => self.wait_for_catalog(id, Awaited::Decision),
-            ChangeStep::WriteDescriptors(puts) => {
+            ChangeStep::Recheck => self.wait_for_catalog(id, Awaited::Recheck),
+            ChangeStep::WriteDescriptors(mut puts) => {
+                let guard =
+                    session.running.as_mut().and_then(|it| it.procedure.change_mut()?.guard.take());
+                match guard.map_or(Ok(None), |guard| guard.check(&self.catalogs.of(session))) {
+                    Ok(lock) => puts.extend(lock),
+                    Err(error) => return self.fail_running(services, id, error),
+                }
                 self.send_work(services, id, self.catalog.group(), Work::WriteRows(puts));
             }
             ChangeStep::WriteShardKeys(puts) => {
@@ -237,6 +257,7 @@ impl Session {
         let features = services.leaders.common_features();
         check_features(running.statement.as_deref(), &catalog, &objects, features)?;
         change.add_notices(&notices);
+        change.guard = ColocationGuard::of(&catalog, &objects);
         if !steps.is_empty()
             && !self.pg.replace_steps(with_bound_steps(running.statement.as_deref(), steps))
         {

@@ -26,11 +26,11 @@ pub fn set_of_keys(planned: &Planned, parameters: &[Datum], eval: &EvalContext) 
     if let [table] = planned.tables.as_slice()
         && table.sets().len() == 1
     {
-        return Some(table.sets().start);
+        return Some(table.sets().first());
     }
     let (mut first, mut is_only) = (None, true);
     for_sets_of_keys(planned, parameters, eval, |set| is_only &= *first.get_or_insert(set) == set)?;
-    let set = first.or_else(|| Some(planned.tables.first()?.sets().start))?;
+    let set = first.or_else(|| Some(planned.tables.first()?.sets().first()))?;
     let is_here = |table: &Arc<Table>| table.is_distributed() && table.sets().contains(&set);
     (is_only && planned.tables.iter().all(is_here)).then_some(set)
 }

@@ -259,6 +259,12 @@ impl Table {
     /// Errors from `Hnsw::check_column` and `Kind::class`.
     pub fn check_methods(&self) -> Result<(), Error> {
         self.indexes.iter().try_for_each(|index| index.classes(self).map(drop))?;
+        if self.is_split() && !self.may_split() {
+            return Err(Error::unsupported(format!(
+                "a search index on \"{}\", which has split shards,",
+                self.name
+            )));
+        }
         self.check_hnsw()
     }
 }

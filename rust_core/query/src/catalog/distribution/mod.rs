@@ -1,7 +1,7 @@
 //! How a table is spread over shards, and which shard holds a key.
 //!
-//! A shard is a set of its own: shard `i` of a table lies in set `first_set + i`, and set `n` is Raft group
-//! `n + 1`. The 16 high bits of a hash choose the shard. Routing is a pure function of the key:
+//! A shard is a set of its own: set `n` is Raft group `n + 1`. The 16 high bits of a hash choose the shard
+//! (`shard_map`). Routing is a pure function of the key:
 //!
 //! ```text
 //! row with a primary key                     the hash of the distribution column inside the key
@@ -16,6 +16,8 @@
 //!
 //! A table in a *home* has one shard and no distribution column. Its keys are those of a local table.
 
+mod sets;
+mod shard_map;
 #[cfg(test)]
 mod tests;
 
@@ -28,6 +30,8 @@ use phantom_base::sync::Arc;
 use phantom_types::codec::key;
 use phantom_types::{Datum, TypeId};
 
+pub use self::sets::Sets;
+pub use self::shard_map::{Shard, ShardMap, Split};
 use super::descriptor::{counted, skip};
 use super::{CatalogSnapshot, ForeignKey, Index, Table, Term};
 use crate::equality::same_keys;
@@ -36,10 +40,15 @@ use crate::equality::same_keys;
 pub const FIRST_SHARD_SET: u32 = 2;
 /// The most shards of one table.
 pub const SHARD_COUNT_MAX: u32 = 256;
+/// The id of a shard is its table's OID times this, plus its number.
+pub const SHARD_ID_FACTOR: i64 = 1_000;
+/// The sets at which a run of shards may begin.
+const SHARD_SETS: Range<u32> = FIRST_SHARD_SET..u32::MAX - SHARD_COUNT_MAX;
 
 const REFERENCE: u8 = 1;
 const HASH: u8 = 2;
 const HOME: u8 = 3;
+const SPLIT_HASH: u8 = 4;
 
 /// Where the rows of a table are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,10 +67,8 @@ pub enum Distribution {
 pub struct Sharding {
     /// The number of the distribution column; 0 in a home.
     pub column: u16,
-    /// The set of shard 0.
-    pub first_set: u32,
-    /// The number of shards, from 1 to `SHARD_COUNT_MAX`.
-    pub count: u32,
+    /// The shards, of which there are 1 to `SHARD_COUNT_MAX`.
+    pub map: ShardMap,
     /// In the relation of an index, which has no columns: how its keys are routed.
     entries: Option<EntryRoute>,
     /// In the descriptor of one relation of a running query: the only sets that it reads, sorted.
@@ -82,18 +89,18 @@ enum EntryRoute {
 impl Sharding {
     /// `count` shards from `first_set` on, by the column of this number.
     pub fn new(column: u16, first_set: u32, count: u32) -> Self {
-        Self { column, first_set, count, entries: None, narrowed: None }
+        Self { column, map: ShardMap::even(first_set, count), entries: None, narrowed: None }
     }
 
-    /// The sets of all shards.
-    pub fn sets(&self) -> Range<u32> {
-        self.first_set..self.first_set + self.count
+    /// The hash bits of a value of the distribution column.
+    pub fn bits_of_value(value: &Datum) -> u16 {
+        high_bits(key::hash(value))
     }
 
     /// The set that holds rows with this value in the distribution column. The value must have the column's
     /// type, or one with the same keys (any integer for an integer).
     pub fn set_of_value(&self, value: &Datum) -> u32 {
-        self.set_of_bits(high_bits(key::hash(value)))
+        self.map.set_of_bits(Self::bits_of_value(value))
     }
 
     /// The set that holds rows with this text in the distribution column.
@@ -101,18 +108,8 @@ impl Sharding {
         self.set_of_value(&Datum::text(text))
     }
 
-    /// The hash bits that a shard holds, as a range within `0..65_536`.
-    pub fn bits_of_shard(&self, shard: u32) -> Range<u32> {
-        let first = |shard: u32| (shard << 16).div_ceil(self.count);
-        first(shard)..first(shard + 1)
-    }
-
-    fn set_of_bits(&self, bits: u16) -> u32 {
-        self.first_set + ((u32::from(bits) * self.count) >> 16)
-    }
-
     fn set_of_bytes(&self, bytes: &[u8]) -> u32 {
-        self.set_of_bits(high_bits(key::hash_encoded(bytes)))
+        self.map.set_of_bits(high_bits(key::hash_encoded(bytes)))
     }
 }
 
@@ -143,16 +140,22 @@ impl Distribution {
         Self::Hash(Sharding { entries: Some(route), ..sharding.clone() })
     }
 
-    /// Writes null, [1] for a reference table, [2, column, first set, count], or [3, set] for a home.
+    /// Writes null, [1] for a reference table, [2, column, first set, count], [3, set] for a home, or
+    /// [4, column, first set, count, splits].
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Result<(), EncodeError<W::Error>> {
         match self {
             Self::Local => out.null(),
             Self::Reference => out.array(1)?.u8(REFERENCE),
-            Self::Hash(Sharding { column: 0, first_set, .. }) => {
-                out.array(2)?.u8(HOME)?.u32(*first_set)
+            Self::Hash(Sharding { column: 0, map, .. }) => {
+                out.array(2)?.u8(HOME)?.u32(map.sets().first())
             }
-            Self::Hash(Sharding { column, first_set, count, .. }) => {
-                out.array(4)?.u8(HASH)?.u16(*column)?.u32(*first_set)?.u32(*count)
+            Self::Hash(Sharding { column, map, .. }) => {
+                let sets = map.initial_sets();
+                if map.is_split() {
+                    out.encode((SPLIT_HASH, column, sets.start, sets.len(), map.split_fields()))
+                } else {
+                    out.encode((HASH, column, sets.start, sets.len()))
+                }
             }
         }
         .map(drop)
@@ -167,14 +170,25 @@ impl Distribution {
                 let set = read_home(input)?;
                 skip(input, fields, 2).map(|()| Self::home(set))
             }
-            HASH => {
+            tag @ (HASH | SPLIT_HASH) => {
                 let (column, first_set, count) = (input.u16()?, input.u32()?, input.u32()?);
-                skip(input, fields, 4)?;
+                let splits: Vec<(u32, u32, Vec<u32>)> =
+                    if tag == SPLIT_HASH { input.decode()? } else { Vec::new() };
+                let splits = splits.into_iter().map(|(parent, first_set, points)| Split {
+                    parent,
+                    first_set,
+                    points,
+                });
+                skip(input, fields, if tag == SPLIT_HASH { 5 } else { 4 })?;
+
                 let is_valid = table.column(column).is_some()
                     && (table.primary_key.is_empty() || table.primary_key.contains(&column))
                     && (1..=SHARD_COUNT_MAX).contains(&count)
-                    && (FIRST_SHARD_SET..u32::MAX - SHARD_COUNT_MAX).contains(&first_set);
-                let sharding = is_valid.then(|| Sharding::new(column, first_set, count));
+                    && SHARD_SETS.contains(&first_set);
+                let even = is_valid.then(|| Sharding::new(column, first_set, count));
+                let sharding = even.and_then(|it| {
+                    Some(Sharding { map: it.map.with_splits(splits.collect())?, ..it })
+                });
                 sharding.map(Self::Hash).ok_or_else(|| DecodeError::message("invalid sharding"))
             }
             other => Err(DecodeError::message(format!("unknown distribution {other}"))),
@@ -188,6 +202,16 @@ impl CatalogSnapshot {
         self.find(Term::HasHome).filter_map(|oid| {
             let of_schema = self.namespace_by_oid(oid).and_then(|it| it.home);
             Some((oid, of_schema.or_else(|| self.database_by_oid(oid)?.home)?))
+        })
+    }
+
+    /// The tables whose shards split together with those of this table, which may be among them.
+    pub fn splitting_with<'a>(&'a self, table: &'a Table) -> impl Iterator<Item = &'a Arc<Table>> {
+        let hashed_type = |of: &Table| of.hashing().map(|it| of.column_type(it.column));
+        self.tables_with(Term::NotLocal).filter(move |other| {
+            other.may_split()
+                && other.shard_map() == table.shard_map()
+                && hashed_type(other) == hashed_type(table)
         })
     }
 
@@ -210,7 +234,34 @@ impl Index {
 impl Table {
     /// Whether another version of the table keeps its rows in the same place.
     pub fn shares_storage_with(&self, other: &Self) -> bool {
-        self.storage_id == other.storage_id && self.sets() == other.sets()
+        self.storage_id == other.storage_id
+            && self.colocation == other.colocation
+            && self.shard_map() == other.shard_map()
+    }
+
+    /// The map of its shards, if it is distributed.
+    pub fn shard_map(&self) -> Option<&ShardMap> {
+        self.sharding().map(|it| &it.map)
+    }
+
+    /// Whether one of its shards was split.
+    pub fn is_split(&self) -> bool {
+        self.shard_map().is_some_and(ShardMap::is_split)
+    }
+
+    /// Whether its shards can be split. The keys of a search index depend on their count.
+    pub fn may_split(&self) -> bool {
+        self.hashing().is_some() && self.search_mapping.is_none()
+    }
+
+    /// The number of its shard in one of its sets.
+    pub fn shard_number(&self, set: u32) -> u32 {
+        self.shard_map().and_then(|map| map.shard_in(set)).map_or(0, |shard| shard.number)
+    }
+
+    /// The id that Citus's views give its shard of this number.
+    pub fn shard_id(&self, number: u32) -> i64 {
+        i64::from(self.oid) * SHARD_ID_FACTOR + i64::from(number)
     }
 
     /// Its shards, if it is distributed.
@@ -228,7 +279,7 @@ impl Table {
 
     /// The set that holds the whole table, if it is in a home.
     pub fn home(&self) -> Option<u32> {
-        self.sharding().filter(|it| it.column == 0).map(|it| it.first_set)
+        self.sharding().filter(|it| it.column == 0).map(|it| it.map.initial_sets().start)
     }
 
     /// Whether it is local or in a home, so that none of the rules for shards and reference tables apply.
@@ -258,7 +309,7 @@ impl Table {
         }
         self.hashing().zip(parent.hashing()).is_some_and(|(own, other)| {
             let mut pairs = key.columns.iter().zip(&key.parent_columns);
-            own.sets() == other.sets()
+            own.map == other.map
                 && same_keys(self.column_type(own.column), parent.column_type(other.column))
                 && pairs.any(|pair| pair == (&own.column, &other.column))
         })
@@ -278,8 +329,9 @@ impl Table {
     }
 
     /// The sets that hold its rows.
-    pub fn sets(&self) -> Range<u32> {
-        self.sharding().map_or(self.colocation..self.colocation + 1, Sharding::sets)
+    #[inline]
+    pub fn sets(&self) -> Sets {
+        self.shard_map().map_or_else(|| Sets::one(self.colocation), ShardMap::sets)
     }
 
     /// Whether a query reads this set of it: all of `sets`, unless the descriptor is `narrowed`.
@@ -307,13 +359,15 @@ impl Table {
 
     /// The set that holds a key. Bytes that are no key of it get some set of the table.
     pub fn set_of(&self, key: &[u8]) -> u32 {
-        let Some(sharding) = self.hashing() else { return self.sets().start };
+        let Some(sharding) = self.hashing() else { return self.sets().first() };
         let is_hidden = match &sharding.entries {
             None => self.primary_key.is_empty(),
             Some(route) => *route == EntryRoute::HiddenId,
         };
         if is_hidden {
-            return sharding.set_of_bits(key.last_chunk().map_or(0, |it| u16::from_be_bytes(*it)));
+            return sharding
+                .map
+                .set_of_bits(key.last_chunk().map_or(0, |it| u16::from_be_bytes(*it)));
         }
         let column = self.routing_column(sharding, key);
         sharding.set_of_bytes(column.and_then(|column| key.get(column)).unwrap_or(key))
@@ -321,7 +375,7 @@ impl Table {
 
     /// The sets that may hold keys from `start`, included, to `end`, not included: one if all of those keys
     /// have the same distribution value, else all.
-    pub fn sets_of_span(&self, start: Option<&[u8]>, end: Option<&[u8]>) -> Range<u32> {
+    pub fn sets_of_span(&self, start: Option<&[u8]>, end: Option<&[u8]>) -> Sets {
         let only = || {
             let (sharding, start, end) = (self.hashing()?, start?, end?);
             let hashed = match &sharding.entries {
@@ -331,7 +385,7 @@ impl Table {
             let is_within = ends_within(start.get(..hashed.end)?, end);
             is_within.then_some(sharding.set_of_bytes(start.get(hashed)?))
         };
-        only().map_or_else(|| self.sets(), |set| set..set + 1)
+        only().map_or_else(|| self.sets(), Sets::one)
     }
 
     /// Whether assigning a column may give a row another key.
@@ -379,8 +433,7 @@ impl Table {
 
 /// Reads the set of a home.
 pub(super) fn read_home(input: &mut Decoder<'_>) -> Result<u32, DecodeError> {
-    let set =
-        Some(input.u32()?).filter(|it| (FIRST_SHARD_SET..u32::MAX - SHARD_COUNT_MAX).contains(it));
+    let set = Some(input.u32()?).filter(|it| SHARD_SETS.contains(it));
     set.ok_or_else(|| DecodeError::message("invalid home"))
 }
 

@@ -20,7 +20,7 @@ fn encoded<'a>(values: impl IntoIterator<Item = &'a Datum>) -> Vec<u8> {
     key::lookup(values).unwrap()
 }
 
-fn sets_under(table: &Table, prefix: &[u8]) -> Range<u32> {
+fn sets_under(table: &Table, prefix: &[u8]) -> Sets {
     table.sets_of_span(Some(prefix), key::after_prefix(prefix).as_deref())
 }
 
@@ -47,10 +47,15 @@ fn the_hash_never_changes() {
 fn shards_divide_the_hash_bits_without_gaps() {
     for count in [1, 3, 32, 255, 256] {
         let sharding = Sharding::new(1, 2, count);
-        let bits =
-            (0..count).flat_map(|shard| sharding.bits_of_shard(shard).map(move |it| (shard, it)));
+        let bits = sharding
+            .map
+            .shards()
+            .into_iter()
+            .flat_map(|shard| shard.bits().map(move |it| (shard.number, it)));
         assert!(bits.clone().map(|(_, bits)| bits).eq(0..65_536));
-        assert!(bits.clone().all(|(shard, bits)| sharding.set_of_bits(bits as u16) == 2 + shard));
+        assert!(
+            bits.clone().all(|(shard, bits)| sharding.map.set_of_bits(bits as u16) == 2 + shard)
+        );
     }
 }
 
@@ -116,7 +121,7 @@ fn any_bytes_get_a_set_of_the_table() {
         for byte in 0..=255 {
             for key in [&[][..], &[byte], &[0, byte], &[1, 0, byte, byte]] {
                 assert!(table.sets().contains(&table.set_of(key)));
-                assert!(!table.sets_of_span(Some(key), Some(&[byte])).is_empty());
+                assert!(table.sets_of_span(Some(key), Some(&[byte])).next().is_some());
             }
         }
     }
@@ -139,5 +144,57 @@ fn a_sharding_that_cannot_route_is_refused() {
     for (column, first_set, count) in [(3, 2, 4), (4, 2, 4), (2, 1, 4), (2, 2, 0), (2, 2, 257)] {
         let distribution = Distribution::Hash(Sharding::new(column, first_set, count));
         assert!(Table::decode(&Table { distribution, ..flights() }.encode()).is_err());
+    }
+}
+
+fn split(parent: u32, first_set: u32, points: &[u32]) -> Split {
+    Split { parent, first_set, points: points.to_vec() }
+}
+
+#[test]
+fn splits_divide_only_their_parents_and_are_stored() {
+    let map = ShardMap::even(10, 2)
+        .with_splits(vec![split(10, 20, &[5, 6]), split(22, 3, &[32_767])])
+        .unwrap();
+    let shards: Vec<_> = map.shards().iter().map(|it| (it.number, it.set, it.bits())).collect();
+    assert_eq!(
+        shards,
+        [
+            (2, 20, 0..5),
+            (3, 21, 5..6),
+            (5, 3, 6..32_767),
+            (6, 4, 32_767..32_768),
+            (1, 11, 32_768..65_536)
+        ]
+    );
+    for (_, set, mut bits) in shards {
+        assert!(bits.all(|it| map.set_of_bits(it as u16) == set));
+    }
+    assert_eq!(map.sets().collect::<Vec<_>>(), [3, 4, 11, 20, 21]);
+    assert_eq!(map.next_number(), 7);
+
+    let table = Table {
+        distribution: Distribution::Hash(Sharding { map, ..Sharding::new(2, 10, 2) }),
+        ..flights()
+    };
+    assert_eq!(Table::decode(&table.encode()).unwrap(), table);
+}
+
+#[test]
+fn a_split_needs_inner_points_and_sets_that_its_table_never_had() {
+    let map = ShardMap::even(10, 2).with_splits(vec![split(10, 20, &[1_000])]).unwrap();
+    assert!(map.with_splits(vec![split(20, 8, &[1])]).is_some());
+    for wrong in [
+        split(20, 9, &[1]),
+        split(20, 11, &[1]),
+        split(20, 1, &[1]),
+        split(10, 30, &[1]),
+        split(20, 30, &[]),
+        split(20, 30, &[0]),
+        split(20, 30, &[1_000]),
+        split(20, 30, &[2, 1]),
+        split(20, 30, &(1..255).collect::<Vec<_>>()),
+    ] {
+        assert_eq!(map.with_splits(vec![wrong.clone()]), None, "{wrong:?}");
     }
 }

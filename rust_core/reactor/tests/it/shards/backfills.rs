@@ -15,7 +15,7 @@ use crate::statements::resets::{connected, small_steps};
 const SEED: u64 = 0;
 const ROWS: i64 = 24;
 const BUILD: &str = "CREATE INDEX CONCURRENTLY accounts_v ON accounts (v)";
-const POLICIES: [Crash; 4] =
+pub const POLICIES: [Crash; 4] =
     [Crash::LoseAll, Crash::KeepAll, Crash::PrefixOfOps, Crash::AnySubset(50)];
 
 fn open() -> Bank {
@@ -35,7 +35,7 @@ fn with_balance(bank: &mut Bank, node: usize, (low, high): (i64, i64)) -> Vec<i6
 }
 
 /// Runs a statement while a node's disk may stop. Returns whether the client saw it succeed.
-fn run_and_restart(bank: &mut Bank, text: &str, victim: usize, policy: Crash) -> bool {
+pub fn run_and_restart(bank: &mut Bank, text: &str, victim: usize, policy: Crash) -> bool {
     let mut client = connected(&mut bank.cluster, GATEWAY);
     client.query(text);
     let is_done = bank.cluster.calm_until("the statement ends", |cluster| {
@@ -106,7 +106,7 @@ fn a_crash_at_any_change_of_a_disk_during_a_build_loses_and_doubles_no_entry() {
 }
 
 /// Starts a build beside a transaction that has run `write`. Returns both once the build waits for its lock.
-fn build_beside(bank: &mut Bank, build: &str, write: &str) -> (Client, Client) {
+pub fn build_beside(bank: &mut Bank, build: &str, write: &str) -> (Client, Client) {
     let writer = bank.session(1, &format!("BEGIN; {write}"));
     let mut builder = connected(&mut bank.cluster, GATEWAY);
     builder.query(build);

@@ -8,6 +8,7 @@
 //! decisions     commits whose locks are released before they are resolved
 //! idle          the visits of idle shards that a turn or a status call may cost
 //! references    pinned statements that read a reference table
+//! splits        shards that are split beside writers, older snapshots and faults
 //! transactions  the coordinator and the deadlock detector of these tests
 //! ```
 
@@ -21,6 +22,7 @@ mod idle;
 mod read_sets;
 mod references;
 mod replica_reads;
+pub mod splits;
 pub mod transactions;
 
 use std::ops::Range;

@@ -17,6 +17,7 @@ use super::judges::Judges;
 use super::workload::{Workload, prepare};
 use crate::cluster::{Cluster, Plan};
 use crate::shards;
+use crate::shards::splits::{SPARE_SHARDS, Splitter};
 
 const NODES: u32 = 3;
 const SEEDS: u64 = 100;
@@ -53,15 +54,17 @@ struct Run {
     stall: u64,
     /// Draws the lookups that miss the cache, in a third of the runs.
     misses: Option<SeededRandom>,
+splitter: Option<Splitter>,
 }
 
 impl Run {
-    fn new(seed: u64, shards: u32, session_threads: u8) -> Self {
+    fn new(seed: u64, shards: u32, session_threads: u8, splitter: Option<Splitter>) -> Self {
         let mut cluster =
             Cluster::formed(Plan { seed, session_threads, ..Plan::of(NODES as usize) });
-        cluster.shards = shards;
+cluster.shards = shards;
+cluster.spare_shards = if splitter.is_some() { SPARE_SHARDS } else { 0 };
         cluster.has_detours = seed % 5 == 4;
-        if seed % 7 == 6 {
+        if seed % 7 == 6 && splitter.is_none() {
             // As during an upgrade from a release without them.
             cluster.features &= !(TABLE_QUEUES | DECISIONS | NUMBERED_PARTS);
         }
@@ -96,7 +99,7 @@ impl Run {
             stop,
             slow_workers,
             slow_coordinator,
-            stall,
+stall, splitter,
             misses: (seed % 3 == 2).then(|| SeededRandom::new(seed)),
         }
     }
@@ -116,6 +119,7 @@ impl Run {
         self.strike_statements(n);
         self.trouble.tick(&mut self.cluster);
         self.workload.step(&mut self.cluster, &mut self.judges, true);
+if let Some(splitter) = &mut self.splitter { splitter.step(&mut self.cluster); }
     }
 
     /// Injects the disturbances that are specific to statements, such as departing leaders and busy
@@ -124,7 +128,7 @@ impl Run {
         let cluster = &mut self.cluster;
         if sometimes(&mut cluster.random, self.leave) && cluster.nodes[n].up.is_some() {
             let mut groups = vec![GroupId::ROWS, GroupId::SYSTEM];
-            groups.extend(shards::sets(cluster.shards).map(shards::group_of));
+            groups.extend(shards::sets(cluster.shards + cluster.spare_shards).map(shards::group_of));
             let group = groups[cluster.random.below(groups.len() as u64) as usize];
             let token = cluster.token();
             // The target is any node, a specific other node, or the node itself.
@@ -205,9 +209,17 @@ pub fn run(seed: u64, session_threads: u8) -> (u64, Counts) {
 
 /// The same with tables that are distributed over this many shards.
 pub fn run_with(seed: u64, shards: u32, session_threads: u8) -> (u64, Counts) {
-    let mut run = Run::new(seed, shards, session_threads);
+play(Run::new(seed, shards, session_threads, None))
+}
+
+/// The same while shards are split. Some tables are in a home.
+pub fn run_with_splits(seed: u64) -> Counts {
+play(Run::new(seed, 2, 2 * u8::from(seed % 4 == 3), Some(Splitter::default()))).1
+}
+
+fn play(mut run: Run) -> (u64, Counts) {
     // A transaction across shards takes several times as many messages.
-    let ticks = (600 + run.cluster.random.below(900)) * if shards > 0 { 4 } else { 1 };
+    let ticks = (600 + run.cluster.random.below(900)) * if run.cluster.shards > 0 { 4 } else { 1 };
     (0..ticks).for_each(|_| run.tick());
     run.heal();
     let by_lease: u64 =

@@ -2,7 +2,7 @@
 
 use pg_query::protobuf::SelectStmt;
 use phantom_base::Result;
-use phantom_types::{NO_TYPMOD, TypeId};
+use phantom_types::NO_TYPMOD;
 
 use crate::bind::query::citus_calls::{self, arguments_by_position, distribution_call};
 use crate::bind::{Binder, Bound, BoundStatement};
@@ -22,7 +22,7 @@ pub(in crate::bind) fn distribution_statement(
     let arguments = citus_calls::call_arguments(binder, call, parameters, &given)?;
     let change = DistributionChange::new(function, arguments);
     let body = Body::Schema(SchemaChange::Distribution(Box::new(change)));
-    let (name, ty) = (name.to_owned(), TypeId::VOID);
+    let (name, ty) = (name.to_owned(), function.result_type());
     let column = ResultColumn { name, table: 0, attnum: 0, ty, typmod: NO_TYPMOD, domain: None };
     Ok(Some((Bound::Other(Box::new(body)), vec![column])))
 }

@@ -354,7 +354,7 @@ fn check_attachable(child: &Table, parent: &Table) -> Result<()> {
     let shards = |it: &Table| {
         (
             it.is_reference(),
-            it.hashing().map(|of| (of.sets(), it.column(of.column).map(|it| it.name.clone()))),
+            it.hashing().map(|of| (of.map.clone(), it.column(of.column).map(|it| it.name.clone()))),
         )
     };
     let message = match () {

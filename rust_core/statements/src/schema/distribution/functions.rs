@@ -2,6 +2,11 @@
 
 use phantom_types::TypeId;
 
+/// `text[]`
+const TEXTS: TypeId = TypeId(1009);
+/// `integer[]`
+const INTEGERS: TypeId = TypeId(1007);
+
 /// A function of Citus that changes a distribution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DistributionFunction {
@@ -15,6 +20,10 @@ pub enum DistributionFunction {
     Undistribute,
     /// `alter_distributed_table`
     Alter,
+    /// `citus_split_shard_by_split_points`
+    SplitShard,
+    /// `isolate_tenant_to_new_shard`
+    IsolateTenant,
     /// `citus_schema_distribute`
     DistributeSchema,
     /// `citus_schema_undistribute`
@@ -36,6 +45,8 @@ impl DistributionFunction {
             Self::Reference,
             Self::Undistribute,
             Self::Alter,
+            Self::SplitShard,
+            Self::IsolateTenant,
             Self::DistributeSchema,
             Self::UndistributeSchema,
             Self::AddLocal,
@@ -53,6 +64,8 @@ impl DistributionFunction {
             Self::Reference => "create_reference_table()",
             Self::Undistribute => "undistribute_table()",
             Self::Alter => "alter_distributed_table()",
+            Self::SplitShard => "citus_split_shard_by_split_points()",
+            Self::IsolateTenant => "isolate_tenant_to_new_shard()",
             Self::DistributeSchema => "citus_schema_distribute()",
             Self::UndistributeSchema => "citus_schema_undistribute()",
             Self::AddLocal => "citus_add_local_table_to_metadata()",
@@ -66,12 +79,19 @@ impl DistributionFunction {
         const TABLE: (&str, TypeId) = ("table_name", TypeId::REGCLASS);
         const COLUMN: (&str, TypeId) = ("distribution_column", TypeId::TEXT);
         const COLOCATE: (&str, TypeId) = ("colocate_with", TypeId::TEXT);
+        const MODE: (&str, TypeId) = ("shard_transfer_mode", TypeId::TEXT);
         const COUNT: (&str, TypeId) = ("shard_count", TypeId::INT4);
         match self {
             Self::Distribute | Self::DistributeConcurrently => {
                 &[TABLE, COLUMN, ("distribution_type", TypeId::TEXT), COLOCATE, COUNT]
             }
             Self::Reference => &[TABLE],
+            Self::SplitShard => {
+                &[("shard_id", TypeId::INT8), ("split_points", TEXTS), ("node_ids", INTEGERS), MODE]
+            }
+            Self::IsolateTenant => {
+                &[TABLE, ("tenant_id", TypeId::TEXT), ("cascade_option", TypeId::TEXT), MODE]
+            }
             Self::DistributeSchema | Self::UndistributeSchema => {
                 &[("schemaname", TypeId::REGNAMESPACE)]
             }
@@ -93,6 +113,20 @@ impl DistributionFunction {
 
     /// How many leading parameters have no default.
     pub fn required(self) -> usize {
-        if matches!(self, Self::Distribute | Self::DistributeConcurrently) { 2 } else { 1 }
+        if matches!(self, Self::Distribute | Self::DistributeConcurrently) || self.is_split() {
+            2
+        } else {
+            1
+        }
+    }
+
+    /// Whether it splits a shard.
+    pub fn is_split(self) -> bool {
+        matches!(self, Self::SplitShard | Self::IsolateTenant)
+    }
+
+    /// The type of its result.
+    pub fn result_type(self) -> TypeId {
+        if self == Self::IsolateTenant { TypeId::INT8 } else { TypeId::VOID }
     }
 }

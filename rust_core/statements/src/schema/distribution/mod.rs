@@ -12,6 +12,7 @@
 mod functions;
 mod request;
 mod schemas;
+mod split;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
@@ -27,6 +28,7 @@ use serde::Serialize;
 pub use self::functions::DistributionFunction;
 pub use self::request::with_home;
 use self::request::{Colocation, NO_COLUMN, ShardRequest, column_type};
+pub use self::split::SplitPlan;
 use super::message::Bytes;
 use super::{Step, TableName};
 
@@ -39,6 +41,8 @@ pub struct DistributionChange {
     pub arguments: Vec<Expr>,
     /// The call's effect, once it is resolved.
     plan: Option<Plan>,
+    /// The same for a call that splits a shard.
+    pub split: Option<SplitPlan>,
 }
 
 /// The context in which a call is resolved.
@@ -107,7 +111,7 @@ type Changed = (Vec<(Arc<Table>, u16)>, Target);
 impl DistributionChange {
     /// A call whose arguments are not evaluated yet.
     pub fn new(function: DistributionFunction, arguments: Vec<Expr>) -> Self {
-        Self { function, arguments, plan: None }
+        Self { function, arguments, plan: None, split: None }
     }
 
     /// The call with the tables that it changes and its steps.
@@ -142,6 +146,9 @@ impl DistributionChange {
             }
             DistributionFunction::Undistribute => call.undistribute(call.table(first)?)?,
             DistributionFunction::Alter => call.alter(call.table(first)?)?,
+            DistributionFunction::SplitShard | DistributionFunction::IsolateTenant => {
+                return Ok(Self { split: Some(split::plan(&call)?), ..self.clone() });
+            }
             DistributionFunction::AddLocal => {
                 refuse_distributed(&*call.table(first)?)?;
                 (Vec::new(), Target::Local)
@@ -195,8 +202,11 @@ impl DistributionChange {
     }
 
     pub(super) fn names(&self) -> Vec<TableName> {
-        let Some(plan) = &self.plan else { return Vec::new() };
-        let tables = plan.tables.iter().map(|(table, _)| table).chain(&plan.children);
+        let moved = self
+            .plan
+            .iter()
+            .flat_map(|plan| plan.tables.iter().map(|(table, _)| table).chain(&plan.children));
+        let tables = moved.chain(self.split.iter().flat_map(|split| &split.tables));
         tables.map(|table| (table.schema.clone(), table.name.clone())).collect()
     }
 
@@ -227,7 +237,10 @@ impl Target {
 
     fn request(self, context: CallContext<'_>) -> Option<ShardRequest> {
         let Self::Hash { count, ty, colocation } = self else { return None };
-        Some(ShardRequest::new(count, ty, colocation, context.shard_copies, context.cluster))
+        Some(
+            ShardRequest::new(count, ty, colocation, context.shard_copies, context.cluster)
+                .with_splits(context.catalog),
+        )
     }
 
     /// Local and reference tables have their rows in the same place.
@@ -348,14 +361,17 @@ impl Call<'_> {
         }
         let column = self.given("distribution_column").map(|it| distribution_column(&table, it));
         let column = column.transpose()?.unwrap_or(old.column);
-        let mut target = self.shards(&table, column, old.count)?;
+        let mut target = self.shards(&table, column, old.map.count())?;
         if let Target::Hash { count, ty, colocation } = &mut target {
-            let may_stay = (*count, *ty) == (old.count, column_type(&table, old));
+            // An explicit count gives a split table even shards again.
+            let is_evened = table.is_split() && self.given("shard_count").is_some();
+            let may_stay =
+                !is_evened && (*count, *ty) == (old.map.count(), column_type(&table, old));
             if may_stay && self.given("colocate_with").is_none() {
-                *colocation = Colocation::At(old.first_set);
+                *colocation = Colocation::of(&table);
             }
             if (*colocation, *count, column)
-                == (Colocation::At(old.first_set), old.count, old.column)
+                == (Colocation::of(&table), old.map.count(), old.column)
             {
                 let message = format!("this call changes nothing about table \"{}\"", table.name);
                 return Err(invalid(message)
@@ -371,7 +387,7 @@ impl Call<'_> {
             ));
         }
         let colocated = self.context.catalog.tables().filter_map(|other| {
-            let sharding = other.sharding().filter(|it| it.sets() == old.sets())?;
+            let sharding = other.sharding().filter(|it| it.map == old.map)?;
             let is_alike = column_type(other, sharding) == column_type(&table, old);
             is_alike.then(|| (Arc::clone(other), sharding.column))
         });
@@ -410,7 +426,13 @@ impl Call<'_> {
         let default_count = if ty == NO_COLUMN { 1 } else { default_count };
         let with = self.given("colocate_with");
         let colocation = match with.and_then(Datum::as_str).unwrap_or("default") {
-            word if word.eq_ignore_ascii_case("default") => Colocation::Default,
+            word if word.eq_ignore_ascii_case("default") => {
+                if count.is_some() {
+                    Colocation::Default
+                } else {
+                    Colocation::DefaultOrSplit
+                }
+            }
             word if word.eq_ignore_ascii_case("none") => Colocation::Alone,
             _ => {
                 let other = self.table(self.required("colocate_with")?)?;
@@ -440,16 +462,15 @@ impl Call<'_> {
                 "The distribution columns have the types {own} and {theirs}."
             )));
         }
-        if let Some(count) = count.filter(|count| *count != sharding.count) {
+        if let Some(count) = count.filter(|count| *count != sharding.map.count()) {
             return Err(invalid(message)
-                .with_detail(format!("\"{theirs}\" has {} shards, not {count}.", sharding.count))
+                .with_detail(format!(
+                    "\"{theirs}\" has {} shards, not {count}.",
+                    sharding.map.count()
+                ))
                 .with_hint("Leave shard_count out."));
         }
-        Ok(Target::Hash {
-            count: sharding.count,
-            ty,
-            colocation: Colocation::At(sharding.first_set),
-        })
+        Ok(Target::Hash { count: sharding.map.count(), ty, colocation: Colocation::of(other) })
     }
 }
 

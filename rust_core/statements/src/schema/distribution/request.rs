@@ -15,6 +15,9 @@ pub(super) const NO_COLUMN: TypeId = TypeId(0);
 pub(super) enum Colocation {
     /// With other tables of the same shard count and column type.
     Default,
+    /// The same, where the count is the session's default. Shards that were split from that count qualify too.
+    #[serde(rename = "default")]
+    DefaultOrSplit,
     /// With no other table.
     #[serde(rename = "none")]
     Alone,
@@ -23,7 +26,19 @@ pub(super) enum Colocation {
     /// In the shards that begin at this set.
     #[serde(untagged)]
     At(u32),
+    /// In the split shards of the table with this OID.
+    #[serde(skip, untagged)]
+    Beside(u32),
 }
+
+impl Colocation {
+    /// The shards of a distributed table.
+    pub fn of(table: &Table) -> Self {
+        if table.is_split() { Self::Beside(table.oid) } else { Self::At(table.sets().first()) }
+    }
+}
+
+type SplitFields = Vec<(u32, u32, Vec<u32>)>;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(super) struct ShardRequest {
@@ -34,6 +49,10 @@ pub(super) struct ShardRequest {
     /// The set of each schema and database with a home.
     homes: Vec<u32>,
     copies: u32,
+    /// The splits of the shards that `colocate_with` names.
+    splits: SplitFields,
+    /// The split colocations that a default may choose.
+    joinable: Set<ColocationMessage>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -41,6 +60,7 @@ struct ColocationMessage {
     first_set: u32,
     count: u32,
     type_oid: u32,
+    splits: SplitFields,
 }
 
 impl ShardRequest {
@@ -52,17 +72,57 @@ impl ShardRequest {
         copies: u32,
         cluster: &CatalogSnapshot,
     ) -> Self {
-        let in_use = cluster.tables_with(Term::NotLocal).filter_map(|table| {
-            let sharding = table.sharding()?;
-            Some(ColocationMessage {
-                first_set: sharding.first_set,
-                count: sharding.count,
-                type_oid: column_type(table, sharding).0,
-            })
-        });
         let homes = cluster.homes().map(|(_, set)| set).collect();
-        Self { count, type_oid: ty.0, colocate_with, in_use: in_use.collect(), homes, copies }
+        let in_use = colocations(cluster).collect();
+        Self {
+            count,
+            type_oid: ty.0,
+            colocate_with,
+            in_use,
+            homes,
+            copies,
+            splits: Vec::new(),
+            joinable: Set::new(),
+        }
     }
+
+    /// Adds the split shards that the request may mean. A split concerns only one database, whose catalog this is.
+    pub fn with_splits(self, catalog: &CatalogSnapshot) -> Self {
+        match self.colocate_with {
+            Colocation::DefaultOrSplit => Self {
+                joinable: colocations(catalog).filter(|it| !it.splits.is_empty()).collect(),
+                ..self
+            },
+            Colocation::Beside(oid) => {
+                let other = catalog
+                    .table_by_oid(oid)
+                    .and_then(|table| colocation_of(table))
+                    .expect("the call has found a distributed table");
+                Self {
+                    count: other.count,
+                    colocate_with: Colocation::At(other.first_set),
+                    splits: other.splits,
+                    ..self
+                }
+            }
+            _ => self,
+        }
+    }
+}
+
+fn colocations(catalog: &CatalogSnapshot) -> impl Iterator<Item = ColocationMessage> {
+    catalog.tables_with(Term::NotLocal).filter_map(|table| colocation_of(table))
+}
+
+fn colocation_of(table: &Table) -> Option<ColocationMessage> {
+    let sharding = table.sharding()?;
+    let sets = sharding.map.initial_sets();
+    Some(ColocationMessage {
+        first_set: sets.start,
+        count: sets.end - sets.start,
+        type_oid: column_type(table, sharding).0,
+        splits: sharding.map.split_fields(),
+    })
 }
 
 /// Wraps the encoded creation of a schema or a database, so that the new object gets a home.

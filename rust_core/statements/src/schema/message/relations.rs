@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::Bytes;
 use super::actions::ActionMessage;
-use crate::schema::distribution::DistributionMessage;
+use crate::schema::distribution::{DistributionMessage, SplitPlan};
 use crate::schema::{
     Action, AlterSequence, AlterTable, CreateIndex, CreateSequence, CreateTable, CreateView, Drop,
     Kind, NewIndex, NewIndexKey, OwnSequence, TableName, Truncate, object_name,
@@ -20,6 +20,7 @@ pub(super) enum RelationMessage<'a> {
     CreateTable { table: Bytes, sequences: Vec<SequenceMessage>, indexes: Vec<IndexMessage<'a>>, if_not_exists: bool },
     AlterTable { names: Vec<&'a str>, actions: Vec<ActionMessage<'a>>, if_exists: bool, is_only: bool },
     Truncate { names: Vec<&'a str>, cascades: bool, sequences: Vec<Bytes>, restarts: bool, is_replicated: bool },
+    SplitShard(SplitPlan),
     Distribute(DistributionMessage),
     CreateView { view: Bytes, replaces: bool, becomes_temporary: bool, if_not_exists: bool },
     CreateSequence { schema: &'a str, name: &'a str, options: Bytes, if_not_exists: bool },

@@ -63,7 +63,10 @@ pub fn encode_request(
         SchemaChange::CreateTable(it) => Relation(RelationMessage::create_table(it, catalog)),
         SchemaChange::AlterTable(it) => Relation(RelationMessage::alter_table(it, catalog)),
         SchemaChange::Truncate(it) => Relation(RelationMessage::truncate(it, catalog)),
-        SchemaChange::Distribution(it) => Relation(RelationMessage::Distribute(it.message())),
+        SchemaChange::Distribution(it) => Relation(it.split.clone().map_or_else(
+            || RelationMessage::Distribute(it.message()),
+            RelationMessage::SplitShard,
+        )),
         SchemaChange::CreateView(it) => Relation(RelationMessage::create_view(it)),
         SchemaChange::CreateSequence(it) => Relation(RelationMessage::create_sequence(it)),
         SchemaChange::AlterSequence(it) => Relation(RelationMessage::alter_sequence(it)),

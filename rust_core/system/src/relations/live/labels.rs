@@ -20,11 +20,12 @@ fn labels(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, String)> {
                     .then(|| (&**table, Label::Reference.to_string()));
             };
             let firsts = by_count
-                .entry(sharding.count)
-                .or_insert_with(|| colocations(catalog, sharding.count));
-            let colocation = 1 + firsts.iter().position(|first| first.sets() == table.sets())?;
+                .entry(sharding.map.count())
+                .or_insert_with(|| colocations(catalog, sharding.map.count()));
+            let colocation =
+                1 + firsts.iter().position(|first| first.shard_map() == table.shard_map())?;
             let (count, column) = (
-                u16::try_from(sharding.count).ok()?,
+                u16::try_from(sharding.map.count()).ok()?,
                 table.column(sharding.column).map_or("", |it| &it.name),
             );
             Some((&**table, Label::Hash { count, colocation, column }.to_string()))

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::catalog::system::relation;
 use phantom_query::catalog::system::rows::Rows;
-use phantom_query::catalog::{CatalogSnapshot, Distribution, Table, Term};
+use phantom_query::catalog::{CatalogSnapshot, Distribution, SHARD_COUNT_MAX, Table, Term};
 use phantom_sql::schema::labels::is_at_home;
 use phantom_sql::statement::cluster_calls::{PREPARED_XACTS, SUBSCRIPTION_VIEWS};
 use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, format, quoted, size_pretty};
@@ -23,8 +23,7 @@ pub fn is_live(oid: u32) -> bool {
     LIVE.contains(&oid) || oid == PREPARED_XACTS || SUBSCRIPTION_VIEWS.contains(&oid)
 }
 
-/// Composite ids are a number times this, plus a part: a table's OID and a shard's index, a shard's
-/// id and a node, or a first set and a shard count.
+/// Composite ids are a number times this, plus a part: a shard's id and a node, or a first set and a shard count.
 const ID_FACTOR: i64 = 1_000;
 
 /// A member of the cluster.
@@ -68,11 +67,11 @@ struct Shard<'a> {
 
 impl Shard<'_> {
     fn index(&self) -> u32 {
-        self.set - self.table.sets().start
+        self.table.shard_number(self.set)
     }
 
     fn id(&self) -> i64 {
-        i64::from(self.table.oid) * ID_FACTOR + i64::from(self.index())
+        self.table.shard_id(self.index())
     }
 }
 
@@ -94,7 +93,12 @@ fn kind(catalog: &CatalogSnapshot, table: &Table) -> &'static str {
 /// Equal for tables in the same sets. Concurrent calls may start ranges of different lengths at one set.
 fn colocation_id(table: &Table) -> i64 {
     let sets = table.sets();
-    i64::from(sets.start) * ID_FACTOR + i64::from(sets.end - sets.start)
+    let count = sets.len() as u32;
+    let (set, part) = match table.shard_map().and_then(|map| map.splits().last()) {
+        Some(split) => (split.first_set, SHARD_COUNT_MAX + count),
+        None => (sets.first(), count),
+    };
+    i64::from(set) * ID_FACTOR + i64::from(part)
 }
 
 fn column_name(table: &Table) -> Option<&str> {
@@ -109,7 +113,7 @@ fn column_name(table: &Table) -> Option<&str> {
 pub fn shard_id(table: &Table, value: &Datum, eval: &EvalContext) -> Result<Option<i64>> {
     let set = match &table.distribution {
         Distribution::Reference => table.colocation,
-        Distribution::Hash(sharding) if table.home().is_some() => sharding.first_set,
+        Distribution::Hash(_) if table.home().is_some() => table.sets().first(),
         Distribution::Hash(sharding) if !value.is_null() => {
             let ty = table.column(sharding.column).expect("a descriptor has the column").ty;
             let mut text = String::new();
@@ -155,7 +159,10 @@ pub(crate) fn pg_dist_shard(catalog: &CatalogSnapshot, rows: &mut Rows) -> Resul
     shards(catalog).try_for_each(|shard| {
         // Citus shows hashes as signed numbers of 32 bits.
         let hash = |bits: u32| (i64::from(bits) << 16) + i64::from(i32::MIN);
-        let bits = shard.table.hashing().map(|sharding| sharding.bits_of_shard(shard.index()));
+        let bits = shard
+            .table
+            .hashing()
+            .and_then(|sharding| Some(sharding.map.shard_in(shard.set)?.bits()));
         let min = bits.as_ref().map(|bits| hash(bits.start).to_string());
         let max = bits.as_ref().map(|bits| (hash(bits.end) - 1).to_string());
         rows.add(&[

@@ -1,13 +1,13 @@
 //! Detects statements that fail, or would give a wrong answer, only because their snapshot is old.
 //! They get `40001`, so that the client retries the transaction.
 //!
-//! - TRUNCATE and rewrites give a table new storage, in which an older snapshot would find no rows.
+//! - TRUNCATE, rewrites and splits give a table new storage, in which an older snapshot would find no rows.
 //! - Statements are bound to the newest catalog, in which a name may lead to other tables, partitions or columns.
 //! - A constraint is checked against the newest rows. A violation that a concurrent commit has caused is a
 //!   serialization failure if the transaction has seen a state in which the write was valid.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, Result, Set, sqlstate};
+use phantom_base::{Error, GroupId, Result, Set, mutant, sqlstate};
 use phantom_exec::concurrent_update;
 use phantom_lsm::Cached;
 use phantom_mvcc::key::RelationId;
@@ -82,6 +82,8 @@ fn change_since(
         |name: &str| table.attnum(name).is_some_and(|now| then.attnum(name) != Some(now));
     Ok(if then.storage_id != table.storage_id {
         Some("was truncated or rewritten")
+    } else if !then.shares_storage_with(table) && !mutant!("old_snapshot_reads_split_shards") {
+        Some("had a shard split")
     } else if sources(&then) != sources(table) {
         Some("was replaced")
     } else if then.columns.iter().any(|column| !column.is_dropped && is_replaced(&column.name)) {

@@ -213,7 +213,7 @@ impl Backfill {
 
     fn bind(&self, fill: usize, flows: &mut Flows<'_, '_>) -> bool {
         let (fill, catalog) = (self.fills[fill].clone(), Arc::clone(&self.catalog));
-        let is_needed = fill.moves_rows() && fill.source.has_formulas();
+        let is_needed = fill.moves_rows() && !fill.indexes.is_empty() && fill.source.has_formulas();
         if is_needed {
             work(flows, move || {
                 let formulas = contain("binder", || index_formulas(&catalog, &fill.source));
@@ -227,7 +227,7 @@ impl Backfill {
     fn stamp(&mut self, flows: &mut Flows<'_, '_>) -> bool {
         (self.window.0, self.rows) = (self.window.1, 0);
         let sets =
-            self.fills.iter().flat_map(|fill| fill.source.sets().map(move |set| (set, fill)));
+            self.fills.iter().flat_map(|fill| fill.source.read_sets().map(move |set| (set, fill)));
         for (set, fill) in sets.collect::<Map<_, _>>() {
             let relation = RelationId { set, number: fill.source.storage_id };
             let range = (relation.prefix().to_vec(), relation.end().to_vec());

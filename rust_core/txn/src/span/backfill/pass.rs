@@ -89,7 +89,7 @@ impl Pass {
         (from, to): (Option<Timestamp>, Timestamp),
         part_bytes: usize,
     ) -> Self {
-        let bytes = (PAGES * part_bytes / table.sets().len()).clamp(1, part_bytes) as u32;
+        let bytes = (PAGES * part_bytes / table.read_sets().count()).clamp(1, part_bytes) as u32;
         let source = |set| {
             let relation = RelationId { set, number: table.storage_id };
             let range = (relation.prefix().to_vec(), relation.end().to_vec());
@@ -97,7 +97,7 @@ impl Pass {
                 ChangeRead { range, from, to, resume: Timestamp::MIN, with_before: true, bytes };
             (group_of_set(set), Source { next: Some(read), ops: Vec::new(), open: None })
         };
-        let (sources, table) = (table.sets().map(source).collect(), Arc::clone(table));
+        let (sources, table) = (table.read_sets().map(source).collect(), Arc::clone(table));
         Self { kind, table, sources, to, part_bytes, rows: 0 }
     }
 

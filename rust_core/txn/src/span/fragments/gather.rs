@@ -583,7 +583,7 @@ impl Gather {
 }
 
 fn lost_rows(table: &Table, task: &Task, why: &str) -> Error {
-    let shards = task.sets.iter().map(|set| (set - table.sets().start).to_string());
+    let shards = task.sets.iter().map(|set| table.shard_number(*set).to_string());
     let noun = if task.sets.len() == 1 { "shard" } else { "shards" };
     let message = format!(
         "node {} was lost while it sent the rows of {noun} {} of table \"{}\"",

@@ -17,9 +17,9 @@
 
 use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
-use phantom_base::Set;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
+use phantom_base::{Map, Set};
 use phantom_query::bound::{
     AnalysisMode, Command, Expr, ExprKind, Query, Rows, codec, extreme_aggregates,
     listing_aggregates,
@@ -169,7 +169,7 @@ fn sets_of(table: &Table, values: &[(Expr, bool)], scope: &Scope<'_>) -> Option<
         sets.extend(values.map(|value| sharding.set_of_value(value)));
     }
     if sets.is_empty() {
-        sets.insert(sharding.first_set);
+        sets.insert(table.sets().first());
     }
     Some(sets)
 }
@@ -260,8 +260,10 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
     let out = &mut Encoder::new(&mut bytes);
     let write = || -> Written {
         out.array(8)?.bytes(&planned.encoded)?.array(rows.len() as u64)?;
-        for (table, rows) in planned.tables.iter().zip(rows) {
-            write_table(table, *rows, out)?;
+        let mut colocations = Map::new();
+        for (at, (table, rows)) in planned.tables.iter().zip(rows).enumerate() {
+            let colocation = *colocations.entry(table.shard_map()).or_insert(at);
+            write_table(table, *rows, colocation, out)?;
             out.encode(searches(table, &called, &equalities))?;
         }
         for oids in [equalities, comparisons, volatile, listing, extremes, distances] {
@@ -273,11 +275,11 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
     bytes
 }
 
-/// Writes all fields of a table but its searches.
-fn write_table(table: &Table, rows: u64, out: &mut Out<'_>) -> Written {
+/// Writes all fields of a table but its searches. `colocation` is equal for tables with equal shards.
+fn write_table(table: &Table, rows: u64, colocation: usize, out: &mut Out<'_>) -> Written {
     out.array(10)?.str(&table.name)?.u64(rows)?;
     match table.sharding() {
-        Some(sharding) => out.array(2)?.u32(sharding.first_set)?.u32(sharding.count)?,
+        Some(sharding) => out.encode((colocation, sharding.map.count()))?,
         None => out.null()?,
     };
     let first = table.primary_key.first().copied();

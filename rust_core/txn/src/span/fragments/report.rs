@@ -70,7 +70,7 @@ fn pruned(tables: &[(u16, &Table)]) -> String {
     let describe = |(_, table): &(u16, &Table)| {
         let (sets, name) = (table.sets(), &table.name);
         let read: Vec<String> =
-            table.read_sets().map(|set| (set - sets.start).to_string()).collect();
+            table.read_sets().map(|set| table.shard_number(set).to_string()).collect();
         let listed = match read.as_slice() {
             [shard] => format!(" (shard {shard} is read)"),
             shards if shards.len() <= LISTED_MAX => {

@@ -22,6 +22,7 @@ use super::activity::Activity;
 use super::message::{Outcome, Request};
 use super::session::PgSession;
 use super::transaction::Block;
+pub(super) use call::SplitCall;
 pub(super) use on_commit::OnCommitActions;
 
 /// The remaining steps of a schema change.
@@ -35,7 +36,7 @@ pub(super) struct Steps {
     /// The activity to resume after the last step.
     of: Activity,
     notices: Vec<Error>,
-    /// Whether the change is a call of a function, whose result is one void value.
+    /// Whether the change is a call of a function, whose result is one value.
     is_call: bool,
     /// See `SchemaChange::reads_newest_rows`.
     reads_newest: bool,
@@ -302,7 +303,7 @@ impl PgSession {
     fn next_step(&mut self, mut steps: Box<Steps>, rows: u64) -> Option<(Activity, Outcome)> {
         let Some(request) = steps.begin_next(&mut self.settings) else {
             if steps.is_call {
-                self.return_void(&steps.of);
+                self.return_call_row(&steps.of);
             }
             return Some((steps.of, Outcome::Done { rows, notices: steps.notices }));
         };
