@@ -5,10 +5,11 @@ import pytest
 from kit.cluster import running_cluster, session, wait_until
 from kit.damage import verify
 from kit.databases import fresh_database
-from kit.gauges import metric
 from kit.splits import SPLIT, halve, halving
 from kit.waiting import blocked, result
 
+from phantomdb.client.admin import Admin
+from phantomdb.feed import Source
 from phantomdb.tools.processes import COMMAND
 
 SHOP = """
@@ -205,19 +206,18 @@ def test_bad_calls_change_nothing(db):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("rows", [1_000, 100_000])
-def test_splitting_one_of_32_shards_logs_under_5_percent_of_the_table(tmp_path, rows):
+def test_splitting_one_of_32_shards_copies_under_5_percent_of_the_rows(tmp_path, rows):
     with running_cluster(tmp_path, nodes=1) as cluster, session(cluster.nodes[0]) as db:
         db.execute("CREATE TABLE t (k int PRIMARY KEY, v text)")
         db.execute("SELECT create_distributed_table('t', 'k')")
-        filling = f"""
-            INSERT INTO t SELECT g % {rows}, string_agg(md5(g::text), '')
-            FROM generate_series(1, 200000) g GROUP BY 1"""
-        logged = []
-        for statement in filling, halving(db, "t"):
-            before = metric(cluster.nodes[0], LOGGED)
-            db.execute(statement)
-            logged.append(metric(cluster.nodes[0], LOGGED) - before)
-        assert 0.01 < logged[1] / logged[0] < 0.05
+        db.execute(f"INSERT INTO t SELECT g, md5(g::text) FROM generate_series(1, {rows}) g")
+        split = halving(db, "t")
+        with Source(Admin(cluster.nodes[0].admin)) as source:
+            before = source.now()
+            db.execute(split)
+            # A copied row has the timestamp of the split.
+            stamps = [it.ts for it in source.window(["t"], None).changes()]
+        assert 0.01 < sum(it > before for it in stamps) / rows < 0.05
         assert result(db, "SELECT count(*) FROM t") == [(rows,)]
 
 

@@ -263,6 +263,8 @@ pub mod sqlstate {
     /// `PH010`, specific to PhantomDB: a transaction with this idempotency key has already
     /// committed.
     pub const ALREADY_COMMITTED: SqlState = SqlState(*b"PH010");
+    /// `P0001`
+    pub const RAISE_EXCEPTION: SqlState = SqlState(*b"P0001");
     /// `XX000`
     pub const INTERNAL_ERROR: SqlState = SqlState(*b"XX000");
     /// `XX001`

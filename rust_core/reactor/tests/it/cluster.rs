@@ -85,8 +85,8 @@ pub struct Cluster {
     pub limits: Limits,
     /// How many shard groups a node adds when it starts.
     pub shards: u32,
-/// The number of further shard groups, for the children of splits.
-pub spare_shards: u32,
+    /// The number of further shard groups, for the children of splits.
+    pub spare_shards: u32,
     /// The feature bits that the nodes announce to each other.
     pub features: u64,
     /// Whether queries fence on demand, and prefer their gateway's replica to the leader.
@@ -170,7 +170,8 @@ impl Cluster {
             hosts: (0..plan.nodes).map(host).collect(),
             net,
             limits: Limits::default(),
-            shards: 0, spare_shards: 0,
+            shards: 0,
+            spare_shards: 0,
             features: FEATURES,
             spreads_reads: true,
             lazy_ns: [0, 2, 10, 40][draws.below(4) as usize] * MS / (1 + draws.below(2)),

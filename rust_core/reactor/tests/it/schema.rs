@@ -6,7 +6,9 @@ use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, sqlstate};
 use phantom_node::control::encode_unanswered;
-use phantom_query::catalog::{Column, Distribution, FIRST_SHARD_SET, Index, IndexKey, Split, Table};
+use phantom_query::catalog::{
+    Column, Distribution, FIRST_SHARD_SET, Index, IndexKey, Split, Table,
+};
 
 use crate::shards::distribution;
 
@@ -33,9 +35,11 @@ impl Changes {
     pub fn decide(&mut self, body: &[u8]) -> Vec<u8> {
         let request = Value(body);
         let existing = request.field("existing").elements();
-let (kind, change) = request.field("change").variant();
-if kind == "split_shard" { return split_shard(change.field("split"), &existing); }
-let (there, others) = existing.split_first().expect("a change names something");
+        let (kind, change) = request.field("change").variant();
+        if kind == "split_shard" {
+            return split_shard(change.field("split"), &existing);
+        }
+        let (there, others) = existing.split_first().expect("a change names something");
         if others.iter().any(|other| other.bytes().is_some()) {
             return refused(sqlstate::DUPLICATE_TABLE, "another is there");
         }
@@ -164,28 +168,37 @@ fn alter(change: Value<'_>, table: &mut Table) {
 
 /// Gives the children the sets that follow all former ones of the tables.
 fn split_shard(request: Value<'_>, existing: &[Value<'_>]) -> Vec<u8> {
-let mut tables: Vec<Table> = existing.iter().map(|it| it.table().unwrap()).collect();
-for table in &mut tables {
-let Distribution::Hash(sharding) = &mut table.distribution else { panic!("{} has no shards", table.name) };
-let split = Split { parent: minicbor::decode(request.field("parent").0).unwrap(), first_set: FIRST_SHARD_SET + sharding.map.next_number(), points: minicbor::decode(request.field("points").0).unwrap() };
-sharding.map = sharding.map.with_splits(vec![split]).unwrap();
-table.version += 1;
-}
-all_decided(&tables.iter().map(|table| (table.oid, Some(table))).collect::<Vec<_>>())
+    let mut tables: Vec<Table> = existing.iter().map(|it| it.table().unwrap()).collect();
+    for table in &mut tables {
+        let Distribution::Hash(sharding) = &mut table.distribution else {
+            panic!("{} has no shards", table.name)
+        };
+        let split = Split {
+            parent: minicbor::decode(request.field("parent").0).unwrap(),
+            first_set: FIRST_SHARD_SET + sharding.map.next_number(),
+            points: minicbor::decode(request.field("points").0).unwrap(),
+        };
+        sharding.map = sharding.map.with_splits(vec![split]).unwrap();
+        table.version += 1;
+    }
+    all_decided(&tables.iter().map(|table| (table.oid, Some(table))).collect::<Vec<_>>())
 }
 
-fn decided(oid: u32, table: Option<&Table>) -> Vec<u8> { all_decided(&[(oid, table)]) }
+fn decided(oid: u32, table: Option<&Table>) -> Vec<u8> {
+    all_decided(&[(oid, table)])
+}
 
 fn all_decided(tables: &[(u32, Option<&Table>)]) -> Vec<u8> {
     let mut answer = Vec::new();
     let mut out = Encoder::new(&mut answer);
     out.array(3).unwrap().u8(1).unwrap().array(tables.len() as u64).unwrap();
-for (oid, table) in tables {
-out.array(2).unwrap().u32(*oid).unwrap();
-    match table {
-        Some(table) => out.bytes(&table.encode()).unwrap(),
-        None => out.null().unwrap(),
-};}
+    for (oid, table) in tables {
+        out.array(2).unwrap().u32(*oid).unwrap();
+        match table {
+            Some(table) => out.bytes(&table.encode()).unwrap(),
+            None => out.null().unwrap(),
+        };
+    }
     out.array(0).unwrap();
     answer
 }

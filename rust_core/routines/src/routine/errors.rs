@@ -1,9 +1,9 @@
 //! RAISE, the matching of handlers, and the items of GET STACKED DIAGNOSTICS.
 
+pub(super) use phantom_base::sqlstate::RAISE_EXCEPTION;
 use phantom_base::{Error, Result, Severity, SqlState, sqlstate};
 use phantom_statements::routine::program::Raise;
 
-pub(super) const RAISE_EXCEPTION: SqlState = SqlState(*b"P0001");
 pub(super) const NO_DATA_FOUND: SqlState = SqlState(*b"P0002");
 pub(super) const TOO_MANY_ROWS: SqlState = SqlState(*b"P0003");
 pub(super) const ASSERT_FAILURE: SqlState = SqlState(*b"P0004");

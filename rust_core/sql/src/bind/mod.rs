@@ -373,7 +373,10 @@ impl<'a> Binder<'a> {
                 return Ok(self.outermost(write));
             }
             Node::MergeStmt(merge) => return dml::merge::merge_statement(self, merge),
-            Node::CallStmt(call) => return self.call_statement(call),
+            Node::CallStmt(call) => {
+                return ddl::citus::procedure_statement(self, call)?
+                    .map_or_else(|| self.call_statement(call), Ok);
+            }
             Node::DoStmt(block) => return Self::do_statement(block),
             Node::DeclareCursorStmt(declare) => return cursor::declare_cursor(self, declare),
             Node::PrepareStmt(prepare) => Body::Utility(cursor::prepare_statement(self, prepare)?),

@@ -32,9 +32,7 @@ use foreign_keys::NewForeignKey;
 
 pub use alter::{Action, AlterTable, HintTarget, NewType, PolicyAction};
 pub use delegated::{Delegated, Password, Reindex, Scope, SessionNames};
-pub use distribution::{
-    CallContext, DistributionChange, DistributionFunction, SplitPlan, with_home,
-};
+pub use distribution::{CallContext, DistributionChange, DistributionFunction, with_home};
 pub use domain::{AlterDomain, DomainAction};
 pub use extension::{CITUS_SCHEMA, EXTENSIONS, Extension, PLPGSQL};
 pub use namespace::NamespaceChange;

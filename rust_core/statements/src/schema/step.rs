@@ -25,6 +25,8 @@ pub struct Step {
     pub owner: Option<String>,
     /// Whether it is maintenance that commits by itself, unless its statement is part of a larger transaction.
     pub commits: bool,
+    /// Whether it runs as if the client had sent it, without exemptions.
+    pub is_ordinary: bool,
     /// Set if its statement goes on without it when its table is missing.
     pub skip: Option<Skip>,
 }
@@ -64,6 +66,7 @@ impl Step {
             is_copy: false,
             owner: None,
             commits: false,
+            is_ordinary: false,
             skip: None,
         }
     }
@@ -72,6 +75,7 @@ impl Step {
     pub fn exemptions(&self, is_maintenance: bool) -> Option<Exemptions> {
         let kind = match self.owner {
             Some(_) => StepKind::Refresh,
+            None if self.is_ordinary => return None,
             None if self.is_copy => StepKind::Copy,
             None if is_maintenance || self.commits => StepKind::Maintenance,
             None => return None,

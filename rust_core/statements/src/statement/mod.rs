@@ -729,6 +729,9 @@ impl Prepared {
             {
                 format!("SELECT {rows}")
             }
+            Body::Schema(SchemaChange::Distribution(call)) if call.function.is_procedure() => {
+                "CALL".into()
+            }
             Body::Schema(SchemaChange::Distribution(_)) if self.columns.is_empty() => {
                 "SECURITY LABEL".into()
             }

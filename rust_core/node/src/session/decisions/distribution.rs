@@ -41,9 +41,7 @@ impl Session {
             cluster: &cluster,
             moves_online: &|tables| filling.moves_online(change, tables),
         })?;
-        if let Some(split) = &resolved.split {
-            self.pg.note_split(split.tenant_shard())?;
-        }
+        self.pg.note_call(&resolved)?;
         Ok(Some(SchemaChange::Distribution(Box::new(resolved))))
     }
 }

@@ -125,7 +125,11 @@ impl Sessions {
         if change.new_schema(&catalog).is_some() {
             session.pg.use_temporary();
         }
-        running.procedure = Procedure::SchemaChange(Box::new(Change::deciding(catalog, database)));
+        let mut deciding = Change::deciding(catalog, database);
+        if let SchemaChange::Distribution(call) = change {
+            deciding.add_notices(&call.notices);
+        }
+        running.procedure = Procedure::SchemaChange(Box::new(deciding));
         let body = super::homes::request(body, session, &self.catalogs);
         self.ask(id, "schema", body);
     }
@@ -282,10 +286,7 @@ impl Session {
 
         // Check the new tables, and build the catalog rows.
         let role = role_of(&catalog, self.pg.settings().role());
-        for table in objects.iter().filter_map(|(_, object)| object.as_ref()?.table()) {
-            table.check_methods()?;
-            catalog.check_prefixes(table, role, catalog.database().oid)?;
-        }
+        check_tables(&catalog, &objects, role)?;
         let known = emptied(&catalog, objects.iter().map(|(oid, _)| oid).filter(|_| empties));
         let locking = table_locking(&catalog, &objects, features);
         let tables = changed_tables(&catalog, &objects);
@@ -368,6 +369,15 @@ impl Session {
     pub(in crate::session) fn committed_change(&mut self) -> Option<&mut Change> {
         self.running.as_mut()?.procedure.change_mut().filter(|change| change.is_committed())
     }
+}
+
+/// Checks the index methods and the key prefixes of changed tables.
+fn check_tables(catalog: &CatalogSnapshot, objects: &OwnObjects, role: u32) -> Result<()> {
+    for table in objects.iter().filter_map(|(_, object)| object.as_ref()?.table()) {
+        table.check_methods()?;
+        catalog.check_prefixes(table, role, catalog.database().oid)?;
+    }
+    Ok(())
 }
 
 /// Refuses a change that needs more than the `features` of all members.

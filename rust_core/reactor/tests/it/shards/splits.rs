@@ -62,7 +62,10 @@ fn open() -> Bank {
     cluster.spare_shards = 3;
     let mut bank = Bank::on(cluster);
     let rows: Vec<_> = MORE.map(|id| format!("({id}, {id})")).collect();
-    bank.session(GATEWAY, &format!("{}; INSERT INTO accounts VALUES {}", bank.add(0, 1), rows.join(", ")));
+    bank.session(
+        GATEWAY,
+        &format!("{}; INSERT INTO accounts VALUES {}", bank.add(0, 1), rows.join(", ")),
+    );
     bank.session(GATEWAY, "CREATE UNIQUE INDEX accounts_v ON accounts (v)");
     bank.cluster.steps(3_000);
     bank
@@ -72,7 +75,10 @@ fn open() -> Bank {
 fn assert_whole(bank: &mut Bank, lowest: [i64; 2]) {
     let expected: Vec<i64> = lowest.into_iter().chain(MORE).collect();
     for node in 0..3 {
-        assert_eq!(balances(&bank.cluster.ask(node, "SELECT v FROM accounts ORDER BY v + id * 0")), expected);
+        assert_eq!(
+            balances(&bank.cluster.ask(node, "SELECT v FROM accounts ORDER BY v + id * 0")),
+            expected
+        );
     }
     let mut client = bank.session(GATEWAY, "SELECT 1");
     for balance in expected {
@@ -84,7 +90,8 @@ fn assert_whole(bank: &mut Bank, lowest: [i64; 2]) {
 #[test]
 fn a_split_has_the_writes_that_commit_while_it_waits_for_its_lock() {
     let mut bank = open();
-    let (split, transfer) = (isolate(bank.ids[0]), format!("{}; {}", bank.add(0, -10), bank.add(1, 10)));
+    let (split, transfer) =
+        (isolate(bank.ids[0]), format!("{}; {}", bank.add(0, -10), bank.add(1, 10)));
     let (mut splitter, mut writer) = build_beside(&mut bank, &split, &transfer);
     assert_eq!(bank.run(&mut writer, "COMMIT"), None);
     assert_eq!(bank.answer(&mut splitter).error, None);
@@ -94,7 +101,8 @@ fn a_split_has_the_writes_that_commit_while_it_waits_for_its_lock() {
 #[test]
 fn a_split_fails_the_reads_of_an_older_snapshot() {
     let mut bank = open();
-    let mut reader = bank.session(1, &format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {}", bank.read(1)));
+    let mut reader =
+        bank.session(1, &format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {}", bank.read(1)));
     bank.session(GATEWAY, &isolate(bank.ids[0]));
     assert_eq!(bank.run(&mut reader, &bank.select()).as_deref(), Some("40001"));
 }
@@ -117,7 +125,10 @@ fn crash_during_a_split(stride: usize) {
         let mut client = bank.transfer();
         assert_eq!(bank.run(&mut client, "COMMIT"), None);
         let again = bank.run(&mut client, &split);
-        assert!(again.as_deref() == Some("55000") || again.is_none() && !is_done, "node {victim} at {at}: {again:?}");
+        assert!(
+            again.as_deref() == Some("55000") || again.is_none() && !is_done,
+            "node {victim} at {at}: {again:?}"
+        );
         assert_whole(&mut bank, [91, 110]);
     }
 }
@@ -135,7 +146,8 @@ fn a_crash_at_any_change_of_a_disk_during_a_split_loses_and_doubles_no_row() {
 
 #[test]
 fn workloads_show_no_anomaly_across_splits() {
-    let (seeds, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "across_splits", SEEDS, scenario::run_with_splits);
+    let (seeds, total) =
+        seeds::run_all(env!("CARGO_PKG_NAME"), "across_splits", SEEDS, scenario::run_with_splits);
     let splits = marks::count("a_shard_is_split_under_faults");
     println!("{} {total:?}\n{splits} splits", scenario::KINDS);
     assert!(splits >= seeds / 5, "too little happened: {splits} splits");

@@ -54,15 +54,15 @@ struct Run {
     stall: u64,
     /// Draws the lookups that miss the cache, in a third of the runs.
     misses: Option<SeededRandom>,
-splitter: Option<Splitter>,
+    splitter: Option<Splitter>,
 }
 
 impl Run {
     fn new(seed: u64, shards: u32, session_threads: u8, splitter: Option<Splitter>) -> Self {
         let mut cluster =
             Cluster::formed(Plan { seed, session_threads, ..Plan::of(NODES as usize) });
-cluster.shards = shards;
-cluster.spare_shards = if splitter.is_some() { SPARE_SHARDS } else { 0 };
+        cluster.shards = shards;
+        cluster.spare_shards = if splitter.is_some() { SPARE_SHARDS } else { 0 };
         cluster.has_detours = seed % 5 == 4;
         if seed % 7 == 6 && splitter.is_none() {
             // As during an upgrade from a release without them.
@@ -99,7 +99,8 @@ cluster.spare_shards = if splitter.is_some() { SPARE_SHARDS } else { 0 };
             stop,
             slow_workers,
             slow_coordinator,
-stall, splitter,
+            stall,
+            splitter,
             misses: (seed % 3 == 2).then(|| SeededRandom::new(seed)),
         }
     }
@@ -119,7 +120,9 @@ stall, splitter,
         self.strike_statements(n);
         self.trouble.tick(&mut self.cluster);
         self.workload.step(&mut self.cluster, &mut self.judges, true);
-if let Some(splitter) = &mut self.splitter { splitter.step(&mut self.cluster); }
+        if let Some(splitter) = &mut self.splitter {
+            splitter.step(&mut self.cluster);
+        }
     }
 
     /// Injects the disturbances that are specific to statements, such as departing leaders and busy
@@ -128,7 +131,8 @@ if let Some(splitter) = &mut self.splitter { splitter.step(&mut self.cluster); }
         let cluster = &mut self.cluster;
         if sometimes(&mut cluster.random, self.leave) && cluster.nodes[n].up.is_some() {
             let mut groups = vec![GroupId::ROWS, GroupId::SYSTEM];
-            groups.extend(shards::sets(cluster.shards + cluster.spare_shards).map(shards::group_of));
+            groups
+                .extend(shards::sets(cluster.shards + cluster.spare_shards).map(shards::group_of));
             let group = groups[cluster.random.below(groups.len() as u64) as usize];
             let token = cluster.token();
             // The target is any node, a specific other node, or the node itself.
@@ -209,12 +213,12 @@ pub fn run(seed: u64, session_threads: u8) -> (u64, Counts) {
 
 /// The same with tables that are distributed over this many shards.
 pub fn run_with(seed: u64, shards: u32, session_threads: u8) -> (u64, Counts) {
-play(Run::new(seed, shards, session_threads, None))
+    play(Run::new(seed, shards, session_threads, None))
 }
 
 /// The same while shards are split. Some tables are in a home.
 pub fn run_with_splits(seed: u64) -> Counts {
-play(Run::new(seed, 2, 2 * u8::from(seed % 4 == 3), Some(Splitter::default()))).1
+    play(Run::new(seed, 2, 2 * u8::from(seed % 4 == 3), Some(Splitter::default()))).1
 }
 
 fn play(mut run: Run) -> (u64, Counts) {

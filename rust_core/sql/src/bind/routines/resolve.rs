@@ -239,7 +239,7 @@ fn wrong_kind(
 
 impl Binder<'_> {
     /// The routines that a call's name can mean, in the order of the search path.
-    pub(super) fn routines_named(&self, call: &FuncCall) -> Result<Vec<Arc<Routine>>> {
+    pub(in crate::bind) fn routines_named(&self, call: &FuncCall) -> Result<Vec<Arc<Routine>>> {
         let catalog = self.context.catalog;
         if !catalog.has_routines() {
             return Ok(Vec::new());

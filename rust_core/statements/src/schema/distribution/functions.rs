@@ -7,7 +7,7 @@ const TEXTS: TypeId = TypeId(1009);
 /// `integer[]`
 const INTEGERS: TypeId = TypeId(1007);
 
-/// A function of Citus that changes a distribution.
+/// A function of Citus that changes a table's shards or partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DistributionFunction {
     /// `create_distributed_table`
@@ -24,6 +24,10 @@ pub enum DistributionFunction {
     SplitShard,
     /// `isolate_tenant_to_new_shard`
     IsolateTenant,
+    /// `create_time_partitions`
+    CreateTimePartitions,
+    /// `drop_old_time_partitions`, which is a procedure.
+    DropTimePartitions,
     /// `citus_schema_distribute`
     DistributeSchema,
     /// `citus_schema_undistribute`
@@ -45,6 +49,8 @@ impl DistributionFunction {
             Self::Reference,
             Self::Undistribute,
             Self::Alter,
+            Self::CreateTimePartitions,
+            Self::DropTimePartitions,
             Self::SplitShard,
             Self::IsolateTenant,
             Self::DistributeSchema,
@@ -66,6 +72,8 @@ impl DistributionFunction {
             Self::Alter => "alter_distributed_table()",
             Self::SplitShard => "citus_split_shard_by_split_points()",
             Self::IsolateTenant => "isolate_tenant_to_new_shard()",
+            Self::CreateTimePartitions => "create_time_partitions()",
+            Self::DropTimePartitions => "drop_old_time_partitions()",
             Self::DistributeSchema => "citus_schema_distribute()",
             Self::UndistributeSchema => "citus_schema_undistribute()",
             Self::AddLocal => "citus_add_local_table_to_metadata()",
@@ -86,6 +94,13 @@ impl DistributionFunction {
                 &[TABLE, COLUMN, ("distribution_type", TypeId::TEXT), COLOCATE, COUNT]
             }
             Self::Reference => &[TABLE],
+            Self::CreateTimePartitions => &[
+                TABLE,
+                ("partition_interval", TypeId::INTERVAL),
+                ("end_at", TypeId::TIMESTAMPTZ),
+                ("start_from", TypeId::TIMESTAMPTZ),
+            ],
+            Self::DropTimePartitions => &[TABLE, ("older_than", TypeId::TIMESTAMPTZ)],
             Self::SplitShard => {
                 &[("shard_id", TypeId::INT8), ("split_points", TEXTS), ("node_ids", INTEGERS), MODE]
             }
@@ -113,10 +128,14 @@ impl DistributionFunction {
 
     /// How many leading parameters have no default.
     pub fn required(self) -> usize {
-        if matches!(self, Self::Distribute | Self::DistributeConcurrently) || self.is_split() {
-            2
-        } else {
-            1
+        match self {
+            Self::CreateTimePartitions => 3,
+            Self::Distribute
+            | Self::DistributeConcurrently
+            | Self::SplitShard
+            | Self::IsolateTenant
+            | Self::DropTimePartitions => 2,
+            _ => 1,
         }
     }
 
@@ -127,6 +146,20 @@ impl DistributionFunction {
 
     /// The type of its result.
     pub fn result_type(self) -> TypeId {
-        if self == Self::IsolateTenant { TypeId::INT8 } else { TypeId::VOID }
+        match self {
+            Self::IsolateTenant => TypeId::INT8,
+            Self::CreateTimePartitions => TypeId::BOOL,
+            _ => TypeId::VOID,
+        }
+    }
+
+    /// Whether it runs by CALL.
+    pub fn is_procedure(self) -> bool {
+        self == Self::DropTimePartitions
+    }
+
+    /// Whether a user's routine of its name takes its place. Releases without it have run such routines.
+    pub fn yields_to_routines(self) -> bool {
+        self.is_split() || matches!(self, Self::CreateTimePartitions | Self::DropTimePartitions)
     }
 }

@@ -13,6 +13,7 @@ mod functions;
 mod request;
 mod schemas;
 mod split;
+mod time_partitions;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
@@ -28,7 +29,7 @@ use serde::Serialize;
 pub use self::functions::DistributionFunction;
 pub use self::request::with_home;
 use self::request::{Colocation, NO_COLUMN, ShardRequest, column_type};
-pub use self::split::SplitPlan;
+pub(super) use self::split::SplitPlan;
 use super::message::Bytes;
 use super::{Step, TableName};
 
@@ -42,7 +43,11 @@ pub struct DistributionChange {
     /// The call's effect, once it is resolved.
     plan: Option<Plan>,
     /// The same for a call that splits a shard.
-    pub split: Option<SplitPlan>,
+    pub(super) split: Option<SplitPlan>,
+    /// The value that a resolved call returns, unless that is void.
+    pub result: Option<Datum>,
+    /// The notices that it sends on success.
+    pub notices: Vec<Error>,
 }
 
 /// The context in which a call is resolved.
@@ -68,8 +73,8 @@ pub struct CallContext<'a> {
 struct Plan {
     /// The tables that change, each with its new distribution column or 0.
     tables: Vec<(Arc<Table>, u16)>,
-    /// The other distributed tables that refer to reference tables among those. Their writers hold only proxies
-    /// of their parents, so the change must wait for them.
+    /// The tables that only get a new version, such as distributed ones that refer to reference tables among those.
+    /// Their writers hold only proxies of their parents, so the change must wait for them.
     children: Vec<Arc<Table>>,
     target: Target,
     request: Option<ShardRequest>,
@@ -111,7 +116,7 @@ type Changed = (Vec<(Arc<Table>, u16)>, Target);
 impl DistributionChange {
     /// A call whose arguments are not evaluated yet.
     pub fn new(function: DistributionFunction, arguments: Vec<Expr>) -> Self {
-        Self { function, arguments, plan: None, split: None }
+        Self { function, arguments, plan: None, split: None, result: None, notices: Vec::new() }
     }
 
     /// The call with the tables that it changes and its steps.
@@ -147,7 +152,16 @@ impl DistributionChange {
             DistributionFunction::Undistribute => call.undistribute(call.table(first)?)?,
             DistributionFunction::Alter => call.alter(call.table(first)?)?,
             DistributionFunction::SplitShard | DistributionFunction::IsolateTenant => {
-                return Ok(Self { split: Some(split::plan(&call)?), ..self.clone() });
+                let split = split::plan(&call)?;
+                return Ok(Self {
+                    result: split.tenant_shard().map(Datum::Int8),
+                    split: Some(split),
+                    ..self.clone()
+                });
+            }
+            DistributionFunction::CreateTimePartitions
+            | DistributionFunction::DropTimePartitions => {
+                return time_partitions::resolve(self.clone(), &call);
             }
             DistributionFunction::AddLocal => {
                 refuse_distributed(&*call.table(first)?)?;
@@ -165,6 +179,16 @@ impl DistributionChange {
                 (Vec::new(), Target::Local)
             }
         };
+        Ok(Self { plan: Some(self.plan_moves((tables, target), schema, context)?), ..self.clone() })
+    }
+
+    /// Plans the way of tables to their new distribution.
+    fn plan_moves(
+        &self,
+        (tables, target): Changed,
+        schema: Option<Arc<Namespace>>,
+        context: CallContext<'_>,
+    ) -> Result<Plan> {
         let tables = if schema.is_some() {
             tables
         } else {
@@ -188,8 +212,7 @@ impl DistributionChange {
         let children = children.filter(|it| it.is_distributed()).filter(stays).cloned().collect();
 
         let request = target.request(context);
-        let plan = Plan { tables, children, target, request, schema, is_online, steps };
-        Ok(Self { plan: Some(plan), ..self.clone() })
+        Ok(Plan { tables, children, target, request, schema, is_online, steps })
     }
 
     pub(super) fn steps(&self) -> &[Step] {
@@ -298,7 +321,15 @@ impl Call<'_> {
             return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
         }
         if is_temporary(&table.schema) {
-            let message = format!("cannot distribute temporary table \"{name}\"");
+            let message = if matches!(
+                self.function,
+                DistributionFunction::CreateTimePartitions
+                    | DistributionFunction::DropTimePartitions
+            ) {
+                format!("{} is not supported for temporary table \"{name}\"", self.function.tag())
+            } else {
+                format!("cannot distribute temporary table \"{name}\"")
+            };
             return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         Ok(Arc::clone(table))

@@ -1,7 +1,7 @@
 //! Schema changes that are written as a call of a function, such as `create_distributed_table`.
 
 use phantom_base::{Error, Result, sqlstate};
-use phantom_sql::schema::Step;
+use phantom_sql::schema::{DistributionChange, Step};
 use phantom_types::{Batch, Datum, TypeId};
 
 use crate::pg::activity::Activity;
@@ -10,25 +10,28 @@ use crate::pg::session::PgSession;
 /// A transaction's call that splits a shard.
 #[derive(Debug, Default)]
 pub(in crate::pg) struct SplitCall {
-    /// Its result, unless that is void.
-    shard_id: Option<i64>,
-    is_returned: bool,
+    /// The result that the client has, if the call has ended once.
+    returned: Option<Datum>,
 }
 
 impl PgSession {
-    /// Notes that the running call splits a shard, and will return this id.
+    /// Notes the result of the running call, which has just been resolved.
     ///
     /// # Errors
-    /// `40001` if the call has started again after it returned another id.
-    pub fn note_split(&mut self, shard_id: Option<i64>) -> Result<()> {
-        let call = self.transaction.split.get_or_insert_default();
-        if call.is_returned && call.shard_id != shard_id {
-            return Err(Error::new(
-                sqlstate::SERIALIZATION_FAILURE,
-                "could not serialize access due to a concurrent split",
-            ));
+    /// `40001` if a split has started again after it returned the id of another shard.
+    pub fn note_call(&mut self, call: &DistributionChange) -> Result<()> {
+        if call.function.is_split() {
+            let returned = &self.transaction.split.get_or_insert_default().returned;
+            if returned.is_some() && *returned != call.result {
+                return Err(Error::new(
+                    sqlstate::SERIALIZATION_FAILURE,
+                    "could not serialize access due to a concurrent split",
+                ));
+            }
         }
-        call.shard_id = shard_id;
+        if let Some((steps, value)) = self.steps.as_mut().zip(call.result.clone()) {
+            steps.result = Some((call.function.result_type(), value));
+        }
         Ok(())
     }
 
@@ -39,19 +42,17 @@ impl PgSession {
     }
 
     /// Returns the one row of a call that has succeeded.
-    pub(super) fn return_call_row(&mut self, activity: &Activity) {
-        let shard_id = self.transaction.split.as_mut().and_then(|call| {
-            call.is_returned = true;
-            call.shard_id
-        });
-        let (ty, value) = shard_id
-            .map_or_else(|| (TypeId::VOID, Datum::text("")), |id| (TypeId::INT8, Datum::Int8(id)));
+    pub(super) fn return_call_row(&mut self, activity: &Activity, result: Option<(TypeId, Datum)>) {
+        if let Some(split) = &mut self.transaction.split {
+            split.returned = result.clone().map(|(_, value)| value);
+        }
+        let (ty, value) = result.unwrap_or_else(|| (TypeId::VOID, Datum::text("")));
         let mut row = Batch::with_types(&[ty]);
         row.push_row(&[value]);
         match activity {
             Activity::Running { statement, .. } => {
                 let written = self.out.data_rows(&self.settings, &row, 0..1, &[], statement);
-                written.expect("every encoding holds digits");
+                written.expect("every encoding holds ASCII");
             }
             Activity::Executing(fetch) => self.portals.rest_of(&fetch.portal).put_first(row),
             Activity::Keeping { portal, .. } => self.portals.rest_of(portal).put_first(row),

@@ -16,7 +16,7 @@ use phantom_sql::routine::{Binding, Bound, NestedUse, Usage};
 use phantom_sql::schema::{SchemaChange, Step, emptied_table_error};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared};
-use phantom_types::{Batch, Datum, is_temporary};
+use phantom_types::{Batch, Datum, TypeId, is_temporary};
 
 use super::activity::Activity;
 use super::message::{Outcome, Request};
@@ -38,6 +38,8 @@ pub(super) struct Steps {
     notices: Vec<Error>,
     /// Whether the change is a call of a function, whose result is one value.
     is_call: bool,
+    /// That value, unless it is void.
+    result: Option<(TypeId, Datum)>,
     /// See `SchemaChange::reads_newest_rows`.
     reads_newest: bool,
     /// Whether their transaction has nothing else, not even an idempotency key, so that `Step::commits` applies.
@@ -303,7 +305,7 @@ impl PgSession {
     fn next_step(&mut self, mut steps: Box<Steps>, rows: u64) -> Option<(Activity, Outcome)> {
         let Some(request) = steps.begin_next(&mut self.settings) else {
             if steps.is_call {
-                self.return_call_row(&steps.of);
+                self.return_call_row(&steps.of, steps.result.take());
             }
             return Some((steps.of, Outcome::Done { rows, notices: steps.notices }));
         };

@@ -58,10 +58,10 @@ fn create(cluster: &mut Cluster, mut table: Table) {
             table.name == "parents" && relations::has_reference_parents(cluster.shards);
         table.distribution =
             if is_reference { Distribution::Reference } else { distribution(cluster.shards) };
-} else if cluster.spare_shards > 0 && cluster.random.one_in(2) {
-// A split may retire this set for the other tables.
-table.distribution = Distribution::home(crate::shards::sets(1).start);
-}
+    } else if cluster.spare_shards > 0 && cluster.random.one_in(2) {
+        // A split may retire this set for the other tables.
+        table.distribution = Distribution::home(crate::shards::sets(1).start);
+    }
     cluster.create(0, &table);
 }
 
