@@ -79,14 +79,23 @@ def test_deleted_rows_do_not_return_in_later_splits(db):
 def test_new_tables_and_partitions_join_the_split_shards(db):
     db.execute(ISOLATE)
     db.execute("CREATE TABLE late PARTITION OF visits DEFAULT")
-    options = {"a": "", "b": ", colocate_with => 'people'", "even": ", shard_count => 2"}
-    for name, more in options.items():
+    for name, more in ("a", ""), ("b", ", colocate_with => 'people', shard_count => 2"):
         db.execute(f"CREATE TABLE {name} AS SELECT id FROM people")
         db.execute(f"SELECT create_distributed_table('{name}', 'id'{more})")
-        join = f"SELECT count(*) FROM people JOIN {name} USING (id)"
-        assert result(db, join) == [(200,)]
-        assert ("colocated join" in str(result(db, f"EXPLAIN {join}"))) == (name != "even")
-    assert result(db, COLOCATIONS) == [(2, 1), (4, 6)]
+    join = "SELECT count(*) FROM people JOIN a USING (id) JOIN b USING (id)"
+    assert result(db, join) == [(200,)]
+    assert "colocated join" in str(result(db, f"EXPLAIN {join}"))
+    assert result(db, COLOCATIONS) == [(4, 6)]
+
+
+def test_tables_that_began_in_the_same_groups_are_not_colocated_after_different_splits(db):
+    db.execute("CREATE TABLE wide AS SELECT id FROM people")
+    db.execute("SELECT create_distributed_table('wide', 'id')")
+    db.execute("ALTER TABLE wide ALTER id TYPE bigint")
+    db.execute(ISOLATE)
+    db.execute("SELECT isolate_tenant_to_new_shard('wide', 6)")
+    assert sorted(result(db, COLOCATIONS)) == [(4, 1), (4, 3)]
+    assert result(db, "SELECT count(*) FROM people JOIN wide USING (id)") == [(200,)]
 
 
 @pytest.mark.parametrize(

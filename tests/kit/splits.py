@@ -10,7 +10,7 @@ SPLIT = "SELECT citus_split_shard_by_split_points({}, '{{{}}}')"
 
 def halving(db, table):
     """Return the statement that halves a table's widest shard."""
-    return SPLIT.format(*db.execute(WIDEST.format(table="%s"), [table]).fetchone())
+    return SPLIT.format(*db.execute(WIDEST.format(table=f"'{table}'")).fetchone())
 
 
 def halve(db, table):

@@ -15,7 +15,7 @@ import trio
 
 from phantomdb.base.errors import Conflict, NoLeader, PhantomError, Refused, UnknownOutcome
 from phantomdb.base.groups import SYSTEM_GROUP
-from phantomdb.control.catalog.changes import Change
+from phantomdb.control.catalog.decisions import Change
 from phantomdb.control.catalog.distribution.homes import WithHome
 from phantomdb.control.catalog.distribution.splits import SplitShard
 from phantomdb.control.catalog.distribution.tables import Distribute, ShardRequest

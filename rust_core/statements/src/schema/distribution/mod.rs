@@ -458,7 +458,7 @@ impl Call<'_> {
         let with = self.given("colocate_with");
         let colocation = match with.and_then(Datum::as_str).unwrap_or("default") {
             word if word.eq_ignore_ascii_case("default") => {
-                if count.is_some() {
+                if count.is_some() && self.function == DistributionFunction::Alter {
                     Colocation::Default
                 } else {
                     Colocation::DefaultOrSplit
@@ -493,7 +493,9 @@ impl Call<'_> {
                 "The distribution columns have the types {own} and {theirs}."
             )));
         }
-        if let Some(count) = count.filter(|count| *count != sharding.map.count()) {
+        // A program may still name the count from before a split.
+        let counts = [sharding.map.count(), sharding.map.initial_sets().len() as u32];
+        if let Some(count) = count.filter(|count| !counts.contains(count)) {
             return Err(invalid(message)
                 .with_detail(format!(
                     "\"{theirs}\" has {} shards, not {count}.",

@@ -15,7 +15,7 @@ pub(super) const NO_COLUMN: TypeId = TypeId(0);
 pub(super) enum Colocation {
     /// With other tables of the same shard count and column type.
     Default,
-    /// The same, where the count is the session's default. Shards that were split from that count qualify too.
+    /// The same, but shards that were split from that count qualify too.
     #[serde(rename = "default")]
     DefaultOrSplit,
     /// With no other table.
