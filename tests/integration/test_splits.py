@@ -88,14 +88,66 @@ def test_new_tables_and_partitions_join_the_split_shards(db):
     assert result(db, COLOCATIONS) == [(4, 6)]
 
 
-def test_tables_that_began_in_the_same_groups_are_not_colocated_after_different_splits(db):
-    db.execute("CREATE TABLE wide AS SELECT id FROM people")
-    db.execute("SELECT create_distributed_table('wide', 'id')")
-    db.execute("ALTER TABLE wide ALTER id TYPE bigint")
+def test_a_table_with_a_wider_key_stays_colocated(db):
+    db.execute("ALTER TABLE people ALTER id TYPE bigint")
     db.execute(ISOLATE)
-    db.execute("SELECT isolate_tenant_to_new_shard('wide', 6)")
-    assert sorted(result(db, COLOCATIONS)) == [(4, 1), (4, 3)]
-    assert result(db, "SELECT count(*) FROM people JOIN wide USING (id)") == [(200,)]
+    assert result(db, COLOCATIONS) == [(4, 3)]
+
+
+def test_a_joining_table_locks_no_other(database, db):
+    db.execute("BEGIN; CREATE TABLE a (id int); SELECT create_distributed_table('a', 'id')")
+    with database.connect() as other:
+        other.execute("SET lock_timeout = '10s'; SET citus.shard_count = 2")
+        other.execute("CREATE TABLE b (id int REFERENCES people)")
+        other.execute("SELECT create_distributed_table('b', 'id')")
+    db.execute("ALTER TABLE a ADD FOREIGN KEY (id) REFERENCES people; COMMIT")
+    assert result(db, COLOCATIONS) == [(2, 5)]
+
+
+def test_a_split_waits_for_another_before_it_copies(database, db):
+    with database.connect() as writer, database.connect() as second, database.connect() as observer:
+        writer.execute("BEGIN; UPDATE visits SET day = day")
+        first_ends = blocked(db, ISOLATE, observer=observer)
+        second_ends = blocked(second, ISOLATE, observer=observer)
+        assert result(observer, "SELECT count(*) FROM phantom_stat_progress") == [(1,)]
+        writer.execute("COMMIT")
+        assert first_ends() == result(observer, f"SELECT {SHARD_OF} FROM people WHERE id = 5")
+        assert second_ends() == "55000"
+
+
+@pytest.mark.parametrize(
+    ("hold", "release"),
+    [
+        ("BEGIN; SELECT FROM days FOR UPDATE", "COMMIT"),
+        ("BEGIN; ALTER TABLE people VALIDATE CONSTRAINT positive", "COMMIT"),
+        (
+            "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT FROM people WHERE id = 5;"
+            " INSERT INTO notes VALUES (1); PREPARE TRANSACTION 'reader'",
+            "COMMIT PREPARED 'reader'",
+        ),
+    ],
+)
+def test_writers_pass_a_split_that_waits(database, db, hold, release):
+    db.execute("""
+        CREATE TABLE notes (n int); CREATE TABLE days (day int PRIMARY KEY);
+        INSERT INTO days VALUES (1); SELECT create_reference_table('days');
+        ALTER TABLE people ADD born int REFERENCES days;
+        ALTER TABLE people ADD CONSTRAINT positive CHECK (id > 0) NOT VALID""")
+    with database.connect() as holder, database.connect() as writer:
+        holder.execute(hold)
+        finish = blocked(db, halving(db, "people"), observer=writer)
+        writer.execute("SET lock_timeout = '10s'")
+        written = result(writer, "UPDATE people SET tags = NULL WHERE id = 6")
+        holder.execute(release)
+        assert (written, finish()) == ("UPDATE 1", [("",)])
+    assert result(db, CONTENTS) == WHOLE
+
+
+def test_a_split_takes_an_idempotency_key(db):
+    db.execute("SET phantom.idempotency_key = 'split'")
+    db.execute(ISOLATE)
+    db.execute("RESET phantom.idempotency_key")
+    assert result(db, COLOCATIONS) == [(4, 3)]
 
 
 @pytest.mark.parametrize(
@@ -149,14 +201,15 @@ def test_a_split_takes_a_table_that_joins_meanwhile(database, db):
 
 def test_a_table_follows_a_split_that_overtakes_its_move(database, db):
     db.execute("CREATE TABLE late (id int)")
-    move = "SELECT create_distributed_table_concurrently('late', 'id', colocate_with => 'people')"
+    move = "SELECT create_distributed_table_concurrently('late', 'id', colocate_with => 'visits')"
     with database.connect() as writer, database.connect() as other:
         writer.execute("BEGIN; INSERT INTO late SELECT generate_series(1, 50)")
         finish = blocked(db, move, observer=other)
-        halve(other, "people")
+        other.execute("DROP TABLE people CASCADE")
+        halve(other, "visits")
         writer.execute("COMMIT")
         assert finish() == [("",)]
-    assert result(db, COLOCATIONS) == [(3, 4)]
+    assert result(db, COLOCATIONS) == [(3, 3)]
     assert result(db, "SELECT count(*) FROM late") == [(50,)]
 
 

@@ -131,6 +131,10 @@ def test_a_stored_call_that_would_round_to_its_domain(database):
             "SELECT DISTINCT kind(v{}) FROM"
             " (TABLE t UNION ALL SELECT * FROM json_populate_record(NULL::t, '{{}}')) both_"
         ),
+        (
+            "WITH RECURSIVE r AS (TABLE t UNION SELECT p.* FROM r,"
+            " json_populate_record(NULL::t, '{{}}') p) SELECT DISTINCT kind(v{}) FROM r"
+        ),
         "SELECT kind((array_agg(v))[1]{}) FROM t, (SELECT array_agg(1)) other",
     ],
 )

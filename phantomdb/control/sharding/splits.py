@@ -8,9 +8,10 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 
-from phantomdb.base.errors import UsageError
+from phantomdb.base.errors import UsageError, by_sqlstate
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.distribution.splits import SplitRequest
+from phantomdb.control.catalog.distribution.tables import hash_family
 from phantomdb.control.catalog.keys import FIRST_SHARD_SET
 from phantomdb.control.catalog.sharding import HASH_BITS_END, Shard, Sharding, shards_of
 from phantomdb.control.sharding.colocation import check_limit
@@ -26,12 +27,15 @@ def place_children(
 ) -> list[Placement]:
     """Return consecutive groups for the children: unused ones that match, or else new ones.
 
-    `taken` are the sets that they must not get. Raises `UsageError` or `TooManyShards`.
+    `taken` are the sets that they must not get. Raises `PhantomError`.
     """
     for leader in split.leaders:
         if leader not in hosts or not hosts[leader].can_lead:
             raise UsageError(f"node {leader} cannot lead a shard", hint="See pg_dist_node.")
     parent = placements[split.parent + 1]
+    if parent.needs_repair:
+        # The repair finds its tables by their group.
+        raise by_sqlstate("55000", f"group {parent.group} cannot be split before it is repaired")
     leaders = split.leaders or [0] * (len(split.points) + 1)
 
     def is_free(child: Placement) -> bool:
@@ -88,11 +92,11 @@ def large_shards(
 
     `tables` come after their databases, and `sizes` are by OID and group.
     """
-    colocations: dict[tuple[str, Sharding, int], list[Table]] = defaultdict(list)
+    colocations: dict[tuple[str, Sharding, frozenset[int]], list[Table]] = defaultdict(list)
     for database, table in tables:
         if table.sharding and not table.sharding.is_home and table.search_mapping is None:
-            type_oid = table.columns[table.sharding.column - 1].type_oid
-            colocations[database, replace(table.sharding, column=0), type_oid].append(table)
+            types = hash_family(table.columns[table.sharding.column - 1].type_oid)
+            colocations[database, replace(table.sharding, column=0), types].append(table)
 
     found = []
     for (database, sharding, _), members in colocations.items():

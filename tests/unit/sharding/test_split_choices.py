@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from phantomdb.base.errors import PhantomError
 from phantomdb.control.catalog.descriptors import Column, Table
 from phantomdb.control.catalog.distribution.splits import SplitRequest
 from phantomdb.control.catalog.sharding import Sharding
@@ -29,6 +30,11 @@ def test_children_reuse_only_free_groups_on_their_parents_nodes():
         assert [(it.group, it.voters) for it in children] == [(it, (1, 2, 3)) for it in groups]
     with pytest.raises(TooManyShards):
         place_children(HALVES, placements, range(SHARDS_MAX + 1), HOSTS)
+
+
+def test_a_shard_that_awaits_its_repair_is_not_split():
+    with pytest.raises(PhantomError, match="before it is repaired"):
+        place_children(HALVES, {3: replace(PARENT, needs_repair=True)}, {2}, HOSTS)
 
 
 def test_a_named_leader_gets_a_copy():

@@ -196,11 +196,15 @@ def check_drop(table: Table, attnum: int) -> None:
         raise NotSupported(message, hint=_UNDISTRIBUTE)
 
 
+def hash_family(type_oid: int) -> frozenset[int]:
+    """Return the types whose values hash like equal ones of this type."""
+    return next((it for it in _HASH_FAMILIES if type_oid in it), frozenset({type_oid}))
+
+
 def check_new_type(table: Table, attnum: int, type_oid: int) -> None:
     """Raise `NotSupported` if the new type would change the distribution column's hashes."""
     column = table.columns[attnum - 1]
-    types = {column.type_oid, type_oid}
-    hashes_alike = len(types) == 1 or any(types <= family for family in _HASH_FAMILIES)
+    hashes_alike = type_oid in hash_family(column.type_oid)
     if table.sharding and table.sharding.column == attnum and not hashes_alike:
         of = f'distribution column "{column.name}" of table "{table.name}"'
         detail = "Values of the new type would belong to other shards."

@@ -299,7 +299,7 @@ impl Sessions {
                 self.may_read_catalog(services, id, (statement, route), result);
             }
             (Awaited::Decision, Ok(())) => self.decide_change(services, id),
-            (Awaited::Recheck, Ok(())) => self.resume_split(services, id),
+            (Awaited::Recheck, Ok(())) => self.recheck_change(services, id),
             (Awaited::TableLocks, Ok(())) => self.end_locking(services, id),
             // Without a leader, the local catalog must suffice.
             (Awaited::Login, _) => self.answer_login(services, id),
@@ -369,7 +369,7 @@ pub(super) enum Awaited {
     Query(u64, Route),
     /// Have the control plane decide a schema change.
     Decision,
-    /// The split of a shard, which holds its locks.
+    /// A schema change that holds the lock of its colocation.
     Recheck,
     /// LOCK TABLE checks that it has locked the tables that its names now mean.
     TableLocks,

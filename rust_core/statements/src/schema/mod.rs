@@ -597,6 +597,11 @@ impl SchemaChange {
         }
     }
 
+    /// Whether it splits a shard.
+    pub fn is_split(&self) -> bool {
+        matches!(self, Self::Distribution(call) if call.function.is_split())
+    }
+
     /// Whether the change cannot run inside a transaction block.
     pub fn forbids_transaction_block(&self) -> bool {
         match self {

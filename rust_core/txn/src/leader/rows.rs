@@ -415,7 +415,9 @@ fn unmet(put: &RowPut, found: Option<&StoredRow>, now: Timestamp) -> Option<Erro
             stored.is_none_or(|stored| stored.encode() != *row).then(stale_schema)
         }
         Expected::Row(row) => (row.as_deref() != found.map(|row| &*row.bytes)).then(stale_schema),
-        Expected::Held(row) => found.is_none_or(|found| found.bytes != *row).then(stale_schema),
+        Expected::Held(row) => {
+            found.map_or(!row.is_empty(), |found| found.bytes != *row).then(stale_schema)
+        }
         Expected::Unused => outcomes::before(version(found), now),
     }
 }

@@ -54,6 +54,13 @@ impl TableLocking {
         (keys.len() > 1).then_some(Self { keys, mode, stage, kept, closed_at: None })
     }
 
+    /// Also locks a key of the catalog's group, if one is given.
+    #[must_use]
+    pub fn with_catalog_key(mut self, key: Option<Vec<u8>>) -> Self {
+        self.keys.entry(GroupId::ROWS).or_default().extend(key);
+        self
+    }
+
     /// Starts again, after an attempt that was undone together with its gates.
     pub(super) fn restart(&mut self, flows: &mut Flows<'_, '_>) {
         (self.kept, self.closed_at) = (Vec::new(), None);

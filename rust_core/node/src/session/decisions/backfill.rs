@@ -59,7 +59,7 @@ impl Filling {
         catalog: &CatalogSnapshot,
         objects: &OwnObjects,
     ) -> (Vec<Fill>, bool) {
-        if matches!(change, SchemaChange::Distribution(call) if call.function.is_split()) {
+        if change.is_split() {
             let fills = objects.iter().filter_map(|(oid, object)| {
                 Some(Fill::of_split(catalog.table_by_oid(*oid)?, object.as_ref()?.table()?))
             });

@@ -1,8 +1,8 @@
 //! The stages of a schema change, as a state machine. It sends nothing: `schema` runs the steps that it returns.
 //!
 //! ```text
-//! [LockingSchemas -> AwaitingCatalog] -> Deciding -> [LockingTables [-> Rechecking]]
-//!     -> WritingDescriptors -> [Enforcing] -> Ended
+//! [LockingSchemas -> AwaitingCatalog] -> Deciding -> [LockingTables] -> WritingDescriptors
+//!     -> [Enforcing] -> [Rechecking] -> Ended
 //! Committing -> Committed -> Ended
 //! ```
 //!
@@ -22,7 +22,6 @@ pub struct Change {
     stage: ChangeStage,
     /// Notices to send to the client on success.
     notices: Vec<Error>,
-    pub(super) guard: Option<ColocationGuard>,
 }
 
 enum ChangeStage {
@@ -34,12 +33,12 @@ enum ChangeStage {
     Deciding { catalog: Arc<CatalogSnapshot>, database: u32 },
     /// A job locks its tables, after filling their new storage if they are large.
     LockingTables { descriptors: Vec<RowPut>, then: Enforcement },
-    /// A split holds its locks, and waits for the catalog that their previous holders have left.
-    Rechecking { descriptors: Vec<RowPut>, then: Enforcement },
     /// The descriptors are at the catalog's leader.
     WritingDescriptors { then: Enforcement },
     /// The descriptors are written, so the statement can no longer start again.
     Enforcing { rest: Enforcement },
+    /// It waits for the catalog that the previous holders of its colocation's lock have left.
+    Rechecking(ColocationGuard),
     /// The transaction's COMMIT is at the leaders.
     Committing,
     /// It has committed, and the client has no reply yet.
@@ -49,19 +48,20 @@ enum ChangeStage {
 }
 
 /// The work that follows the write of the descriptors.
+#[derive(Default)]
 pub(super) struct Enforcement {
     /// The schema keys to write in shards, by set.
     pub shard_puts: Map<u32, Vec<RowPut>>,
     /// New indexes and foreign keys to enforce on existing rows, as OIDs by table OID.
     pub rules: Vec<(u32, Vec<u32>)>,
+    /// The check that follows all that.
+    pub guard: Option<ColocationGuard>,
 }
 
 /// The next request of a schema change.
 pub(super) enum ChangeStep {
     /// Wait for the newest catalog, and have the control plane decide.
     Decide,
-    /// Wait for the newest catalog, and go on.
-    Recheck,
     WriteDescriptors(Vec<RowPut>),
     /// Write schema keys in shards, by set.
     WriteShardKeys(Map<u32, Vec<RowPut>>),
@@ -70,25 +70,23 @@ pub(super) enum ChangeStep {
         table: u32,
         rules: Vec<u32>,
     },
+    /// Wait for the newest catalog, and check the colocation in it.
+    Recheck,
     /// End the statement.
     End(Outcome),
 }
 
 impl Change {
     pub(super) fn locking_schemas() -> Self {
-        Self { stage: ChangeStage::LockingSchemas, notices: Vec::new(), guard: None }
+        Self { stage: ChangeStage::LockingSchemas, notices: Vec::new() }
     }
 
     pub(super) fn deciding(catalog: Arc<CatalogSnapshot>, database: u32) -> Self {
-        Self {
-            stage: ChangeStage::Deciding { catalog, database },
-            notices: Vec::new(),
-            guard: None,
-        }
+        Self { stage: ChangeStage::Deciding { catalog, database }, notices: Vec::new() }
     }
 
     pub fn committing() -> Self {
-        Self { stage: ChangeStage::Committing, notices: Vec::new(), guard: None }
+        Self { stage: ChangeStage::Committing, notices: Vec::new() }
     }
 
     /// The catalog and the database for which a decision is awaited.
@@ -119,19 +117,13 @@ impl Change {
                 self.stage = ChangeStage::AwaitingCatalog;
                 ChangeStep::Decide
             }
-            ChangeStage::LockingTables { descriptors, then }
-                if matches!(self.guard, Some(ColocationGuard::Splits(..))) =>
-            {
-                self.stage = ChangeStage::Rechecking { descriptors, then };
-                ChangeStep::Recheck
-            }
-            ChangeStage::LockingTables { descriptors, then }
-            | ChangeStage::Rechecking { descriptors, then } => self.write(descriptors, then),
+            ChangeStage::LockingTables { descriptors, then } => self.write(descriptors, then),
             ChangeStage::WritingDescriptors { then: rest } | ChangeStage::Enforcing { rest } => {
                 self.enforce(rest)
             }
             ChangeStage::AwaitingCatalog
             | ChangeStage::Deciding { .. }
+            | ChangeStage::Rechecking(_)
             | ChangeStage::Committing
             | ChangeStage::Committed
             | ChangeStage::Ended => ChangeStep::End(self.end()),
@@ -144,11 +136,20 @@ impl Change {
             ChangeStep::WriteShardKeys(std::mem::take(&mut rest.shard_puts))
         } else if let Some((table, rules)) = rest.rules.pop() {
             ChangeStep::Enforce { table, rules }
+        } else if let Some(guard) = rest.guard {
+            self.stage = ChangeStage::Rechecking(guard);
+            return ChangeStep::Recheck;
         } else {
             return ChangeStep::End(self.end());
         };
         self.stage = ChangeStage::Enforcing { rest };
         step
+    }
+
+    /// Ends a change that has waited to check its colocation, and returns its outcome.
+    pub(super) fn recheck(&mut self, catalog: &CatalogSnapshot) -> Option<Outcome> {
+        let ChangeStage::Rechecking(guard) = &self.stage else { return None };
+        Some(guard.check(catalog).map_or_else(Outcome::Failed, |()| self.end()))
     }
 
     pub fn mark_committed(&mut self) {
@@ -163,10 +164,6 @@ impl Change {
     pub(super) fn end(&mut self) -> Outcome {
         self.stage = ChangeStage::Ended;
         Outcome::Done { rows: 0, notices: std::mem::take(&mut self.notices) }
-    }
-
-    pub(super) fn is_rechecking(&self) -> bool {
-        matches!(self.stage, ChangeStage::Rechecking { .. })
     }
 
     pub fn is_enforcing(&self) -> bool {

@@ -1,27 +1,52 @@
-//! Keeps a split from missing a table that joins its colocation meanwhile.
+//! Orders a split with other splits, and with the tables that join its colocation meanwhile.
 //!
-//! A joining table locks one member until its transaction ends. A split therefore gets its own locks either before,
-//! and the joiner starts again, or afterwards, and then finds the new table.
+//! Each database has two locks for that, on names that no object can have:
+//!
+//! - A split holds the first throughout. Two splits of one shard would otherwise fill the same keys.
+//! - Joining tables share the second until they commit, and a split takes it with its tables. Under it, each side looks
+//!   for the other in the newest catalog.
 
+use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::{CatalogSnapshot, Table};
-use phantom_txn::catalog::OwnObjects;
-use phantom_txn::leader::work::RowPut;
+use phantom_sql::schema::SchemaChange;
+use phantom_txn::catalog::{OwnObjects, name_key};
+use phantom_txn::leader::work::{Expected, RowPut};
 
-use super::rows::shared_lock;
+use super::rows::put;
+
+/// The name that one split of a database locks at a time.
+pub(super) fn splits_name(catalog: &CatalogSnapshot) -> Vec<u8> {
+    name_key("pg_splits", &catalog.database().oid.to_string())
+}
+
+fn members_name(catalog: &CatalogSnapshot) -> Vec<u8> {
+    name_key("pg_colocations", &catalog.database().oid.to_string())
+}
+
+/// The lock with which a change begins, if it is a split.
+pub(super) fn first_lock(change: &SchemaChange, catalog: &CatalogSnapshot) -> Option<RowPut> {
+    change
+        .is_split()
+        .then(|| put(RelationId::NAMES, splits_name(catalog), None, Expected::Anything))
+}
 
 /// The part that a schema change has in a colocation.
 pub(super) enum ColocationGuard {
-    /// It adds tables beside this member.
-    Joins(Arc<Table>),
-    /// It splits a shard of this member, and of the tables with these OIDs.
-    Splits(Arc<Table>, Set<u32>),
+    /// It adds tables beside these members.
+    Joins(Vec<Arc<Table>>),
+    /// It splits a shard of this table, and of all others like it.
+    Splits(Arc<Table>),
 }
 
 impl ColocationGuard {
-    /// The guard of a change, if it gives tables other shards.
-    pub fn of(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Option<Self> {
+    /// The guard of a change, if it gives tables other shards and the members' `features` allow splits.
+    pub fn of(catalog: &CatalogSnapshot, objects: &OwnObjects, features: u64) -> Option<Self> {
+        if ReleaseLevel::of(features) < ReleaseLevel(1) {
+            return None;
+        }
         // A new partition changes its parent, which already excludes a split.
         let (old, new) = objects.iter().find_map(|(oid, object)| {
             let old = catalog.table_by_oid(*oid)?;
@@ -30,38 +55,43 @@ impl ColocationGuard {
                 .then_some((old, new))
         })?;
         if old.storage_id == new.storage_id {
-            return Some(Self::Splits(
-                Arc::clone(old),
-                objects.iter().map(|(oid, _)| *oid).collect(),
-            ));
+            return Some(Self::Splits(Arc::clone(old)));
         }
-        let is_unchanged = |member: &&Arc<Table>| objects.iter().all(|(oid, _)| *oid != member.oid);
-        catalog.splitting_with(new).find(is_unchanged).cloned().map(Self::Joins)
+        let members: Vec<_> = catalog.splitting_with(new).cloned().collect();
+        (!members.is_empty()).then_some(Self::Joins(members))
     }
 
-    /// Returns a joiner's lock, just before the descriptors are written.
+    /// The lock that a joiner takes with its descriptors.
+    pub fn shared_lock(&self, catalog: &CatalogSnapshot) -> Option<RowPut> {
+        matches!(self, Self::Joins(_)).then(|| {
+            put(RelationId::NAMES, members_name(catalog), None, Expected::Held(Vec::new()))
+        })
+    }
+
+    /// The key that a split locks with its tables.
+    pub fn exclusive_key(&self, catalog: &CatalogSnapshot) -> Option<Vec<u8>> {
+        matches!(self, Self::Splits(_)).then(|| RelationId::NAMES.key(&members_name(catalog)))
+    }
+
+    /// Checks a catalog that has the change, and is newer than its lock.
     ///
     /// # Errors
-    /// `40001` for a split that lacks a table of `catalog`, which must be newer than the split's locks.
-    pub fn check(&self, catalog: &CatalogSnapshot) -> Result<Option<RowPut>> {
-        match self {
-            // Other changes of the member must not void a long copy. Its outdated version makes the lock fail.
-            Self::Joins(then) => Ok(catalog.table_by_oid(then.oid).map(|now| {
-                let member = if now.shard_map() == then.shard_map() { now } else { then };
-                shared_lock(&Table::clone(member).into())
-            })),
-            Self::Splits(member, oids) => {
-                match catalog.splitting_with(member).find(|it| !oids.contains(&it.oid)) {
-                    Some(new) => {
-                        let message = format!(
-                            "could not serialize access: table \"{}\" has joined the split shard",
-                            new.name
-                        );
-                        Err(Error::new(sqlstate::SERIALIZATION_FAILURE, message))
-                    }
-                    None => Ok(None),
-                }
-            }
-        }
+    /// `40001` if only some tables of the colocation are split.
+    pub fn check(&self, catalog: &CatalogSnapshot) -> Result<()> {
+        let other = match self {
+            Self::Joins(members) => members.iter().find(|then| {
+                catalog
+                    .table_by_oid(then.oid)
+                    .is_some_and(|now| now.is_split() && now.shard_map() != then.shard_map())
+            }),
+            Self::Splits(former) => catalog.splitting_with(former).next(),
+        };
+        other.map_or(Ok(()), |table| {
+            let message = format!(
+                "could not serialize access: colocated table \"{}\" got other shards meanwhile",
+                table.name
+            );
+            Err(Error::new(sqlstate::SERIALIZATION_FAILURE, message))
+        })
     }
 }

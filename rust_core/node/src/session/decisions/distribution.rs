@@ -1,6 +1,7 @@
 //! Resolves a call of `create_distributed_table` or a sibling just before it is decided, with the newest catalog.
 
-use phantom_base::Result;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_replication::features::SHARDS;
 use phantom_replication::require_features;
@@ -8,6 +9,7 @@ use phantom_sql::schema::{CallContext, SchemaChange};
 use phantom_types::Addition;
 
 use super::backfill::Filling;
+use super::colocation::splits_name;
 use crate::session::TxnServices;
 use crate::session::catalogs::SessionCatalogs;
 use crate::session::state::Session;
@@ -29,6 +31,9 @@ impl Session {
         let of_splits = if call.function.is_split() { Addition::Level(1).bit() } else { 0 };
         require_features(SHARDS | of_splits, services.leaders.common_features())
             .map_err(|refused| refused.to_client_error())?;
+        if change.is_split() {
+            check_first_write(self, change, catalog)?;
+        }
         let cluster = catalogs.of_cluster(self);
         let filling = Filling::of(&catalogs.applied, services, self);
         let running = self.running.as_ref().expect("a statement is running");
@@ -44,4 +49,23 @@ impl Session {
         self.pg.note_call(&resolved)?;
         Ok(Some(SchemaChange::Distribution(Box::new(resolved))))
     }
+}
+
+/// Refuses a split after other writes. It would not copy them, and feeds skip its commit.
+fn check_first_write(
+    session: &Session,
+    change: &SchemaChange,
+    catalog: &CatalogSnapshot,
+) -> Result<()> {
+    let lock = RelationId::NAMES.key(&splits_name(catalog));
+    let is_harmless = |key: &[u8]| key == lock || key.starts_with(&RelationId::OUTCOMES.prefix());
+    if session.transaction.as_ref().is_none_or(|it| it.has_written_only(is_harmless)) {
+        return Ok(());
+    }
+    if session.running.as_ref().is_some_and(|running| running.rebound > 0) {
+        // The writes are the copies of its own earlier attempt, which only a rollback removes.
+        return Err(phantom_exec::concurrent_update());
+    }
+    let message = format!("{} cannot run after a write in the same transaction", change.tag());
+    Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message))
 }

@@ -13,6 +13,8 @@ use phantom_txn::leader::work::{Expected, RowPut};
 use phantom_txn::span::TableLocking;
 use phantom_types::{SCHEMAS, is_temporary};
 
+use super::colocation::ColocationGuard;
+
 /// The writes for changed objects of a database: for each, its schema key (conditional on the old version),
 /// its descriptor and its names.
 ///
@@ -101,14 +103,29 @@ pub fn shard_puts(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Map<u32, V
 }
 
 /// The job that locks the changed tables before anything is written, if some are distributed.
-pub fn table_locking(
+pub(super) fn table_locking(
     catalog: &CatalogSnapshot,
     objects: &OwnObjects,
+    guard: Option<&ColocationGuard>,
     features: u64,
 ) -> Option<TableLocking> {
     let tables = objects.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid));
     let stored = tables.filter(|table| table.colocation != NO_COLOCATION);
-    TableLocking::of(stored, Mode::Update).filter(|_| features & TABLE_QUEUES != 0)
+
+    // The locks on rows of a reference table have proxies in its children's shards, which new shards would lack.
+    let new = objects.iter().filter_map(|(_, object)| object.as_ref()?.table());
+    let moved = new.filter(|new| {
+        catalog.table_by_oid(new.oid).is_some_and(|old| old.shard_map() != new.shard_map())
+    });
+    let parents = moved
+        .flat_map(|table| &table.foreign_keys)
+        .filter_map(|key| catalog.table_by_oid(key.parent));
+    let all: Map<u32, _> =
+        stored.chain(parents.filter(|it| it.is_reference())).map(|it| (it.oid, it)).collect();
+
+    let locking = TableLocking::of(all.into_values(), Mode::Update)
+        .filter(|_| features & TABLE_QUEUES != 0)?;
+    Some(locking.with_catalog_key(guard.and_then(|it| it.exclusive_key(catalog))))
 }
 
 /// The writes that reset the statistics of truncated tables.
@@ -198,7 +215,7 @@ fn schema_put(object: &Object) -> RowPut {
 }
 
 /// The lock that keeps an object unchanged until the transaction ends.
-pub fn shared_lock(object: &Object) -> RowPut {
+fn shared_lock(object: &Object) -> RowPut {
     RowPut { value: None, expected: Expected::Held(schema_value(object)), ..schema_put(object) }
 }
 

@@ -14,7 +14,7 @@
 //!   control plane first waits for them too.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, Map, Result, Set, sqlstate};
+use phantom_base::{Error, GroupId, Result, Set, sqlstate};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{
     CatalogSnapshot, Distribution, ForeignKey, Index, Object, Table, Term,
@@ -43,7 +43,7 @@ use super::super::{SessionId, Sessions, TxnServices};
 use super::Decision;
 use super::backfill::{Filling, changed_tables};
 use super::change::{Change, ChangeStep, Enforcement};
-use super::colocation::ColocationGuard;
+use super::colocation::{ColocationGuard, first_lock};
 use super::cursors::check_unused;
 use super::rows::{emptied, locking_puts, puts, shard_puts, table_locking};
 use super::validation::Validation;
@@ -71,7 +71,12 @@ impl Sessions {
 
         // First lock the schemas, types and roles whose dependents concern it. Rewriting a key with its own value
         // waits for all its holders, and then locks it exclusively.
-        let puts: Vec<RowPut> = change.taken(&catalog).iter().flat_map(locking_puts).collect();
+        let puts: Vec<RowPut> = change
+            .taken(&catalog)
+            .iter()
+            .flat_map(locking_puts)
+            .chain(first_lock(change, &catalog))
+            .collect();
         if !puts.is_empty() && running.procedure.change().is_none() {
             if let Err(error) = change.check_locking(&catalog, role) {
                 return self.fail_running(services, id, error);
@@ -164,15 +169,17 @@ impl Sessions {
         }
     }
 
-    /// Continues a split that has waited for the newest catalog, unless it was cancelled.
-    pub(in crate::session) fn resume_split(
+    /// Ends a change that has waited to check its colocation, unless it was cancelled.
+    pub(in crate::session) fn recheck_change(
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
     ) {
-        let change = self.live.running(id).and_then(|running| running.procedure.change());
-        if change.is_some_and(Change::is_rechecking) {
-            self.part_ended(services, id, Outcome::Done { rows: 0, notices: Vec::new() });
+        let session = &mut self.live[id];
+        let catalog = self.catalogs.of(session);
+        let change = session.running.as_mut().and_then(|running| running.procedure.change_mut());
+        if let Some(end) = change.and_then(|change| change.recheck(&catalog)) {
+            self.end_running(services, id, end);
         }
     }
 
@@ -181,13 +188,7 @@ impl Sessions {
         match step {
             ChangeStep::Decide => self.wait_for_catalog(id, Awaited::Decision),
             ChangeStep::Recheck => self.wait_for_catalog(id, Awaited::Recheck),
-            ChangeStep::WriteDescriptors(mut puts) => {
-                let guard =
-                    session.running.as_mut().and_then(|it| it.procedure.change_mut()?.guard.take());
-                match guard.map_or(Ok(None), |guard| guard.check(&self.catalogs.of(session))) {
-                    Ok(lock) => puts.extend(lock),
-                    Err(error) => return self.fail_running(services, id, error),
-                }
+            ChangeStep::WriteDescriptors(puts) => {
                 self.send_work(services, id, self.catalog.group(), Work::WriteRows(puts));
             }
             ChangeStep::WriteShardKeys(puts) => {
@@ -261,7 +262,6 @@ impl Session {
         let features = services.leaders.common_features();
         check_features(running.statement.as_deref(), &catalog, &objects, features)?;
         change.add_notices(&notices);
-        change.guard = ColocationGuard::of(&catalog, &objects);
         if !steps.is_empty()
             && !self.pg.replace_steps(with_bound_steps(running.statement.as_deref(), steps))
         {
@@ -278,19 +278,21 @@ impl Session {
         let rules = new_rules(&catalog, &objects, rebuilt, &filled);
         let validation = Validation::new(&catalog, database, features);
         if let Some(puts) = validation.as_ref().and_then(|it| it.puts(bound?, &objects)) {
-            return Ok(Some(change.write(puts, Enforcement { shard_puts: Map::new(), rules })));
+            return Ok(Some(change.write(puts, Enforcement { rules, ..Enforcement::default() })));
         }
         self.new_indexes.extend(super::builds::new_indexes(&catalog, &objects));
-        let then = Enforcement { shard_puts: shard_puts(&catalog, &objects), rules };
+        let guard = ColocationGuard::of(&catalog, &objects, features);
+        let then = Enforcement { shard_puts: shard_puts(&catalog, &objects), rules, guard };
         let has_shards = !then.shard_puts.is_empty();
 
         // Check the new tables, and build the catalog rows.
         let role = role_of(&catalog, self.pg.settings().role());
         check_tables(&catalog, &objects, role)?;
         let known = emptied(&catalog, objects.iter().map(|(oid, _)| oid).filter(|_| empties));
-        let locking = table_locking(&catalog, &objects, features);
+        let locking = table_locking(&catalog, &objects, then.guard.as_ref(), features);
         let tables = changed_tables(&catalog, &objects);
         let mut puts = puts((&catalog, database), objects, role)?;
+        puts.extend(then.guard.as_ref().and_then(|it| it.shared_lock(&catalog)));
         validation.inspect(|it| it.guard(&mut puts));
         if puts.is_empty() {
             return Ok(Some(ChangeStep::End(change.end())));

@@ -350,12 +350,17 @@ impl Transaction {
         self.state.groups.values().any(gateway::Written::has_rows)
     }
 
+    /// Whether all of its writes are buffered, and have keys that pass a test.
+    pub fn has_written_only(&self, is_allowed: impl Fn(&[u8]) -> bool) -> bool {
+        self.state.groups.values().all(|written| {
+            written.intents.is_empty() && written.overlay.iter().all(|(key, _)| is_allowed(key))
+        })
+    }
+
     /// Removes the idempotency keys from the writes if the transaction has written nothing else.
     pub(super) fn leave_unused_keys(&mut self) {
-        let is_key = |key: &Vec<u8>| key.starts_with(&RelationId::OUTCOMES.prefix());
-        let has_only_keys = self.state.groups.values().all(|written| {
-            written.intents.is_empty() && written.overlay.iter().all(|(key, _)| is_key(key))
-        });
+        let has_only_keys =
+            self.has_written_only(|key| key.starts_with(&RelationId::OUTCOMES.prefix()));
         if let Some(written) = self.state.groups.get_mut(&GroupId::ROWS).filter(|_| has_only_keys) {
             let keys: Vec<Vec<u8>> = written.overlay.iter().map(|(key, _)| key.clone()).collect();
             for key in keys {

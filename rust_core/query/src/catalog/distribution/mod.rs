@@ -211,7 +211,9 @@ impl CatalogSnapshot {
         self.tables_with(Term::NotLocal).filter(move |other| {
             other.may_split()
                 && other.shard_map() == table.shard_map()
-                && hashed_type(other) == hashed_type(table)
+                && hashed_type(other)
+                    .zip(hashed_type(table))
+                    .is_some_and(|(one, another)| same_keys(one, another))
         })
     }
 

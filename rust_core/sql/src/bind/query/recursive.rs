@@ -16,7 +16,7 @@ use super::nested::{Selected, rename};
 use super::select::refuse_absent_clauses;
 use super::set::Arm;
 use super::with::Named;
-use crate::bind::expr::domains::LOST;
+use crate::bind::expr::domains::{LOST, shared_domain};
 use crate::bind::expr::location_of;
 use crate::bind::scope::RangeColumn;
 use crate::bind::{Binder, inner};
@@ -125,16 +125,14 @@ impl Binder<'_> {
             return Ok((self.arranged(select, arm.selected, true)?, None));
         }
         self.refuse_arrangement(select)?;
-        let certain = |domain: Option<u32>| domain.filter(|it| *it != LOST);
-        if shown
-            .iter()
-            .zip(&right.selected.columns)
-            .any(|(first, next)| certain(first.domain) != certain(next.domain))
-        {
-            // A value without the domain can reach any column in a later round.
-            for column in &mut shown {
-                column.domain = None;
-            }
+
+        // A value that lacks its column's domain can reach any column in a later round.
+        let is_violated = shown.iter().zip(&right.selected.columns).any(|(first, next)| {
+            first.domain.is_some_and(|it| it != LOST) && first.domain != next.domain
+        });
+        for (column, next) in shown.iter_mut().zip(&right.selected.columns) {
+            column.domain = shared_domain(column.domain, next.domain)
+                .map(|it| if is_violated { LOST } else { it });
         }
         let (query, right) = self.recursive_sides(&common.ctename, &shown, (left, right))?;
         let recursion = Recursion { all: select.all, query: right.selected.query };

@@ -61,11 +61,6 @@ pub(super) fn plan(call: &Call<'_>) -> Result<SplitPlan> {
             format!("table \"{}\" cannot have more than {SHARD_COUNT_MAX} shards", table.name);
         return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
-    if !(context.moves_online)(&[]) {
-        let message =
-            format!("{} cannot run after a write in the same transaction", call.function.tag());
-        return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
-    }
 
     let children = split.points.len() as u32 + 1;
     let ty = column_type(&table, splittable(&table)?);

@@ -17,6 +17,8 @@ use super::began;
 use super::locks::lost_locks;
 use super::schema::schema_key_in;
 use crate::leader::active::{Active, Blocker, Job, Stage};
+use crate::leader::commit::guard_of_statement;
+use crate::leader::shards::guard_key;
 use crate::leader::work::{Advisory, AdvisoryAsk, ShardWork, TableLocks, TableStep, Verdict};
 use crate::leader::{Context, GroupLeader, RequestId};
 
@@ -90,17 +92,22 @@ impl GroupLeader {
     ) {
         let owner = self.active[request].scope.owner;
         let taken = locks.keys.iter().find(|key| self.admissions.is_taken(owner, key, locks.mode));
-        match (locks.step, taken) {
+
+        // A prepared reader would stop the write of the schema keys later, while all writers wait.
+        let written = locks.keys.iter().filter(|_| locks.mode == Mode::Update).cloned();
+        let guard =
+            guard_of_statement(self, request, written).map(|txn| (guard_key(txn), Mode::KeyShare));
+        match (locks.step, taken.map(|key| (key.clone(), locks.mode)).or(guard)) {
             (TableStep::Try, Some(_)) => self.advised(context, request, false),
             (TableStep::Try | TableStep::Close, _) => self.lock(context, request),
             (TableStep::Drain(upto), _) if !self.admit_upto(owner, &locks.keys, upto) => {
                 self.fail(context, request, lost_locks());
             }
             (TableStep::Drain(_), None) => self.advised(context, request, true),
-            (TableStep::Drain(_), Some(key)) => {
+            (TableStep::Drain(_), Some((key, mode))) => {
                 self.active[request].stage = Stage::Latches;
-                if self.wait_for(context, request, vec![(key.clone(), locks.mode)]) {
-                    self.admissions.let_pass(request, key);
+                if self.wait_for(context, request, vec![(key.clone(), mode)]) {
+                    self.admissions.let_pass(request, &key);
                 }
             }
         }

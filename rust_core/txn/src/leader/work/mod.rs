@@ -408,6 +408,7 @@ pub enum Expected {
     Row(Option<Vec<u8>>),
     /// The row must have these bytes. It is not written, but stays locked against changes until the
     /// transaction ends.
+    /// From release level 1 on, no bytes stand for an absent row.
     Held(Vec<u8>),
     /// The row must be absent or expired: an idempotency key under which nothing has committed.
     Unused,
