@@ -206,6 +206,8 @@ class NodeSettings:
     balance_after_s: float = field(default=BALANCE_AFTER_S_DEFAULT, kw_only=True)
     #: The size above which a shard is split; 0 turns that off.
     split_above_bytes: int = field(default=0, kw_only=True)
+    #: Whether a shard is split if it is too busy for any one node.
+    splits_hot: bool = field(default=False, kw_only=True)
     #: How much of the log is kept for absent members.
     log_bytes: int = LOG_BYTES_DEFAULT
     #: The highest rate of all snapshots in each direction.

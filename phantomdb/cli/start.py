@@ -310,6 +310,11 @@ def _join_entry(text: str) -> Address | Source:
     help="Split a shard in two once it exceeds this size, such as 20GiB.  [default: never]",
 )
 @click.option(
+    "--split-hot",
+    is_flag=True,
+    help="Split a busy shard in two if no move would relieve its node.",
+)
+@click.option(
     "--join",
     type=_Text(),
     default="",
@@ -465,6 +470,7 @@ def start(
     auto_analyze_s: float,
     balance_after_s: float,
     split_above: int | None,
+    split_hot: bool,
     scrub_interval_s: int,
     join: tuple[Address | Source, ...],
     replace: bool,
@@ -536,6 +542,7 @@ def start(
         auto_analyze_s=auto_analyze_s,
         balance_after_s=balance_after_s,
         split_above_bytes=split_above or 0,
+        splits_hot=split_hot,
         scrub_interval_s=scrub_interval_s,
         session_threads=session_threads,
         log_bytes=log_retention,

@@ -6,7 +6,6 @@ received before the call.
 Cancelling a wait discards the reply. A cancelled write may still be applied.
 """
 
-import struct
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -352,10 +351,13 @@ class Node:
         found = await self._reactor.ask(self._core.distributed_tables)
         return [(database, table) for database, table in cbor2.loads(cast("bytes", found))]
 
-    async def leader_loads(self) -> list[tuple[int, int, int, int]]:
-        """Return each group that this node leads, with its term, requests and keys read so far."""
-        counts = cast("bytes", await self._reactor.ask(self._core.leader_loads))
-        return list(struct.iter_unpack(">4Q", counts))
+    async def leader_loads(self) -> list[tuple[int, int, int, int, list[int]]]:
+        """Return each group that this node leads, with its term, requests and keys read so far.
+
+        Last come the samples since the previous call, each a relation's OID and 16 hash bits.
+        """
+        encoded = cast("bytes", await self._reactor.ask(self._core.leader_loads))
+        return [(*counts, samples) for counts, samples in cbor2.loads(encoded)]
 
     async def shard_sizes(self) -> list[tuple[int, int, int]]:
         """Return the table's OID, the group and the estimated bytes of each distributed shard."""

@@ -44,6 +44,33 @@ def test_three_hot_shards_of_one_node_end_on_three(tmp_path):
         assert {it["action"] for it in wait_moved(node)["job"]["moves"]} == {"lead"}
 
 
+@pytest.mark.parametrize(
+    ("threads", "read"),
+    [("0", "k = $1 AND n = 0"), ("2", "k = $1 AND n = 0"), ("0", "k = $1")],
+    ids=["by key", "under the lease", "by tenant"],
+)
+def test_a_shard_that_no_move_relieves_splits_between_its_busy_tenants(tmp_path, threads, read):
+    options = *EAGER, "--split-hot", "--session-threads", threads
+    with running_cluster(tmp_path, command=options) as cluster:
+        with session(cluster.nodes[0]) as db:
+            db.execute("CREATE TABLE t (k int, n int, v bytea, PRIMARY KEY (k, n))")
+            distribute(db, "t", "k", shards=1)
+            db.execute("INSERT INTO t VALUES (1, 0), (2, 0), (3, 0)")
+        [shard] = view.ask(cluster.nodes[0].admin, LOOK_S).shard_groups
+        [leader] = (it for it in cluster.nodes if it.name == shard.leader)
+        write = "UPDATE t SET v = $1 WHERE k = 3 AND n = 0"
+
+        # The writes make the node hot on any machine, and the reads give most of the samples.
+        def has_split():
+            settled(lambda: db.execute(write, [os.urandom(500_000)]))
+            for tenant in [1, 2] * 20:
+                settled(lambda k=tenant: db.execute(f"SELECT n FROM t WHERE {read}", [k]))
+            return shard_of(db, "t", 1) != shard_of(db, "t", 2)
+
+        with session(leader) as db:
+            wait_until(leader, "the tenants have different shards", has_split, seconds=120)
+
+
 @pytest.mark.timed
 @pytest.mark.parametrize("threads", ["0", "2"])
 @pytest.mark.parametrize(("condition", "repeats"), [("k = 7", 200), ("k % 2 = 7", 1)])

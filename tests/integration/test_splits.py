@@ -121,8 +121,10 @@ def test_a_split_waits_for_another_before_it_copies(database, db):
         ("BEGIN; SELECT FROM days FOR UPDATE", "COMMIT"),
         ("BEGIN; ALTER TABLE people VALIDATE CONSTRAINT positive", "COMMIT"),
         (
-            "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT FROM people WHERE id = 5;"
-            " INSERT INTO notes VALUES (1); PREPARE TRANSACTION 'reader'",
+            (
+                "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT FROM people WHERE id = 5;"
+                " INSERT INTO notes VALUES (1); PREPARE TRANSACTION 'reader'"
+            ),
             "COMMIT PREPARED 'reader'",
         ),
     ],

@@ -1,25 +1,17 @@
-"""Chooses the shard to split, and the groups of its children. Pure.
+"""Chooses the groups of a split shard's children. Pure.
 
 Children begin on their parent's nodes, so a split changes no node's share of the rows. Balancing
 moves them afterwards.
 """
 
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Mapping
+from dataclasses import replace
 
 from phantomdb.base.errors import UsageError, by_sqlstate
-from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.distribution.splits import SplitRequest
-from phantomdb.control.catalog.distribution.tables import hash_family
 from phantomdb.control.catalog.keys import FIRST_SHARD_SET
-from phantomdb.control.catalog.sharding import HASH_BITS_END, Shard, Sharding, shards_of
 from phantomdb.control.sharding.colocation import check_limit
 from phantomdb.control.sharding.placement import Condition, Hosts, Placement
-
-_TABLE_SHARDS_MAX = 256
-#: A shard with a greater share of its parent's bytes probably has one large tenant.
-_PARENT_SHARE_MAX = 0.9
 
 
 def place_children(
@@ -62,65 +54,3 @@ def _child(parent: Placement, group: int, leader: int, hosts: Hosts) -> Placemen
     child = Placement(group, parent.copies, preferred, (), leader, (), parent.family)
     child = child.on(nodes or parent.nodes)
     return replace(child, founders=child.voters)
-
-
-@dataclass(frozen=True, slots=True)
-class LargeShard:
-    """A shard of `table`, with the bytes of all tables that split together with it."""
-
-    database: str
-    table: Table
-    shard: Shard
-    size_bytes: int
-
-    @property
-    def id(self) -> int:
-        """Its id in `pg_dist_shard`."""
-        return self.table.shard_ids()[self.shard.group]
-
-    @property
-    def middle(self) -> int:
-        """The last hash value of its lower half, as `pg_dist_shard` shows them."""
-        bits = self.shard.bits
-        return (bits[len(bits) // 2] - HASH_BITS_END // 2) * HASH_BITS_END - 1
-
-
-def large_shards(
-    tables: Iterable[tuple[str, Table]], sizes: Mapping[tuple[int, int], int], limit_bytes: int
-) -> list[LargeShard]:
-    """Return the shards over a size that halving would shrink, the largest first.
-
-    `tables` come after their databases, and `sizes` are by OID and group.
-    """
-    colocations: dict[tuple[str, Sharding, frozenset[int]], list[Table]] = defaultdict(list)
-    for database, table in tables:
-        if table.sharding and not table.sharding.is_home and table.search_mapping is None:
-            types = hash_family(table.columns[table.sharding.column - 1].type_oid)
-            colocations[database, replace(table.sharding, column=0), types].append(table)
-
-    found = []
-    for (database, sharding, _), members in colocations.items():
-        by_shard = {
-            shard: sum(sizes.get((it.oid, shard.group), 0) for it in members)
-            for shard in sharding.shards
-        }
-        found += [
-            LargeShard(database, members[0], shard, size_bytes)
-            for shard, size_bytes in by_shard.items()
-            if size_bytes > limit_bytes and _is_divisible(shard, sharding, by_shard)
-        ]
-    return sorted(found, key=lambda it: -it.size_bytes)
-
-
-def _is_divisible(shard: Shard, sharding: Sharding, sizes: Mapping[Shard, int]) -> bool:
-    """Whether a shard can be halved, unless halving its parent has left nearly all bytes in it."""
-    if len(shard.bits) == 1 or len(sizes) >= _TABLE_SHARDS_MAX:
-        return False
-    for at, (parent_set, first_set, points) in enumerate(sharding.splits):
-        if first_set <= shard.group - 1 <= first_set + len(points):
-            before = shards_of(sharding.first_set, sharding.count, sharding.splits[:at])
-            [bits] = (it.bits for it in before if it.group - 1 == parent_set)
-            parent_bytes = sum(size for it, size in sizes.items() if it.bits.start in bits)
-            is_wide = 2 * len(shard.bits) > len(bits) + 1
-            return is_wide or sizes[shard] <= _PARENT_SHARE_MAX * parent_bytes
-    return True

@@ -345,7 +345,10 @@ class HandOver(Message):
 
 @message(tag=16)
 class LoadReport(Message):
-    """A leader's groups, each as [group, term, requests, keys read, bytes written] per second."""
+    """A leader's groups, each as [group, term, requests, keys read, bytes written] per second.
+
+    New samples of its requests follow, as `Node.leader_loads` returns them.
+    """
 
     groups: list[Any]
 

@@ -126,7 +126,9 @@ class Parts:
         self.event_history = EventHistory(node, roster)
         survey = self._make_survey(settings)
         self.shards = ShardServices(survey, roster, self._publish)
-        self._splitter = splitting.Splitter(survey, disks.of, settings.split_above_bytes)
+        self._splitter = splitting.Splitter(
+            survey, disks.of, settings.split_above_bytes, splits_hot=settings.splits_hot
+        )
         self._primary_region = PrimaryRegion(survey, self.switcher)
         stopping.transfer_targets = self._transfer_targets
         self._elections = self._make_elections(world, settings, stopping)
@@ -335,7 +337,7 @@ class Parts:
         reading = "read the cluster's configuration"
         await house.see_to(reading, self.configured.follow)
         await self.shards.start(nursery, house)
-        nursery.start_soon(house.keep, "split large shards", self._splitter.step, splitting.CHECK_S)
+        nursery.start_soon(house.keep, "split shards", self._splitter.step, splitting.CHECK_S)
         nursery.start_soon(house.keep, reading, self.configured.follow)
         nursery.start_soon(house.keep, "read the reports of backups", self.health.reported.follow)
         nursery.start_soon(house.keep, "read the prepared transactions", self._prepared.follow)

@@ -54,17 +54,15 @@ impl Leaders {
         Some((self.groups.get(&group)?, &self.shared))
     }
 
-    /// `Load::of` for each group that is led here, as big-endian numbers. From now on, spanning queries count for
+    /// `Load::of` and the new samples of each group that is led here, as CBOR. From now on, spanning queries count for
     /// these groups too.
     pub fn loads(&self) -> Vec<u8> {
         self.shared.key_counts.set(self.groups.all().values());
-        self.groups
-            .all()
-            .values()
-            .filter_map(Load::of)
-            .flatten()
-            .flat_map(u64::to_be_bytes)
-            .collect()
+        let mut samples = self.shared.samples.take();
+        let loads = self.groups.all().iter().filter_map(|(group, leader)| {
+            Some((Load::of(leader)?, samples.remove(group).unwrap_or_default()))
+        });
+        minicbor::to_vec(loads.collect::<Vec<_>>()).expect("writing to a Vec cannot fail")
     }
 
     /// Wraps a leader's task for a worker. Each call runs a turn, and returns whether another must follow.

@@ -10,7 +10,8 @@ from phantomdb.control.catalog.distribution.splits import SplitRequest
 from phantomdb.control.catalog.sharding import Sharding
 from phantomdb.control.sharding.colocation import SHARDS_MAX, TooManyShards
 from phantomdb.control.sharding.placement import Host, Placement
-from phantomdb.control.sharding.splits import large_shards, place_children
+from phantomdb.control.sharding.split_policy import families_of, hot_shards, large_shards
+from phantomdb.control.sharding.splits import place_children
 
 HOSTS = {it: Host(it, f"n{it}") for it in range(1, 6)}
 HALVES = SplitRequest(2, (32_768,))
@@ -49,7 +50,9 @@ def test_the_size_of_a_shard_sums_the_tables_that_split_together():
     tables += [("a", table(4, Sharding(0, 2, 1)))]
     tables += [("a", replace(table(5, even), search_mapping="{}"))]
     sizes = {(1, 3): 6, (2, 3): 6, (1, 4): 20, (3, 3): 9, (4, 3): 99, (5, 3): 99}
-    found = [(it.id, it.size_bytes, it.middle) for it in large_shards(tables, sizes, 10)]
+    found = [
+        (it.id, it.size_bytes, it.last_hash) for it in large_shards(families_of(tables, sizes), 10)
+    ]
     assert found == [(1_001, 20, 2**30 - 1), (1_000, 12, -(2**30) - 1)]
 
 
@@ -59,4 +62,19 @@ def test_the_size_of_a_shard_sums_the_tables_that_split_together():
 )
 def test_a_shard_that_one_tenant_fills_is_not_halved_again(point, other_bytes, is_due):
     tables = [("a", table(1, Sharding(1, 2, 1, ((2, 3, (point,)),))))]
-    assert bool(large_shards(tables, {(1, 4): 100, (1, 5): other_bytes}, 50)) == is_due
+    assert bool(large_shards(families_of(tables, {(1, 4): 100, (1, 5): other_bytes}), 50)) == is_due
+
+
+@pytest.mark.parametrize(
+    ("oid", "bits", "points"),
+    [
+        (1, range(100), [50]),
+        (1, [7] * 70 + [9] * 30, [9]),
+        (1, [7] * 90 + [9] * 10, []),
+        (1, range(10), []),
+        (2, range(100), []),
+    ],
+)
+def test_a_hot_shard_is_split_only_where_its_own_samples_divide(oid, bits, points):
+    families = families_of([("a", table(1, Sharding(1, 2, 2)))], {})
+    assert [it.point for it in hot_shards(families, 3, [oid << 16 | it for it in bits])] == points

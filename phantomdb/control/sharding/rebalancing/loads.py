@@ -18,6 +18,7 @@ REPORT_S = 10.0
 _REPORT_S_MIN = 0.5
 #: A load is the mean over this many intervals.
 _INTERVALS = 6
+_SAMPLES = 256
 _STALE_S = 3 * REPORT_S
 
 #: A group's requests, keys read and bytes written so far.
@@ -56,6 +57,8 @@ class Loads:
         self.last: dict[int, Load] = {}
         #: The term of that load, and when it came.
         self._heard: dict[int, tuple[int, float]] = {}
+        #: The newest samples of each group's requests.
+        self.samples: dict[int, deque[int]] = {}
         #: The number of this node's reports.
         self.rounds = 0
 
@@ -64,12 +67,15 @@ class Loads:
         node, rates = self._node, Rates()
         interval_s = min(self.balance_after_s / _INTERVALS, REPORT_S) or REPORT_S
         while True:
+            led = await node.leader_loads()
             counts = {
                 (group, term): (requests, keys, status.position)
-                for group, term, requests, keys in await node.leader_loads()
+                for group, term, requests, keys, _ in led
                 if (status := node.find_group(group))
             }
-            report = rates.report(counts, trio.current_time())
+            samples = {group: new for group, _, _, _, new in led}
+            groups = rates.report(counts, trio.current_time()).groups
+            report = LoadReport([[*it, *samples[it[0]]] for it in groups])
             self.heard(node.id, report)
             self.rounds += 1
             encoded = messages.encode(report)
@@ -79,9 +85,10 @@ class Loads:
 
     def heard(self, leader: int, report: LoadReport) -> None:
         """Store a leader's loads. Raises `ValueError` if they are invalid."""
-        for group, term, requests, keys, written_bytes, *_ in report.groups:
+        for group, term, requests, keys, written_bytes, *samples in report.groups:
             if self._is_leader(group, term):
                 self.last[group] = Load(leader, requests, keys, written_bytes)
+                self.samples.setdefault(group, deque(maxlen=_SAMPLES)).extend(samples)
                 self._heard[group] = term, trio.current_time()
 
     def _is_leader(self, group: int, term: int) -> bool:

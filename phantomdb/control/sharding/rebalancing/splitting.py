@@ -1,4 +1,4 @@
-"""Halves the shards that exceed `--split-above`, one at a time.
+"""Splits shards for `--split-above` and `--split-hot`, one at a time.
 
 Only the leader of the system group acts. It makes the call that an operator would make, so a split
 that is interrupted leaves nothing behind, and the next leader finds the same shard.
@@ -12,11 +12,18 @@ from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.sharding.rebalancing.repairs import STATEMENT_S
 from phantomdb.control.sharding.rebalancing.survey import Survey
-from phantomdb.control.sharding.splits import LargeShard, large_shards
+from phantomdb.control.sharding.relief import HotNodes
+from phantomdb.control.sharding.split_policy import (
+    Proposal,
+    families_of,
+    hot_shards,
+    large_shards,
+    unplaceable_groups,
+)
 from phantomdb.core import messages
 from phantomdb.core.messages import DiskReport
 
-#: The interval between looks at the sizes.
+#: The interval between looks at the shards.
 CHECK_S = 10.0
 #: The pause before a shard whose split has failed is copied again.
 RETRY_S = 600.0
@@ -28,58 +35,77 @@ _LIMIT_WAITS = "SET lock_timeout = '30s'"
 
 
 class Splitter:
-    """Splits large shards."""
+    """Splits large and hot shards."""
 
     def __init__(
-        self, survey: Survey, disk_of: Callable[[int], DiskReport], limit_bytes: int
+        self,
+        survey: Survey,
+        disk_of: Callable[[int], DiskReport],
+        limit_bytes: int,
+        *,
+        splits_hot: bool,
     ) -> None:
-        """A `limit_bytes` of 0 splits nothing."""
+        """A `limit_bytes` of 0 allows any size."""
         self._survey = survey
         self._disk_of = disk_of
         self._limit_bytes = limit_bytes
+        self._splits_hot = splits_hot and survey.loads.balance_after_s > 0
+        # Moves get their turn first.
+        self._hot = HotNodes(2 * survey.loads.balance_after_s)
         #: The time of the next attempt, by shard id.
         self._retry_at: dict[int, float] = {}
 
     async def step(self) -> None:
-        """Split the largest shard that is due, if any. Raises `PhantomError`."""
-        if not self._may_split():
+        """Split one shard, if any is due. Raises `PhantomError`."""
+        now, may_split = trio.current_time(), self._may_split()
+        hot = self._survey.hot_nodes() if may_split and self._splits_hot else ()
+        due = self._hot.observe(hot, now)
+        if not may_split or not (due or self._limit_bytes):
             return
-        node, tables = self._survey.node, []
-        for database, descriptor in await node.distributed_tables():
+
+        self._retry_at = {shard: at for shard, at in self._retry_at.items() if now < at}
+        for proposal in await self._proposals(due):
+            if proposal.id not in self._retry_at and self._has_room(proposal):
+                self._hot.observe((), now)  # The loads are about to change.
+                await self._split(proposal)
+                return
+
+    async def _proposals(self, hot: set[int]) -> list[Proposal]:
+        survey, tables = self._survey, []
+        for database, descriptor in await survey.node.distributed_tables():
             tables.append((database, Table.decode(descriptor)))
             await trio.lowlevel.checkpoint()
-        sizes = {(oid, group): size for oid, group, size in await node.shard_sizes()}
+        sizes = {(oid, group): size for oid, group, size in await survey.node.shard_sizes()}
+        families = families_of(tables, sizes)
 
-        now = trio.current_time()
-        self._retry_at = {shard: at for shard, at in self._retry_at.items() if now < at}
-        for large in large_shards(tables, sizes, self._limit_bytes):
-            if large.id not in self._retry_at and self._has_room(large):
-                await self._split(large)
-                return
+        found = large_shards(families, self._limit_bytes) if self._limit_bytes else []
+        if hot:
+            for group in unplaceable_groups(await survey.look(), hot, survey.store.state.pinned):
+                found += hot_shards(families, group, survey.loads.samples.get(group, ()))
+        return found
 
     def _may_split(self) -> bool:
         survey, state = self._survey, self._survey.store.state
         return (
-            self._limit_bytes > 0
-            and survey.node.group(SYSTEM_GROUP).leader == survey.node.id
+            survey.node.group(SYSTEM_GROUP).leader == survey.node.id
             and survey.membership.has_feature(messages.LEVEL_1)
             and not (state.running or state.is_paused or survey.configured.known.is_paused)
         )
 
-    def _has_room(self, large: LargeShard) -> bool:
-        hosts, holders = self._survey.hosts(), self._survey.holders(large.shard.group)
+    def _has_room(self, proposal: Proposal) -> bool:
+        hosts, holders = self._survey.hosts(), self._survey.holders(proposal.shard.group)
         spare_bytes = min(it.free - it.reserve for it in map(self._disk_of, holders))
         are_up = all(it in hosts and hosts[it].is_up for it in holders)
-        return are_up and spare_bytes >= _ROOM * large.size_bytes
+        return are_up and spare_bytes >= _ROOM * proposal.size_bytes
 
-    async def _split(self, large: LargeShard) -> None:
+    async def _split(self, proposal: Proposal) -> None:
+        database, table = proposal.family.database, proposal.family.tables[0]
         try:
-            with await self._survey.node.connect("", STATEMENT_S, database=large.database) as db:
+            with await self._survey.node.connect("", STATEMENT_S, database=database) as db:
                 await db.execute(_LIMIT_WAITS)
-                await db.execute(_SPLIT, large.id, str(large.middle))
+                await db.execute(_SPLIT, proposal.id, str(proposal.last_hash))
         finally:
-            self._retry_at[large.id] = trio.current_time() + RETRY_S
-        what = f"shard {large.id} of {large.table.name} in {large.database} is split"
-        why = f"it had {large.size_bytes:,} bytes, and the limit is {self._limit_bytes:,}"
-        decision = {"kind": "split", "subject": "cluster", "what": what, "why": why}
+            self._retry_at[proposal.id] = trio.current_time() + RETRY_S
+        what = f"shard {proposal.id} of {table.name} in {database} is split"
+        decision = {"kind": "split", "subject": "cluster", "what": what, "why": proposal.reason}
         await self._survey.commit([], decision)

@@ -34,7 +34,7 @@ use crate::catalog::Catalog;
 pub const KEY_SLOTS: usize = 1 << 14;
 /// Only every so many reads are counted, so that threads seldom write to a gate. It is prime, because clients often
 /// visit shards in turn.
-const READS_PER_COUNT: u64 = 61;
+const READS_PER_COUNT: u64 = super::samples::REQUESTS_PER_SAMPLE;
 
 impl GroupLeader {
     /// The gate, if this node has session threads and leads the group in `term`, ready for reads.
@@ -76,6 +76,7 @@ pub struct LeaseReads {
     random: SecureRandom,
     snapshot: Option<Snapshot>,
     reads: u64,
+    samples: super::HashSamples,
 }
 
 /// The rows as of one moment. Reads share it, so that they seldom take the node's locks.
@@ -99,6 +100,7 @@ impl LeaseReads {
             random: SecureRandom::drawn(&mut leaders.random),
             snapshot: None,
             reads: 0,
+            samples: leaders.samples.clone(),
         })
     }
 
@@ -143,6 +145,11 @@ impl LeaseReads {
         self.reads += 1;
         if self.reads.is_multiple_of(READS_PER_COUNT) {
             gate.reads.fetch_add(READS_PER_COUNT, Ordering::Relaxed);
+            self.samples.add(
+                table,
+                phantom_mvcc::key::RelationId::parse(key)
+                    .and_then(|(_, key)| table.bits_of_key(key)),
+            );
         }
         let name = (group, table.oid, table.version);
         let known = readers.iter().position(|(of, _)| *of == name);

@@ -187,6 +187,13 @@ impl PointJob {
         places.map(locked).collect()
     }
 
+    /// Offers its keys to a sampler.
+    pub(super) fn sample(&self, sampler: &super::samples::Sampler) {
+        for (table, key, _) in self.plan().places(&self.touched) {
+            sampler.note(table, table.bits_of_key(key));
+        }
+    }
+
     /// Whether the statement touches a key of a distributed table outside `set`.
     pub fn is_outside(&self, set: u32) -> bool {
         self.plan()

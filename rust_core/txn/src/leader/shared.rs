@@ -55,6 +55,8 @@ pub struct Shared {
     pub indexes: Watcher,
     /// The counts of keys read, of the groups that this node leads.
     pub key_counts: super::KeyCounts,
+    /// The hash bits that some requests have used.
+    pub samples: super::HashSamples,
     /// Memory limits and accounting for queries.
     pub memory: QueryMemory,
     /// The queue of heavy statements; without it, all run at once.
@@ -99,6 +101,7 @@ impl Shared {
             records: Records::new(Arc::clone(&horizon)),
             has_long_wait: false,
             key_counts: super::KeyCounts::default(),
+            samples: super::HashSamples::default(),
             reports_rows_read: false,
             deadlocks: 0,
             horizon,

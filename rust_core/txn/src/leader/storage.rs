@@ -12,9 +12,10 @@ use phantom_mvcc::{Mode, OWN, Seen, View, ViewIter};
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
 
-use super::KeyCount;
+use super::samples::Sampler;
 use super::transactions::locks::mode_of;
 use super::transactions::schema::schema_key_in;
+use super::{KeyCount, RequestId, Shared};
 use crate::catalog::schema_value;
 use crate::indexes::Watcher;
 use crate::read_set::ReadSet;
@@ -57,6 +58,7 @@ pub struct GroupStorage {
     reads: Option<ReadSet>,
     /// The count of its reads, unless a leader runs the query and counts them itself.
     keys: Option<KeyCount>,
+    sampler: Option<Sampler>,
 }
 
 /// Rows locked by other transactions, by full key, each with the weakest mode that conflicts.
@@ -85,6 +87,7 @@ impl GroupStorage {
                 indexes: None,
                 reads: None,
                 keys: None,
+                sampler: None,
             })
         });
         let earlier = earlier.map(|snapshot| (snapshot, AtomicBool::new(false)));
@@ -100,6 +103,7 @@ impl GroupStorage {
             indexes: None,
             reads: None,
             keys: None,
+            sampler: None,
         }
     }
 
@@ -115,6 +119,12 @@ impl GroupStorage {
         Self { keys, ..self }
     }
 
+    /// Gives it the vector indexes and the sampler of a leader's request.
+    #[must_use]
+    pub(super) fn of_request(self, shared: &Shared, request: RequestId) -> Self {
+        Self { sampler: shared.samples.of_request(request), ..self.searching(&shared.indexes) }
+    }
+
     /// Makes new storage record its reads, also those of the newest rows.
     #[must_use]
     pub(crate) fn recording(mut self, reads: Option<ReadSet>) -> Self {
@@ -126,6 +136,9 @@ impl GroupStorage {
 
     /// The whole key of a row that is being read.
     fn read_key(&self, table: &Table, key: &[u8]) -> Vec<u8> {
+        if let Some(sampler) = &self.sampler {
+            sampler.note(table, table.bits_of_key(key));
+        }
         let key = self.relation(table).key(key);
         if let Some(reads) = &self.reads {
             reads.add_key(&key);
@@ -189,6 +202,9 @@ impl GroupStorage {
         table: &Table,
         (start, end): (Option<&[u8]>, Option<&[u8]>),
     ) -> Result<Box<dyn RowSource>> {
+        if let Some(sampler) = &self.sampler {
+            sampler.note(table, table.bits_of_span(start, end));
+        }
         let (from, to) = whole_span(self.relation(table), (start, end));
         let prefix = self.relation(table).key(&[]).len();
         let rows = self.view.scan_towards(direction, &from, &to)?;

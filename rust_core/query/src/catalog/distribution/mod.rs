@@ -107,10 +107,6 @@ impl Sharding {
     pub fn set_of_text(&self, text: &str) -> u32 {
         self.set_of_value(&Datum::text(text))
     }
-
-    fn set_of_bytes(&self, bytes: &[u8]) -> u32 {
-        self.map.set_of_bits(high_bits(key::hash_encoded(bytes)))
-    }
 }
 
 impl Distribution {
@@ -361,33 +357,41 @@ impl Table {
 
     /// The set that holds a key. Bytes that are no key of it get some set of the table.
     pub fn set_of(&self, key: &[u8]) -> u32 {
-        let Some(sharding) = self.hashing() else { return self.sets().first() };
+        let routed = self.shard_map().zip(self.bits_of_key(key));
+        routed.map_or_else(|| self.sets().first(), |(map, bits)| map.set_of_bits(bits))
+    }
+
+    /// The hash bits of a key, if the table has a distribution column.
+    #[inline]
+    pub fn bits_of_key(&self, key: &[u8]) -> Option<u16> {
+        let sharding = self.hashing()?;
         let is_hidden = match &sharding.entries {
             None => self.primary_key.is_empty(),
             Some(route) => *route == EntryRoute::HiddenId,
         };
         if is_hidden {
-            return sharding
-                .map
-                .set_of_bits(key.last_chunk().map_or(0, |it| u16::from_be_bytes(*it)));
+            return Some(key.last_chunk().map_or(0, |it| u16::from_be_bytes(*it)));
         }
-        let column = self.routing_column(sharding, key);
-        sharding.set_of_bytes(column.and_then(|column| key.get(column)).unwrap_or(key))
+        let column = self.routing_column(sharding, key).and_then(|column| key.get(column));
+        Some(high_bits(key::hash_encoded(column.unwrap_or(key))))
     }
 
     /// The sets that may hold keys from `start`, included, to `end`, not included: one if all of those keys
     /// have the same distribution value, else all.
     pub fn sets_of_span(&self, start: Option<&[u8]>, end: Option<&[u8]>) -> Sets {
-        let only = || {
-            let (sharding, start, end) = (self.hashing()?, start?, end?);
-            let hashed = match &sharding.entries {
-                Some(EntryRoute::Global(types)) => 0..unique_key_len(types, start)?,
-                _ => self.routing_column(sharding, start)?,
-            };
-            let is_within = ends_within(start.get(..hashed.end)?, end);
-            is_within.then_some(sharding.set_of_bytes(start.get(hashed)?))
+        let routed = self.shard_map().zip(self.bits_of_span(start, end));
+        routed.map_or_else(|| self.sets(), |(map, bits)| Sets::one(map.set_of_bits(bits)))
+    }
+
+    /// The hash bits of all keys of such a span, if they have the same distribution value.
+    pub fn bits_of_span(&self, start: Option<&[u8]>, end: Option<&[u8]>) -> Option<u16> {
+        let (sharding, start, end) = (self.hashing()?, start?, end?);
+        let hashed = match &sharding.entries {
+            Some(EntryRoute::Global(types)) => 0..unique_key_len(types, start)?,
+            _ => self.routing_column(sharding, start)?,
         };
-        only().map_or_else(|| self.sets(), Sets::one)
+        let is_within = ends_within(start.get(..hashed.end)?, end);
+        is_within.then_some(high_bits(key::hash_encoded(start.get(hashed)?)))
     }
 
     /// Whether assigning a column may give a row another key.

@@ -25,13 +25,14 @@ fn isolate(tenant: i64) -> String {
 pub struct Splitter {
     client: Option<Client>,
     has_asked: bool,
+    pub has_split: bool,
 }
 
 impl Splitter {
     pub fn step(&mut self, cluster: &mut Cluster) {
         let Some(mut client) = self.client.take() else {
             let node = trouble::any(cluster);
-            if cluster.random.one_in(300) && cluster.nodes[node].up.is_some() {
+            if cluster.random.one_in(30) && cluster.nodes[node].up.is_some() {
                 self.client = Some(Client::connect(cluster, node));
                 self.has_asked = false;
             }
@@ -46,7 +47,10 @@ impl Splitter {
             }
             Progress::Answered(answer) => {
                 match answer.error {
-                    None => mark!("a_shard_is_split_under_faults"),
+                    None => {
+                        mark!("a_shard_is_split_under_faults");
+                        self.has_split = true;
+                    }
                     Some((code, message)) => assert_ne!(code, "XX000", "{message}"),
                 }
                 client.close();

@@ -34,6 +34,8 @@ const COORDINATOR_WAITS_MAX: Nanos = 3_000 * MS;
 const STALL_MAX: Nanos = 3_000 * MS;
 /// Faults are this many times rarer with shards, or hardly any transaction would find all of its leaders.
 const SHARDED_RARITY: u64 = 4;
+/// How long a run waits for its first split.
+const SPLIT_TICKS_MAX: u64 = 6_000;
 
 struct Run {
     cluster: Cluster,
@@ -71,7 +73,8 @@ impl Run {
         let mut workload = Workload::new(NODES as usize);
         (0..NODES as usize).for_each(|n| cluster.start(n));
         prepare(&mut cluster);
-        let rarity = if shards > 0 { SHARDED_RARITY } else { 1 };
+        let rarity =
+            if shards > 0 { SHARDED_RARITY } else { 1 } * if splitter.is_some() { 3 } else { 1 };
         let trouble = Trouble::draw(&mut cluster, rarity);
         workload.impatience = rarity * strength(&mut cluster.random, 100, 2_000);
         let flush = strength(&mut cluster.random, 20, 300);
@@ -224,6 +227,14 @@ pub fn run_with_splits(seed: u64) -> Counts {
 fn play(mut run: Run) -> (u64, Counts) {
     // A transaction across shards takes several times as many messages.
     let ticks = (600 + run.cluster.random.below(900)) * if run.cluster.shards > 0 { 4 } else { 1 };
+    // A split takes long, and work must also follow it.
+    let ticks = if run.splitter.is_some() { ticks / 4 } else { ticks };
+    for _ in 0..SPLIT_TICKS_MAX {
+        if run.splitter.as_ref().is_none_or(|it| it.has_split) {
+            break;
+        }
+        run.tick();
+    }
     (0..ticks).for_each(|_| run.tick());
     run.heal();
     let by_lease: u64 =

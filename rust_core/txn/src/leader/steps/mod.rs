@@ -360,7 +360,7 @@ impl GroupLeader {
         let reads = self.transactions.read_set(&active.scope).cloned();
         let storage =
             GroupStorage::over(self.set(), (view, newest), taken, intents, (has_snapshot, earlier));
-        let storage = Arc::new(storage.searching(&context.shared.indexes).recording(reads));
+        let storage = Arc::new(storage.of_request(context.shared, request).recording(reads));
         let active = &mut self.active[request];
         active.steps_job().storage = Some(Arc::clone(&storage));
         let rows = match active.confine(context, &storage, &mut input.tables) {
