@@ -109,7 +109,8 @@ def test_a_split_waits_for_another_before_it_copies(database, db):
         writer.execute("BEGIN; UPDATE visits SET day = day")
         first_ends = blocked(db, ISOLATE, observer=observer)
         second_ends = blocked(second, ISOLATE, observer=observer)
-        assert result(observer, "SELECT count(*) FROM phantom_stat_progress") == [(1,)]
+        working = result(observer, "SELECT pid FROM phantom_stat_progress")
+        assert [(it.info.backend_pid,) in working for it in (db, second)] == [True, False]
         writer.execute("COMMIT")
         assert first_ends() == result(observer, f"SELECT {SHARD_OF} FROM people WHERE id = 5")
         assert second_ends() == "55000"

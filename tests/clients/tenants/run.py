@@ -51,7 +51,7 @@ def main():
     offline.isolate()
     with TemporaryDirectory(prefix="tenants-") as directory:
         top = Path(shutil.copytree(HERE, Path(directory, "tenants")))
-        python = offline.install_venv(top / "venv", top / "requirements.txt")
+        python = offline.install_venv(top / "venv", top / "tenants.txt")
         with (
             running_cluster(top / "cluster", command=(*COMMAND, "--network", "shared")) as cluster,
             session(cluster.nodes[0]) as db,

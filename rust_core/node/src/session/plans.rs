@@ -17,6 +17,7 @@ use phantom_sql::statement::partition_choice::Selection;
 use phantom_types::ENUM_IN;
 use phantom_wire::pg::{Outcome, Piece};
 
+use super::decisions::colocation::recheck_change;
 use super::decisions::routes::Route;
 use super::plan_cache::refuses_role;
 use super::slow::Timing;
@@ -299,7 +300,7 @@ impl Sessions {
                 self.may_read_catalog(services, id, (statement, route), result);
             }
             (Awaited::Decision, Ok(())) => self.decide_change(services, id),
-            (Awaited::Recheck, Ok(())) => self.recheck_change(services, id),
+            (Awaited::Recheck, Ok(())) => recheck_change(self, services, id),
             (Awaited::TableLocks, Ok(())) => self.end_locking(services, id),
             // Without a leader, the local catalog must suffice.
             (Awaited::Login, _) => self.answer_login(services, id),

@@ -39,11 +39,7 @@ impl GroupLeader {
             return;
         }
 
-        if let Job::Point(job) = &active.job
-            && let Some(sampler) = context.shared.samples.of_request(request)
-        {
-            job.sample(&sampler);
-        }
+        context.shared.samples.offer(request, &active.job);
 
         // Check that the request belongs in this group, and pin its snapshot.
         let (snapshot, has_snapshot) = (active.scope.read_ts, active.scope.has_snapshot());

@@ -5,6 +5,8 @@ use phantom_base::{GroupId, Map};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::Table;
 
+use super::active::Job;
+
 /// One in this many requests is sampled. It is prime, so that a workload's cycle seldom matches it.
 pub(super) const REQUESTS_PER_SAMPLE: u64 = 61;
 /// The most samples of a group between two reports.
@@ -29,6 +31,13 @@ impl HashSamples {
         request
             .is_multiple_of(REQUESTS_PER_SAMPLE)
             .then(|| Sampler { samples: self.clone(), is_done: AtomicBool::new(false) })
+    }
+
+    /// Samples a statement by key, if it is due. Other statements are sampled by their storage.
+    pub(super) fn offer(&self, request: u64, job: &Job) {
+        if let (Job::Point(job), Some(sampler)) = (job, self.of_request(request)) {
+            job.sample(&sampler);
+        }
     }
 
     /// Removes and returns all samples.

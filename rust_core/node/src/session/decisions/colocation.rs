@@ -16,6 +16,7 @@ use phantom_txn::catalog::{OwnObjects, name_key};
 use phantom_txn::leader::work::{Expected, RowPut};
 
 use super::rows::put;
+use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The name that one split of a database locks at a time.
 pub(super) fn splits_name(catalog: &CatalogSnapshot) -> Vec<u8> {
@@ -93,5 +94,19 @@ impl ColocationGuard {
             );
             Err(Error::new(sqlstate::SERIALIZATION_FAILURE, message))
         })
+    }
+}
+
+/// Ends a change that has waited to check its colocation, unless it was cancelled.
+pub(in crate::session) fn recheck_change(
+    sessions: &mut Sessions,
+    services: &mut TxnServices<'_>,
+    id: SessionId,
+) {
+    let session = &mut sessions.live[id];
+    let catalog = sessions.catalogs.of(session);
+    let change = session.running.as_mut().and_then(|running| running.procedure.change_mut());
+    if let Some(end) = change.and_then(|change| change.recheck(&catalog)) {
+        sessions.end_running(services, id, end);
     }
 }

@@ -7,6 +7,7 @@ use phantom_replication::features::SHARDS;
 use phantom_replication::require_features;
 use phantom_sql::schema::{CallContext, SchemaChange};
 use phantom_types::Addition;
+use phantom_wire::pg::note_call;
 
 use super::backfill::Filling;
 use super::colocation::splits_name;
@@ -46,7 +47,7 @@ impl Session {
             cluster: &cluster,
             moves_online: &|tables| filling.moves_online(change, tables),
         })?;
-        self.pg.note_call(&resolved)?;
+        note_call(&mut self.pg, &resolved)?;
         Ok(Some(SchemaChange::Distribution(Box::new(resolved))))
     }
 }

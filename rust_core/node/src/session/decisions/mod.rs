@@ -15,7 +15,7 @@ mod backfill;
 pub(super) mod builds;
 mod calls;
 pub mod change;
-mod colocation;
+pub(super) mod colocation;
 mod cursors;
 mod distribution;
 pub(super) mod homes;

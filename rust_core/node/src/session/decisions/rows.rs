@@ -114,7 +114,7 @@ pub(super) fn table_locking(
 
     // The locks on rows of a reference table have proxies in its children's shards, which new shards would lack.
     let new = objects.iter().filter_map(|(_, object)| object.as_ref()?.table());
-    let moved = new.filter(|new| {
+    let moved = new.filter(|it| it.is_distributed()).filter(|new| {
         catalog.table_by_oid(new.oid).is_some_and(|old| old.shard_map() != new.shard_map())
     });
     let parents = moved

@@ -169,20 +169,6 @@ impl Sessions {
         }
     }
 
-    /// Ends a change that has waited to check its colocation, unless it was cancelled.
-    pub(in crate::session) fn recheck_change(
-        &mut self,
-        services: &mut TxnServices<'_>,
-        id: SessionId,
-    ) {
-        let session = &mut self.live[id];
-        let catalog = self.catalogs.of(session);
-        let change = session.running.as_mut().and_then(|running| running.procedure.change_mut());
-        if let Some(end) = change.and_then(|change| change.recheck(&catalog)) {
-            self.end_running(services, id, end);
-        }
-    }
-
     fn run_change_step(&mut self, services: &mut TxnServices<'_>, id: SessionId, step: ChangeStep) {
         let session = &mut self.live[id];
         match step {

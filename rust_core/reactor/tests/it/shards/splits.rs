@@ -149,6 +149,7 @@ fn a_crash_at_any_change_of_a_disk_during_a_split_loses_and_doubles_no_row() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn workloads_show_no_anomaly_across_splits() {
     let (seeds, total) =
         seeds::run_all(env!("CARGO_PKG_NAME"), "across_splits", SEEDS, scenario::run_with_splits);

@@ -14,27 +14,27 @@ pub(in crate::pg) struct SplitCall {
     returned: Option<Datum>,
 }
 
-impl PgSession {
-    /// Notes the result of the running call, which has just been resolved.
-    ///
-    /// # Errors
-    /// `40001` if a split has started again after it returned the id of another shard.
-    pub fn note_call(&mut self, call: &DistributionChange) -> Result<()> {
-        if call.function.is_split() {
-            let returned = &self.transaction.split.get_or_insert_default().returned;
-            if returned.is_some() && *returned != call.result {
-                return Err(Error::new(
-                    sqlstate::SERIALIZATION_FAILURE,
-                    "could not serialize access due to a concurrent split",
-                ));
-            }
+/// Notes the result of the running call, which has just been resolved.
+///
+/// # Errors
+/// `40001` if a split has started again after it returned the id of another shard.
+pub fn note_call(session: &mut PgSession, call: &DistributionChange) -> Result<()> {
+    if call.function.is_split() {
+        let returned = &session.transaction.split.get_or_insert_default().returned;
+        if returned.is_some() && *returned != call.result {
+            return Err(Error::new(
+                sqlstate::SERIALIZATION_FAILURE,
+                "could not serialize access due to a concurrent split",
+            ));
         }
-        if let Some((steps, value)) = self.steps.as_mut().zip(call.result.clone()) {
-            steps.result = Some((call.function.result_type(), value));
-        }
-        Ok(())
     }
+    if let Some((steps, value)) = session.steps.as_mut().zip(call.result.clone()) {
+        steps.result = Some((call.function.result_type(), value));
+    }
+    Ok(())
+}
 
+impl PgSession {
     /// Sets the steps of the running schema change, which depend on its arguments and on the newest catalog.
     /// Returns false if the change began without steps, and so can run none.
     pub fn replace_steps(&mut self, new: Vec<Step>) -> bool {

@@ -23,6 +23,7 @@ use super::message::{Outcome, Request};
 use super::session::PgSession;
 use super::transaction::Block;
 pub(super) use call::SplitCall;
+pub use call::note_call;
 pub(super) use on_commit::OnCommitActions;
 
 /// The remaining steps of a schema change.
