@@ -307,7 +307,7 @@ class Reactor:
         """List the writes since the last ANALYZE, of the written tables or of all."""
 
     def leader_loads(self, token: int) -> None:
-        """Answer with the group, term, requests, keys and samples of each leader, as CBOR."""
+        """Answer with the fields of a `LeaderLoad` for each leader, as CBOR."""
 
     def shard_sizes(self, token: int) -> None:
         """List the estimated size of each shard of each distributed table."""

@@ -53,6 +53,21 @@ class TemporarySchema:
     lives: bool
 
 
+@dataclass(frozen=True, slots=True)
+class LeaderLoad:
+    """The work of a leader so far."""
+
+    group: int
+    term: int
+    requests: int
+    keys: int
+    #: The samples since the previous reading, each a relation's OID and 16 hash bits.
+    samples: list[int]
+    #: Each gateway with its requests. This node's reads under the lease are not among them.
+    senders: list[tuple[int, int]]
+    has_advisory_locks: bool
+
+
 class Node:
     """The core of one node."""
 
@@ -346,18 +361,22 @@ class Node:
         found = await self._reactor.ask(self._core.temporary_schemas)
         return [TemporarySchema(*fields) for fields in cbor2.loads(cast("bytes", found))]
 
-    async def distributed_tables(self) -> list[tuple[str, bytes]]:
-        """Return the database and the descriptor of each distributed or reference table."""
-        found = await self._reactor.ask(self._core.distributed_tables)
-        return [(database, table) for database, table in cbor2.loads(cast("bytes", found))]
+    async def distributed_tables(self, *, with_sequences: bool = False) -> list[tuple[str, bytes]]:
+        """Return the database and the descriptor of each distributed or reference table.
 
-    async def leader_loads(self) -> list[tuple[int, int, int, int, list[int]]]:
-        """Return each group that this node leads, with its term, requests and keys read so far.
-
-        Last come the samples since the previous call, each a relation's OID and 16 hash bits.
+        `with_sequences` adds the sequences in homes.
         """
+        found = await self._reactor.ask(self._core.distributed_tables)
+        return [
+            (database, table)
+            for database, table, is_sequence in cbor2.loads(cast("bytes", found))
+            if with_sequences or not is_sequence
+        ]
+
+    async def leader_loads(self) -> list[LeaderLoad]:
+        """Return the work of each group that this node leads."""
         encoded = cast("bytes", await self._reactor.ask(self._core.leader_loads))
-        return [(*counts, samples) for counts, samples in cbor2.loads(encoded)]
+        return [LeaderLoad(*counts, *others) for counts, *others in cbor2.loads(encoded)]
 
     async def shard_sizes(self) -> list[tuple[int, int, int]]:
         """Return the table's OID, the group and the estimated bytes of each distributed shard."""

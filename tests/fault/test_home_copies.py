@@ -125,6 +125,8 @@ def test_the_last_of_three_nodes_recovers_its_homes(tmp_path):
     run("recover", survivor.directory, "--data", tmp_path / "new/n1", "--yes")
     with running_cluster(tmp_path / "new", nodes=1) as new:
         assert_whole(tenants_of(new.nodes[0]))
+        with tenants_of(new.nodes[0]).connect() as db:
+            assert result(db, "SELECT nextval('shop.people_id_seq') > 100000") == [(True,)]
         assert verify(new.nodes[0]) == (0, [])
 
 

@@ -1,5 +1,7 @@
 """Schemas and databases whose tables live whole in a shard group of their own."""
 
+from uuid import uuid4
+
 import pytest
 from kit.cluster import running_cluster, session
 from kit.databases import fresh_database
@@ -69,6 +71,14 @@ def test_statements_in_a_home_cost_the_requests_of_local_tables(quiet_node):
         "BEGIN; UPDATE shop.people SET email = 'x{n}' WHERE id = {n}; TABLE shop.log; COMMIT",
         "DELETE FROM shop.people WHERE email = 'new{n}'",
         "BEGIN; INSERT INTO shop.notes VALUES ({n}); COMMIT",
+        "INSERT INTO shop.log (note) VALUES ('c')",
+        "INSERT INTO shop.log (note) SELECT email FROM shop.people",
+        "SELECT nextval('shop.log_n_seq')",
+        "BEGIN; SELECT pg_advisory_xact_lock({n}); UPDATE shop.orders SET n = 0; COMMIT",
+        "SELECT pg_advisory_lock(0)",
+        "UPDATE shop.orders SET n = 1 WHERE id = {n}",
+        "SELECT pg_advisory_unlock(0)",
+        "BEGIN; SET LOCAL phantom.idempotency_key = '{key}'; DELETE FROM shop.log; COMMIT",
     ]
     names = "phantomdb_leader_requests_total", 'phantomdb_group_commit{group="2"}'
 
@@ -79,7 +89,7 @@ def test_statements_in_a_home_cost_the_requests_of_local_tables(quiet_node):
             before = [metric(quiet_node, name) for name in names]
             for n in range(1, 21):
                 for statement in statements:
-                    db.execute(statement.format(n=n))
+                    db.execute(statement.format(n=n, key=uuid4()))
             # Whole numbers for each round leave out the node's own few requests.
             after = [metric(quiet_node, name) for name in names]
             return [(new - old) // 20 for old, new in zip(before, after, strict=True)]
@@ -173,6 +183,36 @@ def test_an_empty_home_with_few_copies_gets_a_warning(db, statement):
     db.add_notice_handler(lambda it: notices.append(it.message_primary))
     db.execute(f"SET phantom.shard_copies = 1; {statement}")
     assert notices == ['the home of "shop" has only one copy']
+
+
+@pytest.mark.parametrize("moves", [False, True])
+def test_a_local_parent_of_a_table_in_a_home_becomes_a_reference_table(quiet_node, db, moves):
+    db.execute("CREATE TABLE plans (id int PRIMARY KEY); INSERT INTO plans VALUES (1), (2)")
+    db.execute(f"SET citus.enable_schema_based_sharding = {not moves}; CREATE SCHEMA shop")
+    db.execute("CREATE TABLE shop.people (id serial PRIMARY KEY, plan int REFERENCES plans)")
+    db.execute("SELECT citus_schema_distribute('shop')")
+
+    before = metric(quiet_node, 'phantomdb_group_commit{group="2"}')
+    for _ in range(20):
+        db.execute("INSERT INTO shop.people (plan) VALUES (1)")
+    assert metric(quiet_node, 'phantomdb_group_commit{group="2"}') - before < 10
+    assert result(db, "DELETE FROM plans WHERE id = 1") == "23503"
+    db.execute("DELETE FROM plans WHERE id = 2")
+    assert result(db, "INSERT INTO shop.people (plan) VALUES (2)") == "23503"
+
+
+@pytest.mark.parametrize("column", ["NULL", "'plan'"])
+def test_a_child_that_leaves_its_reference_parent_waits_for_locks_on_it(database, db, column):
+    db.execute("CREATE TABLE plans (id int PRIMARY KEY); SELECT create_reference_table('plans')")
+    db.execute("INSERT INTO plans VALUES (1); CREATE TABLE people (plan int REFERENCES plans)")
+    db.execute("SET citus.shard_count = 2")
+    with database.connect() as holder, database.connect() as observer:
+        holder.execute("BEGIN; SELECT FROM plans FOR UPDATE")
+        finish = blocked(
+            db, f"SELECT create_distributed_table('people', {column})", observer=observer
+        )
+        holder.execute("COMMIT")
+        assert finish() == [("",)]
 
 
 def test_only_its_owner_moves_a_schema(db):

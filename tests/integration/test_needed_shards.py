@@ -1,9 +1,11 @@
 """Small statements ask only the shards that they need, however many there are."""
 
 import pytest
+from kit.cluster import running_cluster, session
 from kit.gauges import metric
 from kit.marks import slow_except
 from kit.spread import distribute
+from kit.steady import settled
 from kit.waiting import blocked, connections, result
 
 PEOPLE = 3000
@@ -121,3 +123,27 @@ def test_a_cursor_returns_the_rows_before_an_error(sessions):
     with sessions[0].transaction():
         sessions[0].execute(f"DECLARE c CURSOR FOR {query}")
         assert result(sessions[0], "FETCH c") == [(0,)]
+
+
+@pytest.mark.slow
+def test_all_leaders_may_raise_the_timestamp_while_an_indispensable_node_is_down(tmp_path):
+    shards = 8
+    lookup = "SELECT id FROM people WHERE email = 'ann'"
+    with running_cluster(tmp_path) as cluster, session(cluster.nodes[0]) as db:
+        *survivors, victim = cluster.nodes
+        db.execute("CREATE TABLE people (id int PRIMARY KEY, email text UNIQUE)")
+        distribute(db, "people", "id", shards=shards)
+        db.execute("INSERT INTO people VALUES (1, 'ann')")
+        db.execute("CREATE TABLE lone (k int); SET phantom.shard_copies = 1")
+        distribute(db, "lone", "k", shards=3)
+        victim.kill()
+        settled(lambda: db.execute("TABLE people"))
+
+        def requests():
+            return sum(metric(it, "phantomdb_leader_requests_total") for it in survivors)
+
+        before = requests()
+        for _ in range(100):
+            assert result(db, lookup) == [(1,)]
+        # One round of fences collects the clocks, and a second uses the highest.
+        assert requests() - before >= 100 * 2 * shards

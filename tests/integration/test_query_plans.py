@@ -203,8 +203,9 @@ def test_an_abandoned_query_stops_on_every_node(sharding_cluster, db, database, 
 
 
 @pytest.mark.slow
-def test_a_large_local_table_is_split_among_the_workers(node):
-    with fresh_database(node.pg.port) as made, made.connect() as db:
+@pytest.mark.parametrize("has_home", [False, True])
+def test_a_large_table_in_one_group_is_split_among_the_workers(sharding_node, has_home):
+    with fresh_database(sharding_node.pg.port, has_home=has_home) as made, made.connect() as db:
         db.execute("""
             CREATE TABLE heads (k int PRIMARY KEY, v int);
             CREATE TABLE lines (k bigint, n int, v int, PRIMARY KEY (k, n));

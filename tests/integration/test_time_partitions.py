@@ -128,3 +128,20 @@ def test_a_users_routine_keeps_its_name(db):
     db.execute("CREATE PROCEDURE drop_old_time_partitions(OUT int) LANGUAGE sql AS 'SELECT 7'")
     assert result(db, "SELECT create_time_partitions(1)") == [(2,)]
     assert result(db, "CALL drop_old_time_partitions(NULL)") == [(7,)]
+
+
+@pytest.mark.parametrize(
+    ("zone", "key", "arguments", "count"),
+    [
+        ("America/Santiago", "date", "'1 day', '2024-09-11', '2024-09-06'", 5),
+        ("Europe/Oslo", "timestamp", "'1 hour', '2024-03-31 05:00', '2024-03-31'", 5),
+        ("Europe/Oslo", "timestamp", "'12 hours', '2024-10-29', '2024-10-27'", 4),
+        ("Europe/Oslo", "timestamptz", "'1 hour', '2024-10-27 04:00', '2024-10-27'", 5),
+        ("UTC", "date", "'30 days', '2024-03-15', '2024-01-01'", 3),
+    ],
+)
+def test_uneven_days_and_months_give_distinct_partitions(db, zone, key, arguments, count):
+    db.execute(f"SET TimeZone = '{zone}'; {TABLE.format(key)}")
+    for has_created in True, False:
+        assert result(db, f"SELECT create_time_partitions('t', {arguments})") == [(has_created,)]
+    assert len(partitions(db)) == count

@@ -7,6 +7,7 @@ from kit.backups import back_up, restored
 from kit.cluster import running_cluster, session
 from kit.resp import login_role
 from kit.search import client_of, new_name, ok, refusal, search_metric, send
+from kit.waiting import result
 from opensearchpy import helpers
 
 from phantomdb.core.search.routing import shard_of_text
@@ -267,6 +268,12 @@ def test_bad_input_is_refused(search_node, dynamic):
         status, text = refusal(search_node, "PUT", f"/{name}/_doc/{path}", body)
         assert (status, reason in text) == (400, True), text
     assert search(search_node, name)[0] == {}
+
+
+def test_an_index_is_not_split(search_node, own):
+    split = f"""SELECT isolate_tenant_to_new_shard('es."{own}"', '1', 'CASCADE')"""
+    with session(search_node) as db:
+        assert result(db, split) == "0A000"
 
 
 def test_sql_reads_and_changes_routed_rows(search_node, client, own):

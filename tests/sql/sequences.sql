@@ -241,3 +241,39 @@ INSERT INTO drawn_thrice (a) VALUES (currval('shared_by_columns')), (currval('sh
 DROP TABLE drawn_thrice
 
 DROP SEQUENCE shared_by_columns
+
+# The last value, also beside calls that change it.
+
+CREATE SEQUENCE watched
+
+SELECT pg_sequence_last_value('watched'), pg_sequence_last_value(NULL)
+
+SELECT nextval('watched'), pg_sequence_last_value('watched')
+
+SELECT nextval('watched'), pg_sequence_last_value('watched') FROM generate_series(1, 3)
+
+SELECT setval('watched', 20), pg_sequence_last_value('watched'), nextval('watched')
+
+SELECT setval('watched', 30), currval('watched')
+
+SELECT pg_sequence_last_value(oid) FROM pg_class WHERE oid = 'watched'::regclass
+
+SELECT setval('watched', 50, false)
+
+SELECT last_value, is_called, pg_sequence_last_value('watched') FROM watched
+
+ALTER SEQUENCE watched INCREMENT 7
+
+SELECT last_value, is_called FROM watched
+
+SELECT nextval('watched'), nextval('watched')
+
+CREATE TABLE unwatched (n bigint)
+
+SELECT pg_sequence_last_value('unwatched')
+
+INSERT INTO unwatched VALUES (setval('watched', 70)) RETURNING n
+
+SELECT setval('watched', nextval('watched') + 10)
+
+SELECT nextval('watched')

@@ -48,6 +48,9 @@ def plan(api: Remote) -> None:
         )
     else:
         api.output.say("Nothing needs to move.")
+    if databases := reply.get("databases_without_homes"):
+        api.output.say(f"Every node stores the local tables of: {', '.join(databases)}.")
+        api.output.say("To spread them, run SELECT phantom_database_distribute() in each.")
 
 
 @rebalance.command(epilog="Example: phantomdb rebalance start")

@@ -70,6 +70,11 @@ def schema_keys(group: int) -> int:
     return (group - 1) << 32 | 4
 
 
+def sequences(group: int) -> int:
+    """Return the relation with the positions of a group's sequences, by storage id."""
+    return (group - 1) << 32 | SEQUENCES & 0xFFFF_FFFF
+
+
 def number_value(number: int) -> bytes:
     """Return a number as the value of a row."""
     return number.to_bytes(8, "big")

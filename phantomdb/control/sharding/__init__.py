@@ -8,6 +8,7 @@ placement   a group's wanted placement, and the state of a node; pure
 policy      what the cluster must survive, and where its leaders belong; pure
 colocation  chooses the groups of a new table; pure
 planner     chooses founders and moves; pure
+following   moves the leaders of homes to their clients; pure
 safety      refuses drains and removals that would lose data or a quorum; pure
 jobs        starts, advances and cancels a job's moves; pure
 steps       a group's next step toward its wanted placement; pure

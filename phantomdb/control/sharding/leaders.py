@@ -93,12 +93,14 @@ class LeaderBalancer:
         store: PlacementStore,
         members: Callable[[], Sequence[Candidate]],
         is_paused: Callable[[], bool],
+        has_locks: Callable[[int], bool] = lambda _: False,
     ) -> None:
         """Nothing moves while `is_paused` reports maintenance mode or a shutdown."""
         self._node = node
         self._store = store
         self._members = members
         self._is_paused = is_paused
+        self._has_locks = has_locks
         self._backoff = Backoff()
         self._transfers = Transfers(node)
 
@@ -115,6 +117,10 @@ class LeaderBalancer:
         if moves and node.stats()["open_intents"]:
             moves = {}  # A large transaction is open, and would have to start over.
         targets = {group: target for target, groups in moves.items() for group in groups}
+        # Spreading is not worth the sessions that would lose their advisory locks in a home.
+        targets = {
+            it: to for it, to in targets.items() if it == ROWS_GROUP or not self._has_locks(it)
+        }
         self._transfers.keep_only(targets)
         new = {target for group, target in targets.items() if group not in self._transfers}
         admitted = self._backoff.admit(new, trio.current_time())

@@ -32,6 +32,10 @@ class Load:
     requests: int = 0
     keys: int = 0
     written_bytes: int = 0
+    #: The node that sends most of its requests, or 0 if none does.
+    sender: int = 0
+    #: Whether sessions hold advisory locks there. A new leader would end those sessions.
+    has_locks: bool = False
 
     @property
     def of_follower(self) -> float:

@@ -172,6 +172,8 @@ class _Board:
         self.held: Counter[tuple[int, int]] = Counter()
         self.led: Counter[tuple[int, int]] = Counter()
         self.measured = NodeLoads(hosts, placements, loads)
+        #: The groups that balancing leaves alone, since sessions hold advisory locks there.
+        self.locked = {group for group, load in loads.items() if load.has_locks}
         self._sizes = sizes
         self._before = {it.group: it for it in placements}
         #: By group, in the order of planning: why each node gains or loses its copy.
@@ -398,7 +400,7 @@ def _balance_copies(board: _Board, groups: Sequence[int], rules: Rules) -> None:
     for group in groups:
         for node in board.placements[group].nodes & load.keys():
             load[node] += board.weight(group)
-    for group in _intact(board, groups):
+    for group in set(_intact(board, groups)) - board.locked:
         for node in board.placements[group].nodes:
             movable[node].add(group)
     mean = sum(load.values()) / max(len(load), 1)
@@ -451,7 +453,7 @@ def _copy_moves(
 
 def _balance_leaders(board: _Board, groups: Sequence[int]) -> None:
     """Even out the leaders within each family, and then over all groups."""
-    intact = _intact(board, groups)
+    intact = [group for group in _intact(board, groups) if group not in board.locked]
     has_moved = True
     while has_moved:
         has_moved = False

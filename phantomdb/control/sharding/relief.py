@@ -21,7 +21,7 @@ _COPY_GAIN_MIN = 0.02
 
 
 class HotNodes:
-    """Tells which nodes have stayed hot for long enough."""
+    """Tells which nodes have stayed hot for long enough, or which homes away from their clients."""
 
     def __init__(self, after_s: float) -> None:
         self._after_s = after_s
@@ -41,6 +41,7 @@ def relieve(cluster: ClusterState, due: Collection[int], pinned: Collection[int]
         it.group: it
         for it in cluster.placements.values()
         if it.is_shard and loads.is_busy(it.group) and it.group not in pinned
+        if not cluster.loads[it.group].has_locks
         if it.nodes <= first.keys() and it.leader == cluster.loads[it.group].leader
     }
 
@@ -83,7 +84,7 @@ def _best_change(
         for it in own
         if it.leader == source
         for node in it.voters
-        if _may_take_over(cluster, source, node)
+        if may_take_over(cluster, source, node)
     )
     targets = sorted(loads.by_node, key=loads.by_node.__getitem__)
     copies = filter(None, (next(_copy_moves(cluster, it, source, targets), None) for it in own))
@@ -94,7 +95,8 @@ def _best_change(
     return None
 
 
-def _may_take_over(cluster: ClusterState, source: int, target: int) -> bool:
+def may_take_over(cluster: ClusterState, source: int, target: int) -> bool:
+    """Whether the tags and the region policy let a leader move between two nodes."""
     old, new = cluster.hosts[source], cluster.hosts[target]
     return new.can_lead and cluster.policy.is_preferred(new) >= cluster.policy.is_preferred(old)
 
@@ -110,5 +112,5 @@ def _copy_moves(
             continue
         nodes = old.nodes - {source} | {target}
         is_spread = cluster.policy.crowding(nodes, cluster.hosts) <= crowding
-        if is_spread and (not leads or _may_take_over(cluster, source, target)):
+        if is_spread and (not leads or may_take_over(cluster, source, target)):
             yield replace(old, leader=target if leads else old.leader).on(nodes)

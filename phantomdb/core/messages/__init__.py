@@ -347,7 +347,8 @@ class HandOver(Message):
 class LoadReport(Message):
     """A leader's groups, each as [group, term, requests, keys read, bytes written] per second.
 
-    New samples of its requests follow, as `Node.leader_loads` returns them.
+    Then come the node that sends most requests or 0, 1 if it has advisory locks or else 0, and
+    new samples of its requests.
     """
 
     groups: list[Any]

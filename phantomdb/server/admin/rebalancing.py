@@ -3,10 +3,19 @@
 An action returns once it is recorded. `GET /v1/rebalance` shows its progress.
 """
 
+from contextlib import suppress
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.base.oids import FIRST_USER_OID
+from phantomdb.control.sharding.placement import COPIES
 from phantomdb.control.sharding.planner import Rules
 from phantomdb.control.sharding.rebalancing import display
+from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.server.admin.calls import Call, Response, Routes, taken
 from phantomdb.server.admin.login import Power
+
+#: The time limit for listing the databases.
+_LISTING_S = 2.0
 
 
 async def _status(call: Call) -> Response:
@@ -19,9 +28,24 @@ async def _plan(call: Call) -> Response:
     cluster = await survey.look()
     moves = cluster.plan(Rules(is_under_way=survey.store.state.running is not None))
     nodes = display.describe_nodes(survey, cluster, moves)
-    return Response.of(
-        {"nodes": nodes, "moves": [display.describe_move(survey, it) for it in moves]}
-    )
+    described = [display.describe_move(survey, it) for it in moves]
+    proposed = await _databases_without_homes(survey)
+    return Response.of({"nodes": nodes, "moves": described, "databases_without_homes": proposed})
+
+
+async def _databases_without_homes(survey: Survey) -> list[str]:
+    """Return the databases that all nodes store, although fewer would do."""
+    node = survey.node
+    if len(node.members) <= COPIES:
+        return []
+    homed = {oid for oid, _, _ in await node.shard_sizes()}
+    # The plan matters most during a failure, when the catalog may have no leader.
+    with suppress(PhantomError), await node.connect("", _LISTING_S) as session:
+        listed = await session.execute("SELECT oid::int8, datname::text FROM pg_database")
+        return sorted(
+            name for oid, name in listed.rows if oid >= FIRST_USER_OID and oid not in homed
+        )
+    return []
 
 
 async def _start(call: Call) -> Response:

@@ -113,6 +113,7 @@ class ShardServices:
             self._store,
             self._candidates,
             lambda: self._survey.configured.known.is_paused or self._roster.is_stopping(),
+            self._survey.loads.has_locks,
         )
         nursery.start_soon(house.keep, "spread shard leaders", balancer.step)
         nursery.start_soon(house.keep, "repair emptied shards", Repairs(self._survey).step)

@@ -89,8 +89,7 @@ class DatabaseRestore:
             f"GRANT CONNECT ON {database} TO CURRENT_USER",
         )
         with self.target.session() as db:
-            if has_home:
-                db.execute("SET phantom.database_homes = on")
+            db.execute(f"SET phantom.database_homes = {'on' if has_home else 'off'}")
             # CREATE DATABASE commits by itself, so a client could connect before the next commit.
             db.execute(f"CREATE {database}")
             db.execute("; ".join(closing))

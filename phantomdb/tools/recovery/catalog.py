@@ -1,10 +1,12 @@
 """A survivor's tables, sequences and shard groups at a timestamp."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Self
 
 import cbor2
 
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog import keys
 from phantomdb.control.catalog.descriptors import (
     NAMESPACE,
@@ -33,6 +35,8 @@ class Catalog:
     sequences: list[Table]
     #: The groups of all homes, including those without tables.
     homes: frozenset[int] = frozenset()
+    #: The homes that have the idempotency keys of databases.
+    key_homes: frozenset[int] = frozenset()
 
     @classmethod
     def read(cls, survivor: Survivor, at: int) -> Self:
@@ -47,37 +51,46 @@ class Catalog:
             elif kind == DATABASE:
                 units.append(Database.decode(encoded))
         homes = frozenset(it.home + 1 for it in units if it.home)
-        return cls(found[TABLE], found[SEQUENCE], homes)
+        databases = (it for it in units if isinstance(it, Database))
+        key_homes = frozenset(it.first_home + 1 for it in databases if it.first_home)
+        return cls(found[TABLE], found[SEQUENCE], homes, key_homes)
 
     def shards(self) -> dict[int, list[Table]]:
-        """Return the tables of each shard group that has any."""
-        found: dict[int, list[Table]] = {}
-        for table in self.tables:
+        """Return the tables and sequences of each shard group that stores anything."""
+        found: dict[int, list[Table]] = {group: [] for group in self.key_homes}
+        for table in self.tables + self.sequences:
             for group in table.sharding.groups if table.sharding else ():
                 found.setdefault(group, []).append(table)
         return dict(sorted(found.items()))
 
-    def advanced_sequences(self, survivor: Survivor) -> list[RowWrite]:
-        """Return the writes that move each sequence beyond its newest known position."""
-        rows = survivor.rows(keys.SEQUENCES)
-        positions = {key: int.from_bytes(value, "big", signed=True) for key, value, _ in rows}
+    def advanced_sequences(self, survivors: Mapping[int, Survivor]) -> list[RowWrite]:
+        """Return the writes that move each sequence beyond its newest known position.
+
+        `survivors` has the source of each group that is kept.
+        """
+        stored = {
+            key: row
+            for group, survivor in survivors.items()
+            if group >= ROWS_GROUP
+            for key, row, _ in survivor.rows(keys.sequences(group))
+        }
         writes = []
         for it in self.sequences:
             assert it.sequence is not None, "the descriptor matches its kind"
-            value = _advanced(it.sequence, positions.get(it.storage_id))
-            if value is not None:
-                row = value.to_bytes(8, "big", signed=True)
-                writes.append(RowWrite(keys.SEQUENCES, [it.storage_id], row, None))
+            if row := _advanced(it.sequence, stored.get(it.storage_id)):
+                writes.append(RowWrite(keys.sequences(it.groups[0]), [it.storage_id], row, None))
         return writes
 
 
-def _advanced(sequence: SequenceOptions, position: int | None) -> int | None:
-    """Return a sequence's new position, which is the last value that it has given."""
+def _advanced(sequence: SequenceOptions, row: bytes | None) -> bytes | None:
+    """Return the row with a sequence's new position."""
     first = sequence.start if sequence.restart is None else sequence.restart
-    last = first - sequence.increment if position is None else position
+    value = int.from_bytes(row[:8], "big", signed=True) if row else first
+    # A ninth byte marks a value that the sequence has yet to give.
+    last = value if row and not row[8:] else value - sequence.increment
     limit = sequence.maximum if sequence.increment > 0 else sequence.minimum
     steps = min(SKIPPED_VALUES, (limit - last) // sequence.increment // 10)
-    return last + steps * sequence.increment if steps > 0 else position
+    return (last + steps * sequence.increment).to_bytes(8, "big", signed=True) if steps > 0 else row
 
 
 def label(table: Table) -> str:

@@ -146,6 +146,7 @@ def _check_shards(plan: Plan, empty: Collection[int]) -> None:
     options = "--empty-shard " + ",".join(map(str, plan.emptied))
     if lacking := [it for it in plan.emptied if it not in empty]:
         tables = sorted({label(table) for it in lacking for table in shards[it]})
+        tables = tables or ["a database's idempotency keys"]
         raise Refused(
             f"no survivor has the shards in {_groups(lacking)}, of {', '.join(tables)}",
             hint="Name the directories of more nodes, or restore a backup. To give up those rows, "

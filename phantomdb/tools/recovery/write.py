@@ -5,7 +5,7 @@ from pathlib import Path
 
 import cbor2
 
-from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.oids import FIRST_USER_OID
 from phantomdb.control.catalog import keys
 from phantomdb.core.changes.survivor import NEWEST
@@ -28,7 +28,7 @@ def write(plan: Plan, directory: Path, progress: Callable[[int, int], None]) -> 
                 new.write(page, 0, NEWEST)
             progress(done, len(plan.sources))
         writes = [
-            *plan.catalog.advanced_sequences(plan.survivor_of(ROWS_GROUP)),
+            *plan.catalog.advanced_sequences({it: plan.survivor_of(it) for it in plan.sources}),
             *_counters(plan),
             *_missing_range(plan),
             # With these, a shard without rows can be read as soon as the node starts.

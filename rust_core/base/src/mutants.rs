@@ -1,8 +1,8 @@
 //! Mutation testing: classic bugs that a test build can enable, one at a time, to prove that a test
 //! catches each.
 //!
-//! `if mutant!("ack_before_sync") { .. }` is always false unless the feature `mutants` is on, and
-//! the wheel refuses to build with that feature. With it, an environment variable selects the
+//! `if mutant!("ack_before_sync") { .. }` is constantly false in the build that users install. In the test
+//! build, which has debug assertions, an environment variable selects the
 //! active mutant: `PHANTOM_MUTANT=ack_before_sync`. `NAMES` is the complete list.
 
 /// The names of all mutants.
@@ -143,21 +143,38 @@ pub const NAMES: &[&str] = &[
     "reads_not_restored",
     "validation_passes_held_rows",
     "request_sent_over_a_later_link",
+    "home_sequence_unchecked",
+    "reservations_outlive_their_term",
+    "moved_sequence_starts_again",
+    "setval_passes_a_move",
+    "move_misses_new_tables",
+    "locks_follow_the_tables",
+    "locks_in_another_group_unverified",
+    "snapshot_from_one_leader",
+    "demand_after_a_partial_round",
+    "demanded_shards_not_read",
+    "tasks_miss_own_writes",
+    "lost_task_repeats_its_rows",
+    "split_misses_a_joining_table",
+    "search_index_split",
 ];
 
 /// Whether the mutant `name` is active in this process.
-#[cfg(feature = "mutants")]
+#[cfg(debug_assertions)]
 pub fn is_alive(name: &str) -> bool {
     use std::sync::OnceLock;
     static CHOSEN: OnceLock<String> = OnceLock::new();
-    assert!(NAMES.contains(&name), "{name} is not in the list of mutants");
     let chosen = CHOSEN.get_or_init(|| std::env::var("PHANTOM_MUTANT").unwrap_or_default());
-    assert!(chosen.is_empty() || NAMES.contains(&chosen.as_str()), "unknown mutant {chosen}");
+    if chosen.is_empty() {
+        return false;
+    }
+    assert!(NAMES.contains(&name), "{name} is not in the list of mutants");
+    assert!(NAMES.contains(&chosen.as_str()), "unknown mutant {chosen}");
     chosen == name
 }
 
-/// Whether a mutant is active in this process: never, without the feature `mutants`.
-#[cfg(not(feature = "mutants"))]
+/// Whether a mutant is active in this process: never, outside the test build.
+#[cfg(not(debug_assertions))]
 #[inline]
 pub const fn is_alive(_name: &str) -> bool {
     false

@@ -51,14 +51,10 @@ impl RelationId {
     pub const TABLES: Self = Self { set: FIRST_SET, number: 2 };
     /// The OIDs of tables, by schema and name.
     pub const NAMES: Self = Self { set: FIRST_SET, number: 5 };
-    /// The last reserved value of each sequence, by OID.
-    pub const SEQUENCES: Self = Self { set: FIRST_SET, number: 6 };
     /// Lock keys for the timestamps of pending intents; it has no rows.
     pub const INTENTS: Self = Self { set: FIRST_SET, number: 7 };
-    /// Lock keys for clients' advisory locks; it has no rows.
+    /// Lock keys for clients' advisory locks, which are the same in all groups; it has no rows.
     pub const ADVISORY: Self = Self { set: FIRST_SET, number: 8 };
-    /// Committed transactions, by idempotency key. Rows are empty; the version is the commit time.
-    pub const OUTCOMES: Self = Self { set: FIRST_SET, number: 9 };
     /// Table statistics from ANALYZE, by OID.
     pub const STATISTICS: Self = Self { set: FIRST_SET, number: 10 };
     /// Retention holds, by name.
@@ -69,6 +65,21 @@ impl RelationId {
     /// The schema keys of a colocation set: descriptor versions, by OID.
     pub const fn schema(set: u32) -> Self {
         Self { set, number: 4 }
+    }
+
+    /// The positions of a set's sequences, by storage id.
+    pub const fn sequences(set: u32) -> Self {
+        Self { set, number: 6 }
+    }
+
+    /// Committed transactions, by idempotency key. Rows are empty; the version is the commit time.
+    pub const fn outcomes(set: u32) -> Self {
+        Self { set, number: 9 }
+    }
+
+    /// Whether a whole key is that of an idempotency key's row.
+    pub fn is_outcome(key: &[u8]) -> bool {
+        Self::parse(key).is_some_and(|(it, _)| it.set != SYSTEM_SET && it == Self::outcomes(it.set))
     }
 
     /// Lock keys that stand for rows of reference tables in a shard; it has no rows.

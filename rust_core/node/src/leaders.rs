@@ -60,7 +60,12 @@ impl Leaders {
         self.shared.key_counts.set(self.groups.all().values());
         let mut samples = self.shared.samples.take();
         let loads = self.groups.all().iter().filter_map(|(group, leader)| {
-            Some((Load::of(leader)?, samples.remove(group).unwrap_or_default()))
+            Some((
+                Load::of(leader)?,
+                samples.remove(group).unwrap_or_default(),
+                leader.load.senders(),
+                Load::has_advisory_locks(leader),
+            ))
         });
         minicbor::to_vec(loads.collect::<Vec<_>>()).expect("writing to a Vec cannot fail")
     }

@@ -22,10 +22,6 @@ use pyo3::prelude::*;
 
 use errors::{CoreError, raise};
 
-/// Mutants reintroduce known bugs for tests, so a wheel must never contain them.
-#[cfg(all(feature = "mutants", not(debug_assertions)))]
-compile_error!("a wheel is never built with mutants");
-
 #[pymodule]
 fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     let entropy = module.py().import("os")?.call_method1("urandom", (32,))?;

@@ -6,7 +6,9 @@
 
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query};
-use phantom_query::catalog::{CatalogSnapshot, ColumnDefault, Identity, NEXTVAL, SETVAL, STATE};
+use phantom_query::catalog::{
+    CatalogSnapshot, ColumnDefault, Identity, LAST_VALUE, NEXTVAL, SETVAL, STATE,
+};
 use phantom_types::{CatalogView, Datum, Right, Securable};
 
 /// The privileges that a statement requires on a table, sequence or routine.
@@ -261,17 +263,18 @@ fn columns_of(target: u16, expr: &Expr) -> usize {
 }
 
 /// The privileges that a call requires on a sequence.
-fn sequence_of(expr: &Expr) -> Option<Need> {
+pub(crate) fn sequence_of(expr: &Expr) -> Option<Need> {
     let ExprKind::Call(oid, arguments) = &expr.kind else { return None };
     let (rights, any) = match *oid {
         NEXTVAL => (Right::Usage as u16 | Right::Update as u16, true),
+        LAST_VALUE => (Right::Usage as u16 | Right::Select as u16, true),
         oid if SETVAL.contains(&oid) => (Right::Update as u16, false),
         oid if STATE.contains(&oid) => (Right::Select as u16, false),
         _ => return None,
     };
     match arguments.first().map(|argument| &argument.kind) {
         Some(ExprKind::Const(Datum::Registered(_, of))) => {
-            Some(Need { of: *of, rights, any, by: None, is_named: true })
+            Some(Need { of: *of, rights, any, by: None, is_named: *oid != LAST_VALUE })
         }
         _ => None,
     }

@@ -10,15 +10,17 @@ from hypothesis import strategies as st
 
 from phantomdb.control.cluster.usage import Usage
 from phantomdb.control.sharding import store
+from phantomdb.control.sharding.following import follow
 from phantomdb.control.sharding.jobs import ClusterState, Rebalancing
 from phantomdb.control.sharding.load import HOT, Load, NodeLoads
 from phantomdb.control.sharding.placement import Condition, Host, Placement
 from phantomdb.control.sharding.planner import Kind, Rules, apply
 from phantomdb.control.sharding.policy import Policy
-from phantomdb.control.sharding.rebalancing.loads import Loads, Rates
+from phantomdb.control.sharding.rebalancing.loads import Loads, Rates, Senders
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.control.sharding.relief import HotNodes, relieve
 from phantomdb.core.messages import LoadReport
+from phantomdb.core.node import LeaderLoad
 
 BUSY = 5_000
 
@@ -148,14 +150,14 @@ async def test_no_node_is_hot_while_a_load_is_unknown(mock_clock):
     loads = Loads(Mock(), reports, 300)
     survey = Mock(loads=loads, used={3, 4}, store=cluster, hosts=lambda: cluster.hosts)
 
-    loads.heard(1, LoadReport([[2, 1, 0, 0, 0], [3, 1, BUSY, 0, 0]]))
+    loads.heard(1, LoadReport([[2, 1, 0, 0, 0, 0, 0], [3, 1, BUSY, 0, 0, 0, 0]]))
     assert not Survey.hot_nodes(survey)
-    loads.heard(2, LoadReport([[4, 1, 0, 0, 0]]))
+    loads.heard(2, LoadReport([[4, 1, 0, 0, 0, 0, 0]]))
     assert Survey.hot_nodes(survey) == {1}
 
     reports.groups[4].led.term = 2
     assert not Survey.hot_nodes(survey)
-    loads.heard(2, LoadReport([[4, 2, 0, 0, 0]]))
+    loads.heard(2, LoadReport([[4, 2, 0, 0, 0, 0, 0]]))
     assert Survey.hot_nodes(survey) == {1}
     mock_clock.jump(60)
     assert not Survey.hot_nodes(survey)
@@ -164,3 +166,55 @@ async def test_no_node_is_hot_while_a_load_is_unknown(mock_clock):
 def test_the_usage_of_an_older_release_has_no_load():
     assert Usage.from_wire([100, 200, 300, 400]) == Usage(1, 2, 3, 4, 0)
     assert Usage.from_wire(Usage(1, 2, 3, 4, 5).to_wire()).load == 5
+
+
+def homes_with_senders(sender_of, requests=BUSY, **fields):
+    """Spread 24 equal homes evenly over six nodes."""
+    held = ([(first + step) % 6 + 1 for step in range(3)] for first in range(24))
+    cluster = cluster_of(6, *((nodes, requests) for nodes in held))
+    loads = {at: replace(it, sender=sender_of(at), **fields) for at, it in cluster.loads.items()}
+    return replace(cluster, loads=loads)
+
+
+def test_homes_change_places_to_reach_their_clients_and_then_stay():
+    cluster = homes_with_senders(lambda group: (group - 3) // 4 + 1)
+    cluster = after(cluster, follow(cluster, cluster.placements))
+
+    assert all(it.leader == it.sender for it in cluster.loads.values())
+    assert all(len(it.nodes) == 3 for it in cluster.placements.values())
+    assert follow(cluster, cluster.placements) == []
+    assert cluster.plan(Rules()) == []
+    assert simulate(cluster, 3_600)[1] == []
+
+
+def test_homes_neither_overload_nor_fill_the_node_that_has_all_clients():
+    busy = homes_with_senders(lambda _: 1)
+    assert follow(busy, busy.placements) == []
+
+    light = homes_with_senders(lambda _: 1, requests=30)
+    placements = after(light, follow(light, light.placements)).placements.values()
+    assert sum(it.leader == 1 for it in placements) == 13
+    assert sum(1 in it.nodes for it in placements) == 13
+
+
+def test_no_balancing_moves_a_home_with_advisory_locks():
+    cluster = homes_with_senders(lambda group: (group - 3) // 4 + 1, has_locks=True)
+    assert follow(cluster, cluster.placements) == []
+
+    grown = replace(cluster, hosts=cluster_of(12).hosts)
+    assert grown.plan(Rules()) == []
+    assert relieve(grown, grown.hosts, ()) == []
+
+
+def test_the_main_sender_has_most_of_the_recent_requests():
+    senders = Senders(1)
+
+    def main(total, of_peer):
+        return senders.main(
+            [LeaderLoad(3, 1, total, 0, [], [(2, of_peer)], has_advisory_locks=False)]
+        )
+
+    assert main(1_000, 0) == {}
+    assert main(1_100, 90) == {3: 2}
+    assert main(1_200, 100) == {}
+    assert main(1_400, 100) == {3: 1}

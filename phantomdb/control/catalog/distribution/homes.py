@@ -27,7 +27,7 @@ class WithHome:
         assert self.first_set is not None, "a home is placed before the change is decided"
         decision = self.creation.decide(numbers)
         homed = {
-            oid: replace(it, home=self.first_set)
+            oid: _with_home(it, self.first_set)
             for oid, it in decision.objects.items()
             if isinstance(it, Namespace | Database)
         }
@@ -35,3 +35,9 @@ class WithHome:
         for unit in homed.values():
             notices += self.target.warnings(f'the home of "{unit.name}"')
         return replace(decision, objects={**decision.objects, **homed}, notices=notices)
+
+
+def _with_home(unit: Namespace | Database, home: int) -> Namespace | Database:
+    if isinstance(unit, Database):
+        return replace(unit, home=home, first_home=home)
+    return replace(unit, home=home)

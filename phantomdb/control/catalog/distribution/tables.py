@@ -14,6 +14,7 @@ from phantomdb.base.errors import Notice, NotSupported
 from phantomdb.control.catalog.decisions import WARNING, Decision, updated
 from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
 from phantomdb.control.catalog.messages import call
+from phantomdb.control.catalog.roles.descriptor import Database
 from phantomdb.control.catalog.sharding import Reference, Sharding, Splits, shards_of
 
 #: Types whose equal values have equal keys, and so equal hashes: integers; text and varchar.
@@ -103,8 +104,8 @@ class Distribute:
     first_set: int | None = None
     #: Tables that only get a new version, so that the change waits for their writers.
     children: tuple[Table, ...] = ()
-    #: The schema that gains or loses its home.
-    schema: Namespace | None = None
+    #: The schema or database that gains or loses its home.
+    unit: Namespace | Database | None = None
 
     @property
     def oids_needed(self) -> int:
@@ -131,16 +132,16 @@ class Distribute:
             objects[table.oid] = replace(
                 table, version=table.version + 1, distribution=distribution
             )
-        if schema := self.schema:
-            home = None if schema.home else self.first_set
-            objects |= updated(replace(schema, home=home)).objects
+        if unit := self.unit:
+            home = None if unit.home else self.first_set
+            objects |= updated(replace(unit, home=home)).objects
         return Decision(objects, self._warnings())
 
     def _warnings(self) -> tuple[Notice, ...]:
         if not isinstance(self.target, ShardRequest):
             return ()
-        if self.schema:
-            return self.target.warnings(f'the home of "{self.schema.name}"')
+        if self.unit:
+            return self.target.warnings(f'the home of "{self.unit.name}"')
         if self.tables:
             return self.target.warnings(f'each shard of table "{self.tables[0].table.name}"')
         return ()
@@ -157,15 +158,16 @@ def distribute(
     target: ShardRequest | Reference | None,
     existing: tuple[Table, ...],
     schema: Namespace | None = None,
+    database: Database | None = None,
 ) -> Distribute:
     """Return the change of the first tables of `existing`, each with the fields of its move."""
     pairs = zip(moves, existing, strict=False)
     tables = tuple(call(Redistributed, move, table=table) for move, table in pairs)
-    return Distribute(tables, target, children=existing[len(moves) :], schema=schema)
+    return Distribute(tables, target, children=existing[len(moves) :], unit=schema or database)
 
 
 def old_rows(table: Table, name: str, oid: int) -> Table:
-    """Return a hidden table that points at the current storage of `table`."""
+    """Return a hidden table or sequence that points at the current storage of `table`."""
     return Table(
         oid,
         1,
@@ -176,6 +178,7 @@ def old_rows(table: Table, name: str, oid: int) -> Table:
         tuple(replace(column, default=None) for column in table.columns),
         table.primary_key,
         table.primary_key_name,
+        sequence=table.sequence and replace(table.sequence, owner=None),
         distribution=table.sharding,
     )
 

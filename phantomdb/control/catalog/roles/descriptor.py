@@ -135,12 +135,15 @@ class Database:
     #: The set that holds its new tables, unless their schemas have homes.
     home: int | None = None
     publications: tuple[Publication, ...] = ()
+    #: The home that it was created with, which keeps its advisory locks and idempotency keys.
+    first_home: int | None = None
 
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, DATABASE, "", self.name]
         defaults = [[it.oid, it.schema, it.kind, it.access.write()] for it in self.default_access]
-        later: list[object] = [self.home, [astuple(it) for it in self.publications]]
+        publications = [astuple(it) for it in self.publications]
+        later: list[object] = [self.home, publications, self.first_home]
         while later and not later[-1]:
             later.pop()
         more = [self.settings, defaults] if self.settings or defaults or later else []
@@ -149,7 +152,7 @@ class Database:
     @classmethod
     def decode(cls, encoded: bytes) -> "Database":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
-        _, oid, version, _, _, _, _, name, comment, access, *more = cbor2.loads(encoded)[:14]
+        _, oid, version, _, _, _, _, name, comment, access, *more = cbor2.loads(encoded)[:15]
         settings, stored, *later = more or [(), ()]
         defaults = tuple(DefaultAccess(it[0], it[1], it[2], Access.read(it[3])) for it in stored)
         return cls(
@@ -162,4 +165,5 @@ class Database:
             defaults,
             later[0] if later else None,
             tuple(map(Publication.read, later[1])) if later[1:] else (),
+            later[2] if later[2:] else None,
         )

@@ -49,7 +49,10 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
 
     # Find the tables in each shard group.
     await survey.node.barrier(ROWS_GROUP)
-    found = [(db, Table.decode(it)) for db, it in await survey.node.distributed_tables()]
+    found = [
+        (db, Table.decode(it))
+        for db, it in await survey.node.distributed_tables(with_sequences=True)
+    ]
     cluster = await survey.look()
     hosts, shards = cluster.hosts, [it for it in cluster.placements.values() if it.is_shard]
     tables: dict[int, list[str]] = {it.group: [] for it in shards}

@@ -2,7 +2,8 @@
 
 Every decision is a conditional write of the job's row, so a deposed leader changes nothing, and a
 new one continues from the row. Repairs, missing copies and balancing for a new node start by
-themselves, once the nodes' conditions have settled. So does the relief of a node that stays hot.
+themselves, once the nodes' conditions have settled. So does the relief of a node that stays hot,
+and the move of a home to its clients.
 """
 
 import logging
@@ -17,6 +18,7 @@ from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.cluster.journal import Entry
 from phantomdb.control.cluster.nodes import NodeState
 from phantomdb.control.sharding import jobs
+from phantomdb.control.sharding.following import follow, is_remote
 from phantomdb.control.sharding.jobs import ClusterState, Job, Progress, Rebalancing
 from phantomdb.control.sharding.placement import Condition, Hosts, has_quorum
 from phantomdb.control.sharding.planner import Move, Rules
@@ -60,6 +62,7 @@ class Controller:
         #: The nodes' last conditions, and when they last changed and first changed.
         self._basis, self._changed_at, self._unsettled_at = "", 0.0, 0.0
         self._hot = HotNodes(survey.loads.balance_after_s)
+        self._remote = HotNodes(survey.loads.balance_after_s)
         self._load_round = 0
 
     async def step(self) -> None:
@@ -67,7 +70,7 @@ class Controller:
         survey = self._survey
         # Every node notes the changes, so that a new leader does not start the wait again.
         is_settled = self._is_settled(survey.hosts())
-        due = self._due_for_relief()
+        hot, remote = self._due_by_load()
         if survey.node.group(SYSTEM_GROUP).leader != survey.node.id or not survey.can_move_copies():
             return
         state, is_held = survey.store.state, survey.configured.known.is_paused
@@ -76,8 +79,8 @@ class Controller:
         inputs = self._basis, labelled, shards, is_held
         may_start = is_settled and inputs != self._declined and not (state.is_paused or is_held)
         if not (state.running or state.leaving or may_start):
-            if due and is_settled and not (state.is_paused or is_held):
-                await self._relieve(due)
+            if (hot or remote) and is_settled and not (state.is_paused or is_held):
+                await self._move_by_load(hot, remote)
             return
         cluster = await survey.look()
         state = survey.store.state
@@ -89,22 +92,28 @@ class Controller:
             elif not await self._start(state, cluster, may_balance=may_start) and may_start:
                 self._declined = inputs
 
-    def _due_for_relief(self) -> set[int]:
-        """Return the nodes that have stayed hot, once for each round of load reports."""
+    def _due_by_load(self) -> tuple[set[int], set[int]]:
+        """Return the nodes that stay hot and the homes that stay remote, once for each round."""
         survey = self._survey
+        now = trio.current_time()
         if survey.store.state.running:
             # The loads are about to change, so the wait starts again.
-            return self._hot.observe((), trio.current_time())
+            return self._hot.observe((), now), self._remote.observe((), now)
         if not survey.loads.balance_after_s or survey.loads.rounds == self._load_round:
-            return set()
+            return set(), set()
         self._load_round = survey.loads.rounds
-        return self._hot.observe(survey.hot_nodes(), trio.current_time())
+        remote = [
+            it for it in survey.homes if (load := survey.loads.current(it)) and is_remote(load)
+        ]
+        return self._hot.observe(survey.hot_nodes(), now), self._remote.observe(remote, now)
 
-    async def _relieve(self, due: set[int]) -> None:
+    async def _move_by_load(self, hot: set[int], remote: set[int]) -> None:
         cluster = await self._survey.look()
         state = self._survey.store.state
         staying = state.pinned.union(*self._survey.damage().values())
-        if not (state.running or state.is_paused) and (moves := relieve(cluster, due, staying)):
+        if state.running or state.is_paused:
+            return
+        if moves := follow(cluster, remote - staying) or relieve(cluster, hot, staying):
             with suppress(Conflict):
                 await self._begin(state, cluster, moves, None)
 

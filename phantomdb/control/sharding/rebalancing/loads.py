@@ -3,8 +3,8 @@
 Loads have a message of their own, because the reports of groups are cheap only while they repeat.
 """
 
-from collections import deque
-from collections.abc import Callable, Collection, Mapping
+from collections import Counter, deque
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 import trio
 
@@ -12,6 +12,7 @@ from phantomdb.control.cluster.reports import Reports
 from phantomdb.control.sharding.load import Load
 from phantomdb.core import Node, messages
 from phantomdb.core.messages import LoadReport
+from phantomdb.core.node import LeaderLoad
 
 #: The interval between reports. A short `--balance-after-s` lowers it, down to the next.
 REPORT_S = 10.0
@@ -19,6 +20,8 @@ _REPORT_S_MIN = 0.5
 #: A load is the mean over this many intervals.
 _INTERVALS = 6
 _SAMPLES = 256
+#: A group's main sender has more than this share of its requests.
+_SENDER_SHARE = 0.6
 _STALE_S = 3 * REPORT_S
 
 #: A group's requests, keys read and bytes written so far.
@@ -45,6 +48,30 @@ class Rates:
         return LoadReport(groups)
 
 
+class Senders:
+    """Finds the node that has sent most of each group's recent requests."""
+
+    def __init__(self, own_node: int) -> None:
+        self._own_node = own_node
+        self._readings: dict[tuple[int, int], deque[Counter[int]]] = {}
+
+    def main(self, led: Sequence[LeaderLoad]) -> dict[int, int]:
+        """Take a reading, and return the main sender of each group that has one."""
+        terms = ((it.group, it.term) for it in led)
+        self._readings = {it: self._readings.get(it, deque(maxlen=_INTERVALS)) for it in terms}
+        found = {}
+        for leader in led:
+            counts = Counter(dict(leader.senders))
+            counts[self._own_node] += leader.requests - counts.total()
+            readings = self._readings[leader.group, leader.term]
+            readings.append(counts)
+            recent = counts - readings[0]
+            for node, count in recent.most_common(1):
+                if count > _SENDER_SHARE * recent.total():
+                    found[leader.group] = node
+        return found
+
+
 class Loads:
     """One node's knowledge of all groups' loads."""
 
@@ -64,18 +91,24 @@ class Loads:
 
     async def run(self, peers: Callable[[], Collection[int]]) -> None:
         """Report to `peers` until cancelled."""
-        node, rates = self._node, Rates()
+        node = self._node
+        rates = Rates()
+        senders = Senders(node.id)
         interval_s = min(self.balance_after_s / _INTERVALS, REPORT_S) or REPORT_S
         while True:
             led = await node.leader_loads()
             counts = {
-                (group, term): (requests, keys, status.position)
-                for group, term, requests, keys, _ in led
-                if (status := node.find_group(group))
+                (it.group, it.term): (it.requests, it.keys, status.position)
+                for it in led
+                if (status := node.find_group(it.group))
             }
-            samples = {group: new for group, _, _, _, new in led}
+            main = senders.main(led)
+            others = {
+                it.group: [main.get(it.group, 0), int(it.has_advisory_locks), *it.samples]
+                for it in led
+            }
             groups = rates.report(counts, trio.current_time()).groups
-            report = LoadReport([[*it, *samples[it[0]]] for it in groups])
+            report = LoadReport([[*it, *others[it[0]]] for it in groups])
             self.heard(node.id, report)
             self.rounds += 1
             encoded = messages.encode(report)
@@ -85,9 +118,9 @@ class Loads:
 
     def heard(self, leader: int, report: LoadReport) -> None:
         """Store a leader's loads. Raises `ValueError` if they are invalid."""
-        for group, term, requests, keys, written_bytes, *samples in report.groups:
+        for group, term, requests, keys, written_bytes, sender, locks, *samples in report.groups:
             if self._is_leader(group, term):
-                self.last[group] = Load(leader, requests, keys, written_bytes)
+                self.last[group] = Load(leader, requests, keys, written_bytes, sender, bool(locks))
                 self.samples.setdefault(group, deque(maxlen=_SAMPLES)).extend(samples)
                 self._heard[group] = term, trio.current_time()
 
@@ -102,6 +135,11 @@ class Loads:
         term, heard_at = self._heard[group]
         is_current = self._is_leader(group, term) and trio.current_time() - heard_at < _STALE_S
         return self.last[group] if is_current else None
+
+    def has_locks(self, group: int) -> bool:
+        """Whether a group's leader has last reported advisory locks."""
+        load = self.current(group)
+        return load is not None and load.has_locks
 
     def of_own_replicas(self) -> float:
         """Return this node's load."""

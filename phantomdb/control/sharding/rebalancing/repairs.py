@@ -90,7 +90,10 @@ class Repairs:
 
     async def _tables(self, groups: set[int]) -> list[tuple[str, Table]]:
         await self._node.barrier(ROWS_GROUP)
-        found = ((db, Table.decode(it)) for db, it in await self._node.distributed_tables())
+        found = (
+            (db, Table.decode(it))
+            for db, it in await self._node.distributed_tables(with_sequences=True)
+        )
         return [(db, it) for db, it in found if it.sharding and groups & set(it.sharding.groups)]
 
     async def _write_schema_keys(self, group: int) -> None:

@@ -13,6 +13,7 @@ import trio
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import DECISIONS
+from phantomdb.control.catalog.sharding import Sharding
 from phantomdb.control.cluster.availability.configuration import Configured
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.journal import Journal
@@ -67,8 +68,10 @@ class Survey:
         self._uneven: tuple[object, list[tuple[int, Sequence[int]]]] = (None, [])
         #: The shard groups that tables use; `None` until `follow_tables` has run.
         self.used: frozenset[int] | None = None
+        #: Those of them that are homes.
+        self.homes: frozenset[int] = frozenset()
         self._catalog_version = -1
-        self._groups_by_descriptor: dict[bytes, Sequence[int]] = {}
+        self._shardings: dict[bytes, Sharding | None] = {}
 
     async def follow_tables(self) -> None:
         """Refresh `used` if this node's catalog has changed."""
@@ -76,15 +79,17 @@ class Survey:
         if version == self._catalog_version:
             return
         found = {}
-        for _, descriptor in await self.node.distributed_tables():
-            if (groups := self._groups_by_descriptor.get(descriptor)) is None:
-                sharding = Table.decode(descriptor).sharding
-                groups = sharding.groups if sharding else ()
+        for _, descriptor in await self.node.distributed_tables(with_sequences=True):
+            if descriptor in self._shardings:
+                found[descriptor] = self._shardings[descriptor]
+            else:
+                found[descriptor] = Table.decode(descriptor).sharding
                 await trio.lowlevel.checkpoint()
-            found[descriptor] = groups
-        self.used = frozenset[int]().union(*set(found.values()))
+        shardings = {it for it in found.values() if it}
+        self.used = frozenset(group for it in shardings for group in it.groups)
+        self.homes = frozenset(it.groups[0] for it in shardings if it.is_home)
         self._catalog_version = version
-        self._groups_by_descriptor = found
+        self._shardings = found
 
     def survivable_failures(self) -> int | None:
         """Return how many more nodes may fail, whichever they are, before a table has no quorum.

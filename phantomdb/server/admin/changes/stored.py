@@ -37,7 +37,7 @@ async def _abandoned(survey: Survey) -> list[int]:
         kept = [it for it in placement.voters if hosts[it].condition is not Condition.REMOVED]
         if 2 * len(kept) <= len(placement.voters) and placement.group not in survey.leaders():
             dead.append(placement.group)
-    for _, encoded in await survey.node.distributed_tables() if dead else ():
+    for _, encoded in await survey.node.distributed_tables(with_sequences=True) if dead else ():
         if sharding := Table.decode(encoded).sharding:
             dead = [it for it in dead if it not in sharding.groups]
     return dead

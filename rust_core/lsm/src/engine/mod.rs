@@ -248,14 +248,19 @@ impl Engine {
         Ok(())
     }
 
-    /// Declares that the versions in `span` at or below `below` have expired, so that compaction
+    /// Declares that the versions in sorted `spans` at or below `below` have expired, so that compaction
     /// removes them like unwanted ones.
     ///
-    /// This replaces the previous span. It is not durable and must be set again after an open. A
+    /// This replaces the previous spans. It is not durable and must be set again after an open. A
     /// read may or may not find expired versions, and the caller must accept both.
-    pub fn set_expired(&self, k: Keyspace, below: u64, span: KeySpan) -> Result<()> {
+    pub fn set_expired(
+        &self,
+        k: Keyspace,
+        below: u64,
+        spans: impl Iterator<Item = KeySpan>,
+    ) -> Result<()> {
         let keyspace = self.inner.versioned(k)?;
-        let expired = DroppableSpans::new(vec![(span, below)]);
+        let expired = DroppableSpans::new(spans.map(|span| (span, below)).collect());
         self.inner.tree.lock().garbage.entry(keyspace).or_default().expired = expired;
         Ok(())
     }

@@ -143,9 +143,16 @@ impl NodeCore {
             engine.set_gc(Keyspace(DATA), span, below.0, Arc::clone(&aborted)).expect(VERSIONED);
             self.forget_aborted(group, (&start, &end), &aborted);
         }
-        let (outcomes, below) = (RelationId::OUTCOMES, expired_outcomes(self.replication.hlc()));
-        let span = (outcomes.prefix().to_vec(), outcomes.end().to_vec());
-        engine.set_expired(Keyspace(DATA), below.0, span).expect(VERSIONED);
+
+        let below = expired_outcomes(self.replication.hlc());
+        let outcomes = self
+            .catalog
+            .sets()
+            .into_iter()
+            .filter(|set| *set != SYSTEM_SET)
+            .map(RelationId::outcomes);
+        let spans = outcomes.map(|it| (it.prefix().to_vec(), it.end().to_vec()));
+        engine.set_expired(Keyspace(DATA), below.0, spans).expect(VERSIONED);
     }
 
     /// Forgets the aborted intents of a group whose versions have left this node's memtables and tables.

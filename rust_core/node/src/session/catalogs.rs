@@ -94,8 +94,6 @@ impl SessionCatalogs {
     /// The catalog of all databases, as a session's transaction sees it.
     pub fn of_cluster(&self, session: &Session) -> Arc<CatalogSnapshot> {
         let own = session.transaction.as_ref().and_then(|transaction| transaction.catalog_rows());
-        let seen = own.map(|own| self.applied.all_seen_by(own));
-        let seen = seen.transpose().expect("written descriptors were validated");
-        seen.unwrap_or_else(|| self.applied.snapshot())
+        self.applied.with_written(own)
     }
 }

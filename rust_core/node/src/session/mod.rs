@@ -409,7 +409,9 @@ impl Sessions {
             Request::TwoPhase(verb, name) => two_phase::begin(self, services, id, verb, name),
             Request::Rollback => session.roll_back(services, &self.catalog),
             Request::Savepoint => session.savepoint(services),
-            Request::RollbackTo(savepoint) => session.roll_back_to(services, savepoint),
+            Request::RollbackTo(savepoint) => {
+                session.roll_back_to(services, &self.catalog, savepoint);
+            }
             Request::Release(savepoint) => session.release_savepoint(savepoint),
             Request::RestartPoint => session.transaction(services).mark_restart_point(),
             Request::CloseViews => {

@@ -301,6 +301,7 @@ impl Sessions {
             }
             (Awaited::Decision, Ok(())) => self.decide_change(services, id),
             (Awaited::Recheck, Ok(())) => recheck_change(self, services, id),
+            (Awaited::Sequences, Ok(())) => super::sequences::on_catalog(self, services, id),
             (Awaited::TableLocks, Ok(())) => self.end_locking(services, id),
             // Without a leader, the local catalog must suffice.
             (Awaited::Login, _) => self.answer_login(services, id),
@@ -310,6 +311,7 @@ impl Sessions {
                 Awaited::Text(PreparePurpose::Again)
                 | Awaited::Decision
                 | Awaited::Recheck
+                | Awaited::Sequences
                 | Awaited::TableLocks,
                 Err(error),
             ) => {
@@ -372,6 +374,8 @@ pub(super) enum Awaited {
     Decision,
     /// A schema change that holds the lock of its colocation.
     Recheck,
+    /// Write the positions of sequences again.
+    Sequences,
     /// LOCK TABLE checks that it has locked the tables that its names now mean.
     TableLocks,
     /// Report to the client that its schema change has committed.

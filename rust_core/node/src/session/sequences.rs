@@ -1,69 +1,182 @@
 //! `setval`: new sequence positions are written after the statement has run and before its client gets
 //! the result. As with `nextval`, the write is not part of any transaction.
+//!
+//! The write needs a shared lock on each sequence's schema key, or a move or a restart could leave it behind. An open
+//! transaction takes those locks first, since it may hold them already, and so that its deadlocks are found.
 
-use phantom_base::{Error, Result};
-use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::CatalogSnapshot;
-use phantom_txn::catalog::number_key;
-use phantom_txn::gateway::{Input, Start};
-use phantom_txn::leader::work::{Expected, RowPut, Work};
+use phantom_base::release::ReleaseLevel;
+use phantom_base::{Error, GroupId, Map, Result, mutant, sqlstate};
+use phantom_mvcc::key::{RelationId, group_of_set};
+use phantom_query::catalog::{CatalogSnapshot, Position, Sequence};
+use phantom_txn::catalog::{number_key, schema_value};
+use phantom_txn::gateway::{FlowEvent, Transaction};
+use phantom_txn::leader::is_stale_schema;
+use phantom_txn::leader::work::{Expected, Level, RowPut, Work};
+use phantom_txn::span::{Caller, Request};
 use phantom_wire::pg::Outcome;
 
+use super::decisions::rows::put;
+use super::plans::Awaited;
 use super::state::Stage;
 use super::{SessionId, Sessions, TxnServices};
 
-impl Sessions {
-    /// Writes the positions of the sequences that a session's statement has set.
-    pub(super) fn set_sequences(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        let group = self.catalog.group();
-        let catalog_version = self.snapshot().version();
-        let session = &mut self.live[id];
-        let catalog = self.catalogs.of(session);
+/// The limit on how often the positions are sent again after schema changes.
+const ATTEMPTS_MAX: u32 = 8;
 
-        let running = session.running.as_mut().expect("a statement is running");
-        let sets = std::mem::take(&mut running.sets);
-        for (sequence, ..) in &sets {
-            self.draws.forget(*sequence);
+/// The writes of a statement that has ended.
+pub struct Setting {
+    /// The statement's outcome.
+    end: Outcome,
+    /// The last value and `is_called` that each sequence was given, by OID.
+    sets: Map<u32, (i64, bool)>,
+    /// Whether the session's transaction holds the locks.
+    is_locked: bool,
+    attempts: u32,
+}
+
+/// Starts to write the positions of the sequences that a session's statement has set.
+pub(super) fn begin(sessions: &mut Sessions, services: &mut TxnServices<'_>, id: SessionId) {
+    let running = sessions.live.running_mut(id).expect("a statement is running");
+    let Stage::Ended(end) = running.stage.take() else {
+        unreachable!("sequences are set after their statement has ended")
+    };
+    let mut sets = Map::new();
+    for (oid, value, is_called) in std::mem::take(&mut running.sets) {
+        sessions.draws.forget(oid);
+        sets.insert(oid, (value, is_called));
+    }
+    send(sessions, services, id, Setting { end, sets, is_locked: false, attempts: 1 });
+}
+
+/// Takes the answer to the request for the locks, or to the write.
+pub(super) fn on_answer(
+    sessions: &mut Sessions,
+    services: &mut TxnServices<'_>,
+    id: SessionId,
+    event: FlowEvent,
+) {
+    let running = sessions.live.running_mut(id).expect("a statement is running");
+    let Stage::SettingSequences(mut setting) = running.stage.take() else {
+        unreachable!("the caller matched the stage")
+    };
+    match event {
+        FlowEvent::Spanned(_) => {
+            send(sessions, services, id, Setting { is_locked: true, ..*setting });
         }
-        // If a sequence is set twice, the last call wins.
-        let last = sets.iter().enumerate().filter(|(at, (sequence, ..))| {
-            !sets.iter().skip(at + 1).any(|(other, ..)| other == sequence)
-        });
-        match last.map(|(_, set)| put(&catalog, *set)).collect::<Result<Vec<_>>>() {
-            Ok(puts) => {
-                let Stage::Ended(end) = running.stage.take() else {
-                    unreachable!("sequences are set after their statement has ended")
-                };
-                running.stage = Stage::SettingSequences(end);
-                let start = Start {
-                    catalog_version,
-                    lock_timeout_ms: 0,
-                    ..session.request(group, Work::WriteRows(puts))
-                };
-                services.send(Input::Start(start));
-            }
-            Err(error) => {
-                running.stage = Stage::Ended(Outcome::Failed(error));
-                self.hand_over(services, id);
-            }
+        FlowEvent::Failed(error) if is_stale_schema(&error) && setting.attempts < ATTEMPTS_MAX => {
+            setting.attempts += 1;
+            running.stage = Stage::FindingSequences(setting);
+            sessions.wait_for_catalog(id, Awaited::Sequences);
         }
+        FlowEvent::Failed(error) => sessions.fail_running(services, id, error),
+        FlowEvent::Finished(..) => {
+            running.stage = Stage::Ended(setting.end);
+            sessions.hand_over(services, id);
+        }
+        _ => running.stage = Stage::SettingSequences(setting),
     }
 }
 
-/// The write of a sequence's position, which is stored as the value before the next one.
-fn put(catalog: &CatalogSnapshot, (oid, value, is_called): (u32, i64, bool)) -> Result<RowPut> {
-    let table = catalog.table_by_oid(oid);
-    let found = table.and_then(|table| Some((table.storage_id, table.sequence?)));
-    let (storage, sequence) = found.ok_or_else(|| Error::internal("sequence no longer exists"))?;
-    let last = if is_called { Some(value) } else { value.checked_sub(sequence.increment) };
-    let last = last.ok_or_else(|| {
-        Error::unsupported("setval() at the limit of bigint with is_called = false")
-    })?;
-    let relation = RelationId::SEQUENCES;
-    Ok(RowPut {
-        relation: u64::from(relation.set) << 32 | u64::from(relation.number),
-        key: number_key(storage),
-        value: Some(last.to_be_bytes().to_vec()),
-        expected: Expected::Anything,
-    })
+/// Tries again with the newest catalog, unless the statement was cancelled meanwhile.
+pub(super) fn on_catalog(sessions: &mut Sessions, services: &mut TxnServices<'_>, id: SessionId) {
+    let running =
+        sessions.live.running_mut(id).filter(|it| matches!(it.stage, Stage::FindingSequences(_)));
+    if let Some(Stage::FindingSequences(setting)) = running.map(|it| it.stage.take()) {
+        send(sessions, services, id, *setting);
+    }
+}
+
+fn send(sessions: &mut Sessions, services: &mut TxnServices<'_>, id: SessionId, setting: Setting) {
+    let session = &mut sessions.live[id];
+    let level = ReleaseLevel::of(services.leaders.common_features());
+    let needs_locks =
+        level >= ReleaseLevel(1) && !setting.is_locked && !mutant!("setval_passes_a_move");
+    let transaction = session.transaction.as_ref().filter(|_| needs_locks).map(|it| Transaction {
+        level: Level::ReadCommitted,
+        read_ts: None,
+        ..it.state().clone()
+    });
+
+    let groups = match puts(&sessions.catalogs.of(session), &setting, level) {
+        Ok(groups) => groups,
+        Err(error) => return sessions.fail_running(services, id, error),
+    };
+    let requests = groups.into_iter().map(|(group, Puts { locks, positions })| {
+        let puts = match transaction {
+            Some(_) => locks,
+            None if needs_locks => [locks, positions].concat(),
+            None => positions,
+        };
+        (group, Work::WriteRows(puts))
+    });
+    let requests = requests.collect();
+
+    let lock_timeout_ms = session.pg.settings().lock_timeout_ms();
+    let caller = Caller {
+        transaction,
+        pid: session.pg.identity().pid,
+        held: session.held(),
+        lock_timeout_ms,
+    };
+    session.submit_job(
+        services,
+        Request::Each(caller, requests),
+        Stage::SettingSequences(Box::new(setting)),
+    );
+}
+
+/// The puts for the sequences of one group.
+#[derive(Default)]
+struct Puts {
+    locks: Vec<RowPut>,
+    positions: Vec<RowPut>,
+}
+
+fn puts(
+    catalog: &CatalogSnapshot,
+    setting: &Setting,
+    level: ReleaseLevel,
+) -> Result<Map<GroupId, Puts>> {
+    let mut groups: Map<GroupId, Puts> = Map::new();
+    for (&oid, &(value, is_called)) in &setting.sets {
+        let Some((table, sequence)) =
+            catalog.table_by_oid(oid).and_then(|it| Some((it, it.sequence?)))
+        else {
+            return Err(Error::new(
+                sqlstate::UNDEFINED_TABLE,
+                format!("could not open relation with OID {oid}"),
+            ));
+        };
+        let position = if is_called {
+            Position::After(value)
+        } else {
+            position_before(value, &sequence, level)?
+        };
+
+        let set = table.sets().first();
+        let Puts { locks, positions } = groups.entry(group_of_set(set)).or_default();
+        locks.push(put(
+            RelationId::schema(set),
+            number_key(oid),
+            None,
+            Expected::Held(schema_value(oid, table.version)),
+        ));
+        positions.push(put(
+            RelationId::sequences(set),
+            number_key(table.storage_id),
+            Some(position.encode()),
+            Expected::Anything,
+        ));
+    }
+    Ok(groups)
+}
+
+/// The position whose next value is given, in a form that all members read.
+fn position_before(value: i64, sequence: &Sequence, level: ReleaseLevel) -> Result<Position> {
+    if level >= ReleaseLevel(1) {
+        return Ok(Position::Before(value));
+    }
+    let last = value.checked_sub(sequence.increment);
+    last.map(Position::After)
+        .ok_or_else(|| Error::unsupported("setval() at the limit of bigint with is_called = false"))
 }

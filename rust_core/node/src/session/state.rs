@@ -25,6 +25,7 @@ use super::internal_requests::tables::PendingLocks;
 use super::roles::logins::PendingLogin;
 use super::roles::rights::SuperuserCache;
 use super::run::pauses::PausedQueries;
+use super::sequences::Setting;
 use super::slow::{Timing, Wait, cut};
 use super::transaction::two_phase::TwoPhase;
 use super::transaction::{Snapshot, Transaction, ViewRead};
@@ -174,7 +175,9 @@ pub enum Stage {
     /// The query needs calls, which the session receives after the remaining rows. Holds its state, unless a job does.
     Paused(CallRequest, Option<Box<super::run::LocalQuery>>),
     /// The statement's `setval` calls are at a leader. Holds its outcome until they are written.
-    SettingSequences(Outcome),
+    SettingSequences(Box<Setting>),
+    /// That write has met a changed sequence, and waits for the newest catalog.
+    FindingSequences(Box<Setting>),
     /// The outcome is known. The session receives it after the remaining rows.
     Ended(Outcome),
 }
@@ -191,6 +194,7 @@ impl Stage {
             Self::Local
             | Self::Sleeping(_)
             | Self::AwaitingValues(_)
+            | Self::FindingSequences(_)
             | Self::AtWorker(_)
             | Self::Queued(_)
             | Self::Paused(_, Some(_))
@@ -332,7 +336,7 @@ impl Session {
         let running = self.running.as_ref().expect("a statement is running");
         Start {
             pid: self.pg.identity().pid,
-            held: self.held().filter(|_| group == GroupId::ROWS),
+            held: self.held().filter(|it| it.group == group),
             lock_timeout_ms: self.pg.settings().lock_timeout_ms(),
             ..Start::new(Owner::Session(self.id, running.number), group, work)
         }

@@ -34,7 +34,7 @@ pub use descriptor::{Column, ColumnDefault, Hint, Hnsw, Identity, KeyPrefixes, T
 pub use descriptor::{Inverted, InvertedKind, Method, NamedClass, class_refuses};
 pub use distribution::{
     Distribution, FIRST_SHARD_SET, SHARD_COUNT_MAX, SHARD_ID_FACTOR, Sets, Shard, ShardMap,
-    Sharding, Split,
+    Sharding, Split, only_home,
 };
 pub use inheritance::Inheritance;
 pub use namespace::CATALOG_SET;
@@ -53,7 +53,7 @@ pub use rules::{
     Check, Comment, DeferrableKey, Deferral, DisabledSides, ForeignKey, Formula, Index, IndexKey,
     KeyExpression, Referential,
 };
-pub use sequence::{NEXTVAL, SETVAL, STATE, Sequence};
+pub use sequence::{LAST_VALUE, NEXTVAL, Position, SETVAL, STATE, Sequence};
 pub use snapshot::{CatalogSnapshot, counted, descriptors_visited};
 pub use statistics::{BY_OID, ColumnStatistics, KeyedValue, STATISTICS, Statistics, place_of};
 pub use system::NO_COLOCATION;

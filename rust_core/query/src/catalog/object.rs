@@ -261,6 +261,7 @@ mod tests {
             name,
             comment: text("all"),
             home: Some(8),
+            first_home: Some(9),
             access,
             ..Database::clone(Database::first())
         };

@@ -16,6 +16,35 @@ pub const SETVAL: [u32; 2] = [1576, 1765];
 /// The OIDs of the functions that read `last_value` and `is_called`, for a sequence in FROM.
 pub const STATE: [u32; 2] = [9060, 9061];
 
+/// The OID of `pg_sequence_last_value`.
+pub const LAST_VALUE: u32 = 4032;
+
+/// The stored state of a sequence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Position {
+    /// It continues after this value. Stored as eight bytes.
+    After(i64),
+    /// Its next value is this one, as after `setval(.., false)`. A zero byte follows, which needs release level 1.
+    Before(i64),
+}
+
+impl Position {
+    /// The row that stores it.
+    pub fn encode(self) -> Vec<u8> {
+        match self {
+            Self::After(value) => value.to_be_bytes().to_vec(),
+            Self::Before(value) => [&value.to_be_bytes()[..], &[0]].concat(),
+        }
+    }
+
+    /// Reads such a row.
+    pub fn decode(row: &[u8]) -> Option<Self> {
+        let (value, rest) = row.split_first_chunk()?;
+        let value = i64::from_be_bytes(*value);
+        Some(if rest.is_empty() { Self::After(value) } else { Self::Before(value) })
+    }
+}
+
 /// The parameters of a sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sequence {

@@ -30,6 +30,8 @@ pub enum Term {
     NotLocal,
     /// It is a schema or a database with a home.
     HasHome,
+    /// It is a sequence in a home.
+    HomeSequence,
     /// The table has row security enabled.
     RowSecurity,
     /// The table is bound to Redis keys.
@@ -96,7 +98,10 @@ fn terms_of(object: &Object) -> Vec<Term> {
         }
         Object::Database(database) => {
             let owner = Term::Owner(database.access.owner);
-            return [owner].into_iter().chain(database.home.map(|_| Term::HasHome)).collect();
+            return [owner]
+                .into_iter()
+                .chain(database.home.or(database.first_home).map(|_| Term::HasHome))
+                .collect();
         }
         Object::Role(_) => return Vec::new(),
     };
@@ -111,7 +116,9 @@ fn terms_of(object: &Object) -> Vec<Term> {
     }
     if let Some(table) = object.table() {
         terms.push(Term::DefaultsFrom(default_of(table.oid, 0)));
-        terms.extend((table.distribution != Distribution::Local).then_some(Term::NotLocal));
+        if table.distribution != Distribution::Local {
+            terms.push(if table.sequence.is_some() { Term::HomeSequence } else { Term::NotLocal });
+        }
         terms.extend(table.security.is_enabled.then_some(Term::RowSecurity));
         terms.extend((!table.prefixes.is_empty()).then_some(Term::KeyPrefixes));
         terms.extend(table.has_hnsw().then_some(Term::VectorIndex));

@@ -1,13 +1,13 @@
 //! Schema changes, as a control plane decides them for its sessions: each is decided at once, from
 //! the descriptors in the request. Supports CREATE and DROP of tables and indexes, ADD COLUMN,
-//! DROP COLUMN and the split of a shard.
+//! DROP COLUMN, moves into a home and out of it, and the split of a shard.
 
 use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, sqlstate};
 use phantom_node::control::encode_unanswered;
 use phantom_query::catalog::{
-    Column, Distribution, FIRST_SHARD_SET, Index, IndexKey, Split, Table,
+    Column, Distribution, FIRST_SHARD_SET, Index, IndexKey, Namespace, Object, Split, Table,
 };
 
 use crate::shards::distribution;
@@ -39,6 +39,9 @@ impl Changes {
         if kind == "split_shard" {
             return split_shard(change.field("split"), &existing);
         }
+        if kind == "distribute" {
+            return self.move_home(change, &existing);
+        }
         let (there, others) = existing.split_first().expect("a change names something");
         if others.iter().any(|other| other.bytes().is_some()) {
             return refused(sqlstate::DUPLICATE_TABLE, "another is there");
@@ -66,6 +69,34 @@ impl Changes {
                 decided(table.oid, Some(&table))
             }
         }
+    }
+
+    /// Moves relations into the first set of the shards, or out of it.
+    fn move_home(&mut self, change: Value<'_>, existing: &[Value<'_>]) -> Vec<u8> {
+        let home = (!change.field("target").is_null()).then_some(FIRST_SHARD_SET);
+        let mut objects: Vec<Object> = Vec::new();
+        for (how, old) in change.field("moves").elements().into_iter().zip(existing) {
+            let old = old.table().unwrap();
+            assert!(old.indexes.is_empty(), "{} has indexes", old.name);
+            let oid = self.next_oid;
+            self.next_oid += 2;
+            if !how.field("hidden").is_null() {
+                let name = how.field("hidden").text().to_owned();
+                let primary_key_name =
+                    if old.sequence.is_some() { String::new() } else { format!("{oid}_pkey") };
+                objects
+                    .push(Table { oid, version: 1, name, primary_key_name, ..old.clone() }.into());
+            }
+            let distribution = home.map_or(Distribution::Local, Distribution::home);
+            objects.push(
+                Table { version: old.version + 1, storage_id: oid + 1, distribution, ..old }.into(),
+            );
+        }
+        if let Some(Ok(Object::Namespace(old))) = change.field("schema").bytes().map(Object::decode)
+        {
+            objects.push(Namespace { version: old.version + 1, home, ..old }.into());
+        }
+        all_decided(objects.iter().map(|it| (it.oid(), Some(it.encode()))).collect())
     }
 
     fn add_index(&mut self, index: Value<'_>, table: &mut Table) {
@@ -126,8 +157,11 @@ impl<'a> Value<'a> {
     }
 
     fn bytes(self) -> Option<&'a [u8]> {
-        let mut input = Decoder::new(self.0);
-        (input.datatype().unwrap() != Type::Null).then(|| input.bytes().unwrap())
+        (!self.is_null()).then(|| Decoder::new(self.0).bytes().unwrap())
+    }
+
+    fn is_null(self) -> bool {
+        Decoder::new(self.0).datatype().unwrap() == Type::Null
     }
 
     fn table(self) -> Option<Table> {
@@ -181,21 +215,21 @@ fn split_shard(request: Value<'_>, existing: &[Value<'_>]) -> Vec<u8> {
         sharding.map = sharding.map.with_splits(vec![split]).unwrap();
         table.version += 1;
     }
-    all_decided(&tables.iter().map(|table| (table.oid, Some(table))).collect::<Vec<_>>())
+    all_decided(tables.iter().map(|table| (table.oid, Some(table.encode()))).collect())
 }
 
 fn decided(oid: u32, table: Option<&Table>) -> Vec<u8> {
-    all_decided(&[(oid, table)])
+    all_decided(vec![(oid, table.map(Table::encode))])
 }
 
-fn all_decided(tables: &[(u32, Option<&Table>)]) -> Vec<u8> {
+fn all_decided(descriptors: Vec<(u32, Option<Vec<u8>>)>) -> Vec<u8> {
     let mut answer = Vec::new();
     let mut out = Encoder::new(&mut answer);
-    out.array(3).unwrap().u8(1).unwrap().array(tables.len() as u64).unwrap();
-    for (oid, table) in tables {
-        out.array(2).unwrap().u32(*oid).unwrap();
-        match table {
-            Some(table) => out.bytes(&table.encode()).unwrap(),
+    out.array(3).unwrap().u8(1).unwrap().array(descriptors.len() as u64).unwrap();
+    for (oid, descriptor) in descriptors {
+        out.array(2).unwrap().u32(oid).unwrap();
+        match descriptor {
+            Some(encoded) => out.bytes(&encoded).unwrap(),
             None => out.null().unwrap(),
         };
     }

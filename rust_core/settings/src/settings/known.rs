@@ -184,9 +184,9 @@ impl super::Settings {
         self.values.get(SCHEMA_HOMES).is_some_and(|value| value == "on")
     }
 
-    /// The value of `phantom.database_homes`.
-    pub fn has_database_homes(&self) -> bool {
-        self.values.get(DATABASE_HOMES).is_some_and(|value| value == "on")
+    /// The value of `phantom.database_homes`; `None` for `auto`.
+    pub fn database_homes(&self) -> Option<bool> {
+        self.values.get(DATABASE_HOMES).filter(|value| *value != "auto").map(|value| value == "on")
     }
 
     /// The value of `phantom.pushdown`.
@@ -332,7 +332,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(IDEMPOTENCY_KEY, Kind::Short(64), "")),
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),
     hidden(setting(SCHEMA_HOMES, Kind::Bool, "off")),
-    hidden(setting(DATABASE_HOMES, Kind::Bool, "off")),
+    hidden(setting(DATABASE_HOMES, Kind::Word(&["auto", "on", "off"]), "auto")),
     hidden(setting(APPLIES_CHANGES, Kind::Bool, "off")),
     hidden(setting(PUSHDOWN, Kind::Bool, "on")),
     hidden(setting(READ_STALENESS, Kind::Integer(0, INT_MAX, Unit::Milliseconds), READ_STALENESS_DEFAULT)),

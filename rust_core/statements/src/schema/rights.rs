@@ -8,6 +8,7 @@ use phantom_query::catalog::{Attribute, CatalogSnapshot, Sequence, Table};
 use phantom_types::{Right, is_temporary};
 use serde::Deserialize;
 
+use super::distribution::Unit;
 use super::{
     Action, AlterTable, Delegated, Drop, Kind, NamespaceChange, RoutineAction, RoutineChange,
     SchemaChange, TableName, TriggerAction, TriggerChange, Truncate, UserTypeAction,
@@ -132,7 +133,7 @@ impl SchemaChange {
                 names.iter().try_for_each(|name| asked.may_drop(name, *kind))
             }
             Self::Distribution(change) => {
-                change.schema().map_or(Ok(()), |name| asked.owns_schema(name))?;
+                change.unit().map_or(Ok(()), |unit| asked.owns_unit(unit))?;
                 change.names().iter().try_for_each(|name| asked.owns(Some(name), Kind::Table))
             }
             Self::Namespace(NamespaceChange::Create { .. }) => asked.may_make_schemas(),
@@ -167,6 +168,14 @@ impl PrivilegeCheck<'_> {
                 Err(no_owner(kind, &name.1))
             }
             _ => Ok(()),
+        }
+    }
+
+    fn owns_unit(&self, unit: &Unit) -> Result<()> {
+        match unit {
+            Unit::Schema(it) => self.owns_schema(&it.name),
+            Unit::Database(it) if self.catalog.acts_for(self.role, it.access.owner) => Ok(()),
+            Unit::Database(it) => Err(no_owner("database", &it.name)),
         }
     }
 

@@ -14,6 +14,7 @@ use phantom_query::bound::{
     Expr, ExprKind, FIRST_SESSION_CALL, JoinTree, Query, Rows, SubqueryKind,
 };
 use phantom_query::catalog::NEXTVAL;
+use phantom_query::catalog::SETVAL;
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, EvalContext, catalog};
 
@@ -271,10 +272,14 @@ pub fn needs_pauses(query: &mut Query) -> bool {
     let mut found = false;
     let mut draws_repeatedly = false;
     let mut reads_drawn = false;
+    let mut uses_sequence = false;
+    let mut sets_sequence = false;
     visit_query(query, true, &mut |call, is_certain| {
         let is_draw = matches!(call.kind, ExprKind::Call(NEXTVAL, _));
         draws_repeatedly |= is_draw && !is_certain;
         reads_drawn |= !is_draw && SessionUse::of(call) == Some(SessionUse::Sequence);
+        uses_sequence |= SessionUse::of(call) == Some(SessionUse::Sequence);
+        sets_sequence |= matches!(&call.kind, ExprKind::Call(oid, _) if SETVAL.contains(oid));
         found |= match SessionUse::of(call) {
             Some(SessionUse::Request | SessionUse::SetSetting) => {
                 !is_certain || has_unknown_argument(call)
@@ -283,6 +288,9 @@ pub fn needs_pauses(query: &mut Query) -> bool {
             Some(SessionUse::ReadSetting | SessionUse::Reported) | None => false,
         };
     });
+
+    // The effect of `setval` is written only after its statement, when a write may have committed.
+    found |= sets_sequence && (uses_sequence || query.is_write());
     // A batch would draw all its values before `currval` has read the first.
     found || draws_repeatedly && (reads_drawn || draws_twice_for_a_row(query))
 }

@@ -20,7 +20,7 @@ use phantom_query::bound::{
     self, Command, CursorLocks, Expr, ExprKind, IndexFormulas, JoinTree, Query, Relation, RowLock,
 };
 use phantom_query::catalog::system::LOCKS;
-use phantom_query::catalog::{NEXTVAL, SETVAL, STATE, Table, UserType};
+use phantom_query::catalog::{LAST_VALUE, NEXTVAL, SETVAL, STATE, Table, UserType};
 use phantom_types::catalog::asks_catalog;
 use phantom_types::{Datum, Right, TypeId, is_temporary};
 
@@ -463,7 +463,7 @@ impl Calls {
             (self.has_internal_requests, self.signals_sessions) = (true, true);
         }
         if let ExprKind::Call(oid, arguments) = &expr.kind
-            && (*oid == NEXTVAL || STATE.contains(oid))
+            && (matches!(*oid, NEXTVAL | LAST_VALUE) || STATE.contains(oid))
             && let Some(ExprKind::Const(Datum::Registered(_, of))) =
                 arguments.first().map(|argument| &argument.kind)
         {

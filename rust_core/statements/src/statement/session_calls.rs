@@ -8,7 +8,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, Query};
-use phantom_query::catalog::{NEXTVAL, SETVAL};
+use phantom_query::catalog::{LAST_VALUE, NEXTVAL, SETVAL};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::catalog::{EXPORT_SNAPSHOT, IMPORT_SNAPSHOT, SET_LIMIT};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
@@ -118,7 +118,7 @@ impl SessionUse {
         let ExprKind::Call(oid, _) = expr.kind else { return None };
         match oid {
             SET_CONFIG | SET_LIMIT => Some(Self::SetSetting),
-            NEXTVAL | CURRVAL | LASTVAL => Some(Self::Sequence),
+            NEXTVAL | CURRVAL | LASTVAL | LAST_VALUE => Some(Self::Sequence),
             _ if CURRENT_SETTING.contains(&oid) => Some(Self::ReadSetting),
             _ if oid == NOTIFY || SETVAL.contains(&oid) => Some(Self::Reported),
             _ => is_internal_request(expr).then_some(Self::Request),
@@ -133,7 +133,7 @@ pub fn is_asked(expr: &Expr) -> bool {
     CALLS.contains(oid)
         || fact(*oid).is_some()
         || matches!(*oid, CURRVAL | LASTVAL)
-        || *oid == NEXTVAL && is_looked_up()
+        || matches!(*oid, NEXTVAL | LAST_VALUE) && is_looked_up()
 }
 
 /// Whether an expression is a call that returns a position in the log.
@@ -232,7 +232,7 @@ impl CallResolver<'_> {
 
         let answered = match *oid {
             oid if fact(oid).is_some() => self.fact(fact(oid), expr.ty),
-            NEXTVAL | CURRVAL | LASTVAL => self.of_sequence(*oid, arguments),
+            NEXTVAL | CURRVAL | LASTVAL | LAST_VALUE => self.of_sequence(*oid, arguments),
             SET_LIMIT => self.set_limit(arguments).map(|it| Expr::constant(it, TypeId::FLOAT4)),
             oid => self.value(oid, arguments).map(|value| Expr::constant(value, TypeId::TEXT)),
         };
@@ -284,6 +284,12 @@ impl CallResolver<'_> {
             _ => None,
         };
         let mut call = vec![Expr::constant(sequence, TypeId::REGCLASS)];
+        if oid == LAST_VALUE {
+            let call =
+                Expr { kind: ExprKind::Call(oid, call), ty: TypeId::INT8, typmod: NO_TYPMOD };
+            needs::check(needs::sequence_of(&call).as_slice(), &self.eval.format.names)?;
+            return Ok(call);
+        }
         if oid == NEXTVAL {
             needs::check(of.map(Need::draw).as_slice(), &self.eval.format.names)?;
         } else {

@@ -135,6 +135,14 @@ impl Catalog {
         with_own(self.snapshot(), own, None)
     }
 
+    /// Like `all_seen_by`, for the writes of a session on this node, if it has any.
+    pub fn with_written(&self, own: Option<&Overlay>) -> Arc<CatalogSnapshot> {
+        own.map_or_else(
+            || self.snapshot(),
+            |own| self.all_seen_by(own).expect("written descriptors were validated"),
+        )
+    }
+
     /// About how many rows each table has: by its statistics, or else by its size.
     #[expect(clippy::cast_sign_loss, reason = "a count of rows is not negative")]
     pub fn estimated_rows(&self, tables: &[Arc<Table>]) -> Vec<u64> {

@@ -4,9 +4,9 @@
 //! `SHARD_RANGES`, and decides which nodes hold them (`phantomdb/control/sharding`).
 
 use minicbor::Encoder;
-use phantom_base::sync::Ordering;
-use phantom_base::{Error, GroupId, Map, NodeId, Result, Set};
-use phantom_mvcc::key::{FIRST_SET, RelationId, set_of_group};
+use phantom_base::sync::{Arc, Ordering};
+use phantom_base::{Error, GroupId, Map, NodeId, Result, Set, mutant};
+use phantom_mvcc::key::{FIRST_SET, RelationId, group_of_set, set_of_group};
 use phantom_query::catalog::{FIRST_DATABASE, FIRST_SHARD_SET, Table, Term};
 
 use super::Catalog;
@@ -65,6 +65,15 @@ impl Catalog {
         group.ok_or_else(|| Error::internal(format!("set {set} is in no group")))
     }
 
+    /// The group that has the advisory locks and idempotency keys of a database, or else of the first one.
+    pub fn lock_group(&self, database: Option<u32>) -> GroupId {
+        let home = database.and_then(|oid| {
+            let database = Arc::clone(self.snapshot().database_by_oid(oid)?);
+            if mutant!("locks_follow_the_tables") { database.home } else { database.first_home }
+        });
+        home.map_or(GroupId::ROWS, group_of_set)
+    }
+
     /// Whether a row of `SHARD_RANGES` was applied since the last call.
     pub fn take_new_ranges(&self) -> bool {
         self.has_new_ranges.swap(false, Ordering::Relaxed)
@@ -112,25 +121,31 @@ impl Catalog {
             sizes.extend(table.sets().map(|set| (table.oid, set, self.shard_bytes(table, set))));
         }
         // A home is in use even without tables.
-        sizes.extend(self.snapshot().homes().map(|(oid, set)| (oid, set, 0)));
+        sizes.extend(self.snapshot().homes_in_use().into_iter().map(|(oid, set)| (oid, set, 0)));
         let mut bytes = Vec::new();
         Encoder::new(&mut bytes).encode(sizes).expect(WRITES);
         bytes
     }
 
-    /// Writes [[database, descriptor]..] of all distributed and reference tables.
+    /// Writes [[database, descriptor, is sequence]..] of all distributed and reference tables, and sequences in homes.
     pub fn encode_distributed(&self) -> Vec<u8> {
         let mut found = Vec::new();
         for database in self.snapshot().databases() {
             let seen = self.of_database(Some(database.oid).filter(|oid| *oid != FIRST_DATABASE));
-            let tables = seen.tables_with(Term::NotLocal);
-            found.extend(tables.map(|table| (database.name.clone(), table.encode())));
+            let tables =
+                seen.tables_with(Term::NotLocal).chain(seen.tables_with(Term::HomeSequence));
+            found
+                .extend(tables.map(|table| {
+                    (database.name.clone(), table.encode(), table.sequence.is_some())
+                }));
         }
         let mut bytes = Vec::new();
         let mut out = Encoder::new(&mut bytes);
         out.array(found.len() as u64).expect(WRITES);
-        for (database, descriptor) in &found {
-            out.array(2).and_then(|out| out.str(database)?.bytes(descriptor)).expect(WRITES);
+        for (database, descriptor, is_sequence) in &found {
+            out.array(3)
+                .and_then(|out| out.str(database)?.bytes(descriptor)?.bool(*is_sequence))
+                .expect(WRITES);
         }
         bytes
     }

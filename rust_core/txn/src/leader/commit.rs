@@ -446,7 +446,7 @@ impl GroupLeader {
         // Reply to the gateway.
         match outcome {
             Outcome::Committed => {
-                active.update_reservations(context);
+                active.update_reservations(context, self.group);
                 self.answer(context, request, Ok(answer), commit);
             }
             // Another entry took its index, so the write certainly did not commit and can be

@@ -1,15 +1,17 @@
 //! Counts a leader's requests and the keys that they read. The control plane weighs them, and balances by them.
 
 use phantom_base::sync::{Arc, AtomicU64, Mutex, Ordering};
-use phantom_base::{GroupId, Map};
+use phantom_base::{GroupId, Map, NodeId};
 use phantom_lsm::keys_read_by_thread;
+use phantom_mvcc::key::RelationId;
 
 use super::GroupLeader;
 
 /// The counts of one group. They only grow within a term.
 #[derive(Default)]
 pub struct Load {
-    pub(super) requests: u64,
+    /// The requests, by their gateway.
+    pub(super) requests: Map<NodeId, u64>,
     /// The keys read.
     pub keys: KeyCount,
 }
@@ -47,6 +49,16 @@ impl KeyCounts {
 }
 
 impl Load {
+    /// The requests that each gateway has sent, apart from this node's reads under the lease.
+    pub fn senders(&self) -> Vec<(u32, u64)> {
+        self.requests.iter().map(|(node, count)| (node.0, *count)).collect()
+    }
+
+    /// Whether a session holds an advisory lock at a leader, and would lose it in a transfer.
+    pub fn has_advisory_locks(leader: &GroupLeader) -> bool {
+        !leader.admissions.is_free(&RelationId::ADVISORY.prefix(), &RelationId::ADVISORY.end())
+    }
+
     /// A leader's group, term, requests and keys; `None` unless it leads.
     pub fn of(leader: &GroupLeader) -> Option<[u64; 4]> {
         let under_lease =
@@ -55,7 +67,7 @@ impl Load {
         Some([
             leader.group.0,
             leader.term?.0,
-            leader.load.requests + under_lease,
+            leader.load.requests.values().sum::<u64>() + under_lease,
             keys + under_lease,
         ])
     }

@@ -300,7 +300,7 @@ impl GroupLeader {
         if !self.leads() && staleness.is_none() {
             return self.not_leader(context, origin);
         }
-        self.load.requests += 1;
+        *self.load.requests.entry(origin.gateway).or_default() += 1;
         if self.try_answer_at_once(context, origin, &fragment) {
             return;
         }

@@ -364,7 +364,7 @@ pub(super) fn query_job(
     let blocker = match closed {
         Some(table) => Some(Blocker::Schema(schema_key_in(locks.set(), table.oid))),
         None if !values.is_empty() => None,
-        None => see_sequences(context.shared, &planned.sequences, own, locks)?,
+        None => see_sequences(context.shared, &planned.sequences, &[], own, locks)?,
     };
     let node = context.shared.node();
     let keys = || hidden_keys(node, || context.replica.tick(), &planned).ok_or(Blocker::Clock);
@@ -382,7 +382,8 @@ pub(super) fn query_job(
     } else if !planned.sequences.is_empty() {
         let calls = planned.sequences.iter().map(|(of, count)| (*of, u64::from(*count)));
         let calls: Calls = calls.collect();
-        let Some(is_enough) = context.shared.sequences.draw(&calls, &eval.draws) else {
+        let Some(is_enough) = context.shared.sequences(locks.set()).draw(&calls, &eval.draws)
+        else {
             let query = Query { is_point, call, eval, defers, values, built };
             return Ok(Some(Job::WantsValues(Box::new(query), calls)));
         };

@@ -71,8 +71,8 @@ pub struct Shared {
     pub repeats: u64,
     /// Whether a write is waiting for the clock to issue a timestamp.
     pub awaits_stamps: bool,
-    /// Reserved sequence values.
-    pub(super) sequences: Sequences,
+    /// Reserved sequence values, by set.
+    sequences: phantom_base::Map<u32, Sequences>,
     /// The size in bytes beyond which a transaction's writes are stored as intents.
     pub intents_from_bytes: usize,
     /// The size in bytes beyond which a row is logged in pieces.
@@ -114,7 +114,7 @@ impl Shared {
             random: SecureRandom::drawn(&mut SeededRandom::new(node.0.into())),
             repeats: 0,
             awaits_stamps: false,
-            sequences: Sequences::default(),
+            sequences: phantom_base::Map::new(),
             intents_from_bytes: USUAL_ENTRY_BYTES_MAX / 2,
             pieces_from_bytes: USUAL_ENTRY_BYTES_MAX,
             resolve_after_ns: 0,
@@ -151,6 +151,11 @@ impl Shared {
             watcher: self.indexes.clone(),
             incidents: Arc::clone(self.engine.incidents()),
         }
+    }
+
+    /// The reserved values of a set's sequences.
+    pub(super) fn sequences(&mut self, set: u32) -> &mut Sequences {
+        self.sequences.entry(set).or_default()
     }
 
     pub(super) fn next_request(&mut self) -> RequestId {

@@ -10,7 +10,7 @@
 //! all: a late reply could end another statement, or report the outcome of a different write.
 
 use phantom_base::read_gate::Gate;
-use phantom_base::{Error, GroupId, NodeId, Set, Term, mutant, sqlstate};
+use phantom_base::{Error, NodeId, Set, Term, mutant, sqlstate};
 
 use super::active::Stage;
 use super::transactions::gates::Gates;
@@ -51,9 +51,8 @@ impl GroupLeader {
         self.is_ready = false;
         self.read_gate =
             self.read_gate.take().or_else(|| context.shared.keys_in_flight.as_ref().map(Gate::new));
-        // The node's groups share the reservations, but only this group stores sequences.
-        if self.group == GroupId::ROWS {
-            context.shared.sequences.forget();
+        if !mutant!("reservations_outlive_their_term") {
+            context.shared.sequences(self.set()).forget();
         }
         // Refused only where leadership went again, which is an input of its own.
         context.effects.push_back(Effect::Barrier(self.group, READY));

@@ -65,6 +65,7 @@ impl Demand {
         let pinned = stored_tables(query).filter(|it| it.read_sets().count() < it.sets().len());
         let sets = pinned.flat_map(|it| it.read_sets()).chain(first_sets.iter().copied());
         let mut groups: Set<GroupId> = sets.map(group_of_set).chain([GroupId::ROWS]).collect();
+        groups.extend(query.caller.held.map(|it| it.group));
         if matches!(query.planned.query.command, Command::Settle(_)) {
             groups.extend(written_groups(query));
         }

@@ -38,7 +38,7 @@ use phantom_base::{
     Error, GroupId, LogIndex, Map, Nanos, NodeId, Result, Set, Timestamp, sqlstate,
 };
 use phantom_mvcc::Overlay;
-use phantom_query::catalog::Table;
+use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_replication::features::{DETOURS, RECOVERY};
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_sql::statement::Planned;
@@ -62,7 +62,7 @@ use crate::cluster::Cluster;
 use crate::front::FrontId;
 use crate::gateway::{self, FlowEvent, Gateway, Input, LEADER_WAIT_NS, Owner, SpanResult, Start};
 use crate::heavy::{Ticket, Waiter};
-use crate::leader::work::{FlowId, Held, Level, ShardReply, ShardWork, Work};
+use crate::leader::work::{Draw, FlowId, Held, Level, ShardReply, ShardWork, Work};
 use crate::leader::{Running, Stepped};
 
 /// The session that a job works for.
@@ -266,20 +266,36 @@ impl Flows<'_, '_> {
 
     fn start(&mut self, group: GroupId, work: Work, part: Option<gateway::Part>) {
         let Caller { pid, held, lock_timeout_ms, .. } = self.job.caller;
-        let held = held.filter(|_| group == GroupId::ROWS);
+        let held = held.filter(|it| it.group == group);
         let start = Start::new(Owner::Span(self.id, group), group, work);
         self.job.in_flight.insert(group);
         self.context.step(Input::Start(Start { part, pid, held, lock_timeout_ms, ..start }));
     }
 
+    /// The catalog of all databases, with the changes of the job's transaction.
+    fn catalog(&self) -> Arc<CatalogSnapshot> {
+        let written =
+            self.job.caller.transaction.as_ref().and_then(|it| it.groups.get(&GroupId::ROWS));
+        self.context.node.catalog.with_written(written.map(|it| &*it.overlay))
+    }
+
     /// Requests values of sequences, by OID and count.
     fn draw(&mut self, calls: Vec<(u32, u64)>) {
-        let work = Work::Shard(ShardWork::Draw(calls, Vec::new()));
-        // Sequences that the transaction has created or altered are in its overlay.
-        if self.has_visited(GroupId::ROWS) {
-            self.send_part(GroupId::ROWS, work);
-        } else {
-            self.send(GroupId::ROWS, work);
+        for (group, draw) in Draw::taking(&self.catalog(), calls) {
+            let work = Work::Shard(ShardWork::Draw(Box::new(draw)));
+            // Sequences that the transaction has created or altered are in its overlay.
+            if self.has_visited(group) {
+                self.send_part(group, work);
+            } else {
+                self.send(group, work);
+            }
+        }
+    }
+
+    /// Returns unused values of sequences to their leaders.
+    fn give_back(&mut self, unused: Vec<SequenceValues>) {
+        for (group, draw) in Draw::returning(&self.catalog(), unused) {
+            self.send(group, Work::Shard(ShardWork::Draw(Box::new(draw))));
         }
     }
 
@@ -464,7 +480,9 @@ fn join(joined: Option<FlowEvent>, group: GroupId, result: FlowEvent) -> Result<
         (None, FlowEvent::Shard(ShardReply::Fenced(index, _))) => {
             FlowEvent::Fenced(vec![(group, index)])
         }
-        (None, result) => result,
+        (Some(FlowEvent::Finished(..)), result @ FlowEvent::Finished(..)) | (None, result) => {
+            result
+        }
         _ => return Err(Error::internal("groups sent different kinds of reply to one request")),
     })
 }

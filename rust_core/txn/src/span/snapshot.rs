@@ -46,8 +46,9 @@ pub fn groups_of(query: &Query) -> Set<GroupId> {
     let mut groups: Set<GroupId> =
         stored.flat_map(|table| table.read_sets()).map(group_of_set).collect();
     let is_analysis = matches!(query.planned.query.command, Command::Analyze(_));
-    // That group has the statistics, the session's advisory locks and the former descriptors.
-    if is_analysis || query.caller.held.is_some() || !query.changed_tables.is_empty() {
+    groups.extend(query.caller.held.map(|it| it.group));
+    // That group has the statistics and the former descriptors.
+    if is_analysis || !query.changed_tables.is_empty() {
         groups.insert(GroupId::ROWS);
     }
     groups
@@ -104,7 +105,8 @@ impl Fences {
 
     fn add(&mut self, groups: Set<GroupId>, query: &Query, flows: &mut Flows<'_, '_>) {
         let mut plain = Vec::new();
-        let is_serializable = query.level() == Level::Serializable;
+        let is_serializable = query.level() == Level::Serializable
+            && !(mutant!("demanded_shards_not_read") && self.demanded.is_some());
         let checks_reads = is_serializable
             || query.caller.transaction.as_ref().is_some_and(|it| it.has_locked_reads);
         let level = ReleaseLevel::of(flows.context.cluster.common_features());
@@ -126,7 +128,7 @@ impl Fences {
             }
             let only_reads = fence.skips.is_empty();
             let work = ShardWork::Fence(Box::new(fence));
-            let has_session_locks = group == GroupId::ROWS && query.caller.held.is_some();
+            let has_session_locks = query.caller.held.is_some_and(|it| it.group == group);
             // A leader needs the transaction only to note its reads, or to know its own locks.
             if checks_reads || has_session_locks || flows.has_visited(group) {
                 flows.send_part(group, Work::Shard(work));

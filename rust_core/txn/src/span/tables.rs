@@ -43,6 +43,11 @@ impl TableLocking {
     /// A job that locks stored tables beside their descriptors and in their shards; `None` if none
     /// of them is distributed.
     pub fn of<'t>(tables: impl Iterator<Item = &'t Arc<Table>>, mode: Mode) -> Option<Self> {
+        Some(Self::new(tables, mode)).filter(|it| it.keys.len() > 1)
+    }
+
+    /// Like `of`, for at least one table of any kind.
+    pub fn new<'t>(tables: impl Iterator<Item = &'t Arc<Table>>, mode: Mode) -> Self {
         let mut keys: Map<GroupId, Vec<Vec<u8>>> = Map::new();
         for table in tables {
             let shards = table.sets().filter(|_| table.is_distributed());
@@ -50,8 +55,7 @@ impl TableLocking {
                 keys.entry(group_of_set(set)).or_default().push(schema_key_in(set, table.oid));
             }
         }
-        let (stage, kept) = (Stage::Try(0), Vec::new());
-        (keys.len() > 1).then_some(Self { keys, mode, stage, kept, closed_at: None })
+        Self { keys, mode, stage: Stage::Try(0), kept: Vec::new(), closed_at: None }
     }
 
     /// Also locks a key of the catalog's group, if one is given.
@@ -113,8 +117,8 @@ impl TableLocking {
                 let next = if self.closed_at.is_some() { Stage::Drain } else { Stage::CloseFirst };
                 self.send(next, flows);
             }
-            Stage::CloseFirst => self.send(Stage::CloseOthers, flows),
-            Stage::CloseOthers => self.send(Stage::Drain, flows),
+            Stage::CloseFirst if self.keys.len() > 1 => self.send(Stage::CloseOthers, flows),
+            Stage::CloseFirst | Stage::CloseOthers => self.send(Stage::Drain, flows),
             Stage::Drain => self.start(flows),
         }
         Ok(None)

@@ -65,6 +65,11 @@ const SETVAL: Kernel = Kernel::scalar(|args, cx| match args {
 /// The columns `last_value` and `is_called` of a sequence that is read as a relation.
 const LAST_VALUE: Kernel = Kernel::scalar(|args, cx| Ok(Datum::Int8(state(args, cx)?.0)));
 const IS_CALLED: Kernel = Kernel::scalar(|args, cx| Ok(Datum::Bool(state(args, cx)?.1)));
+/// `pg_sequence_last_value(sequence)`: NULL until it has given a value.
+const SEQUENCE_LAST_VALUE: Kernel = Kernel::scalar(|args, cx| {
+    let (value, is_called) = state(args, cx)?;
+    Ok(if is_called { Datum::Int8(value) } else { Datum::Null })
+});
 
 fn state(args: &[Datum], cx: &EvalContext) -> Result<(i64, bool)> {
     match args {
@@ -118,6 +123,7 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("statement_timestamp()", STATEMENT_TIMESTAMP),
     function("clock_timestamp()", CLOCK_TIMESTAMP).since(Addition::KeyCasts),
     function("pg_notify(text, text)", PG_NOTIFY),
+    function("pg_sequence_last_value(regclass)", SEQUENCE_LAST_VALUE).since(Addition::Level(1)),
     function("(regclass) -> int8 volatile", LAST_VALUE).oid(9060),
     function("(regclass) -> bool volatile", IS_CALLED).oid(9061),
     function("(regclass, int8, text) -> int8 volatile nonstrict", DRAWN).oid(9062),

@@ -73,7 +73,7 @@ impl Digest {
 
             // Each replica expires idempotency keys by its own clock.
             let relation = RelationId::parse(entry.key).map(|(relation, _)| relation);
-            if let Some(relation) = relation.filter(|it| *it != RelationId::OUTCOMES) {
+            if let Some(relation) = relation.filter(|_| !RelationId::is_outcome(entry.key)) {
                 let (count, hash) = self.relations.entry(relation.number).or_default();
                 let of_key = xxh3_64_with_seed(entry.key, *hash ^ entry.version.0);
                 *hash = xxh3_64_with_seed(entry.row, of_key);

@@ -106,6 +106,20 @@ impl Change {
         ChangeStep::WriteDescriptors(descriptors)
     }
 
+    /// Proceeds to that write, unless a job must lock the tables first.
+    pub(super) fn write_unless(
+        &mut self,
+        needs_locks: bool,
+        descriptors: Vec<RowPut>,
+        then: Enforcement,
+    ) -> Option<ChangeStep> {
+        if needs_locks {
+            self.await_table_locks(descriptors, then);
+            return None;
+        }
+        Some(self.write(descriptors, then))
+    }
+
     /// Takes the outcome of the last request, and returns the next step.
     pub(super) fn advance(&mut self, outcome: Outcome) -> ChangeStep {
         let stage = std::mem::replace(&mut self.stage, ChangeStage::Ended);

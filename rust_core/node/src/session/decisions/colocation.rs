@@ -1,6 +1,6 @@
 //! Orders a split with other splits, and with the tables that join its colocation meanwhile.
 //!
-//! Each database has two locks for that, on names that no object can have:
+//! Two locks serve that, on names that no object can have. The first belongs to a database, the second to a colocation in it:
 //!
 //! - A split holds the first throughout. Two splits of one shard would otherwise fill the same keys.
 //! - Joining tables share the second until they commit, and a split takes it with its tables. Under it, each side looks
@@ -8,7 +8,7 @@
 
 use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Result, mutant, sqlstate};
 use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_sql::schema::SchemaChange;
@@ -23,8 +23,9 @@ pub(super) fn splits_name(catalog: &CatalogSnapshot) -> Vec<u8> {
     name_key("pg_splits", &catalog.database().oid.to_string())
 }
 
-fn members_name(catalog: &CatalogSnapshot) -> Vec<u8> {
-    name_key("pg_colocations", &catalog.database().oid.to_string())
+fn members_name(catalog: &CatalogSnapshot, member: &Table) -> Vec<u8> {
+    let first_set = member.shard_map().map_or(0, |it| it.initial_sets().start);
+    name_key("pg_colocations", &format!("{} {first_set}", catalog.database().oid))
 }
 
 /// The lock with which a change begins, if it is a split.
@@ -45,7 +46,7 @@ pub(super) enum ColocationGuard {
 impl ColocationGuard {
     /// The guard of a change, if it gives tables other shards and the members' `features` allow splits.
     pub fn of(catalog: &CatalogSnapshot, objects: &OwnObjects, features: u64) -> Option<Self> {
-        if ReleaseLevel::of(features) < ReleaseLevel(1) {
+        if ReleaseLevel::of(features) < ReleaseLevel(1) || mutant!("split_misses_a_joining_table") {
             return None;
         }
         // A new partition changes its parent, which already excludes a split.
@@ -64,14 +65,19 @@ impl ColocationGuard {
 
     /// The lock that a joiner takes with its descriptors.
     pub fn shared_lock(&self, catalog: &CatalogSnapshot) -> Option<RowPut> {
-        matches!(self, Self::Joins(_)).then(|| {
-            put(RelationId::NAMES, members_name(catalog), None, Expected::Held(Vec::new()))
-        })
+        let Self::Joins(members) = self else { return None };
+        Some(put(
+            RelationId::NAMES,
+            members_name(catalog, members.first()?),
+            None,
+            Expected::Held(Vec::new()),
+        ))
     }
 
     /// The key that a split locks with its tables.
     pub fn exclusive_key(&self, catalog: &CatalogSnapshot) -> Option<Vec<u8>> {
-        matches!(self, Self::Splits(_)).then(|| RelationId::NAMES.key(&members_name(catalog)))
+        let Self::Splits(table) = self else { return None };
+        Some(RelationId::NAMES.key(&members_name(catalog, table)))
     }
 
     /// Checks a catalog that has the change, and is newer than its lock.

@@ -59,7 +59,7 @@ fn check_first_write(
     catalog: &CatalogSnapshot,
 ) -> Result<()> {
     let lock = RelationId::NAMES.key(&splits_name(catalog));
-    let is_harmless = |key: &[u8]| key == lock || key.starts_with(&RelationId::OUTCOMES.prefix());
+    let is_harmless = |key: &[u8]| key == lock || RelationId::is_outcome(key);
     if session.transaction.as_ref().is_none_or(|it| it.has_written_only(is_harmless)) {
         return Ok(());
     }

@@ -24,7 +24,7 @@ mod key_types;
 pub(super) mod lookups;
 pub(super) mod replication;
 pub mod routes;
-mod rows;
+pub(super) mod rows;
 mod schema;
 mod stored_texts;
 mod validation;

@@ -47,10 +47,13 @@ pub fn puts(
         let [before, after] = [&old, &object].map(|it| it.clone().map(|it| it.put_into(database)));
         let descriptor = after.as_ref().map(Object::encode);
         puts.push(put(RelationId::TABLES, number_key(oid), descriptor, Expected::Anything));
-        let sequence = old.as_ref().and_then(Object::table).filter(|it| it.sequence.is_some());
+        let sequence = old
+            .as_ref()
+            .and_then(Object::table)
+            .filter(|it| it.sequence.is_some() && it.home().is_none());
         if let (None, Some(sequence)) = (&object, sequence) {
             let key = number_key(sequence.storage_id);
-            puts.push(put(RelationId::SEQUENCES, key, None, Expected::Anything));
+            puts.push(put(RelationId::sequences(set), key, None, Expected::Anything));
         }
         if old.as_ref().and_then(Object::table).is_some() && object.is_none() {
             let key = number_key(oid);
@@ -73,8 +76,8 @@ pub fn puts(
     Ok(puts)
 }
 
-/// The schema keys that changed tables get or lose in shards, by set. The key beside a table's descriptor guards
-/// them all, so nothing is compared.
+/// The schema keys that changed tables get or lose in shards, and the positions of dropped sequences, by set. The key
+/// beside a descriptor guards them all, so nothing is compared.
 pub fn shard_puts(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Map<u32, Vec<RowPut>> {
     let shards = |table: Option<&Table>| {
         table.filter(|it| it.is_distributed()).map_or_else(|| (0..0).into(), Table::sets)
@@ -83,6 +86,17 @@ pub fn shard_puts(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Map<u32, V
     for (oid, object) in objects {
         let old = shards(catalog.table_by_oid(*oid).map(|table| &**table));
         let new = shards(object.as_ref().and_then(Object::table));
+        let dropped =
+            catalog.table_by_oid(*oid).filter(|it| it.sequence.is_some() && object.is_none());
+        if let Some((sequence, set)) = dropped.and_then(|it| Some((it, it.home()?))) {
+            let key = number_key(sequence.storage_id);
+            puts.entry(set).or_default().push(put(
+                RelationId::sequences(set),
+                key,
+                None,
+                Expected::Anything,
+            ));
+        }
         for set in old.clone().chain(new.clone()).collect::<Set<u32>>() {
             if mutant!("split_keeps_versions_in_other_shards")
                 && old.contains(&set)
@@ -102,7 +116,7 @@ pub fn shard_puts(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Map<u32, V
     puts
 }
 
-/// The job that locks the changed tables before anything is written, if some are distributed.
+/// The job that locks the changed tables before anything is written, if the write of their descriptors would not suffice.
 pub(super) fn table_locking(
     catalog: &CatalogSnapshot,
     objects: &OwnObjects,
@@ -120,12 +134,15 @@ pub(super) fn table_locking(
     let parents = moved
         .flat_map(|table| &table.foreign_keys)
         .filter_map(|key| catalog.table_by_oid(key.parent));
-    let all: Map<u32, _> =
-        stored.chain(parents.filter(|it| it.is_reference())).map(|it| (it.oid, it)).collect();
+    let mut parents = parents.filter(|it| it.is_reference()).peekable();
+    let has_parents = parents.peek().is_some();
+    let all: Map<u32, _> = stored.chain(parents).map(|it| (it.oid, it)).collect();
 
-    let locking = TableLocking::of(all.into_values(), Mode::Update)
-        .filter(|_| features & TABLE_QUEUES != 0)?;
-    Some(locking.with_catalog_key(guard.and_then(|it| it.exclusive_key(catalog))))
+    let is_needed = has_parents || all.values().any(|it| it.is_distributed());
+    (is_needed && features & TABLE_QUEUES != 0).then(|| {
+        TableLocking::new(all.into_values(), Mode::Update)
+            .with_catalog_key(guard.and_then(|it| it.exclusive_key(catalog)))
+    })
 }
 
 /// The writes that reset the statistics of truncated tables.

@@ -135,7 +135,7 @@ impl Sessions {
             deciding.add_notices(&call.notices);
         }
         running.procedure = Procedure::SchemaChange(Box::new(deciding));
-        let body = super::homes::request(body, session, &self.catalogs);
+        let body = super::homes::request(body, session, services, &self.catalogs);
         self.ask(id, "schema", body);
     }
 
@@ -277,8 +277,10 @@ impl Session {
         let known = emptied(&catalog, objects.iter().map(|(oid, _)| oid).filter(|_| empties));
         let locking = table_locking(&catalog, &objects, then.guard.as_ref(), features);
         let tables = changed_tables(&catalog, &objects);
+        let home_lock = super::homes::database_lock(&catalog, &objects, features);
         let mut puts = puts((&catalog, database), objects, role)?;
         puts.extend(then.guard.as_ref().and_then(|it| it.shared_lock(&catalog)));
+        puts.extend(home_lock);
         validation.inspect(|it| it.guard(&mut puts));
         if puts.is_empty() {
             return Ok(Some(ChangeStep::End(change.end())));
@@ -295,14 +297,8 @@ impl Session {
             return Ok(None);
         }
 
-        let puts = [puts, known].concat();
-        let step = if locking.is_some() {
-            change.await_table_locks(puts, then);
-            None
-        } else {
-            Some(change.write(puts, then))
-        };
-        if has_shards {
+        let step = change.write_unless(locking.is_some(), [puts, known].concat(), then);
+        if has_shards || self.held().is_some_and(|it| it.group != applied.group()) {
             self.begin_implicit_transaction(services);
         }
         if let Some(locking) = locking {

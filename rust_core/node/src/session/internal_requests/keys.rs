@@ -9,11 +9,12 @@
 //! - A transaction that writes nothing else leaves the key unused.
 
 use phantom_base::sync::Arc;
-use phantom_mvcc::key::RelationId;
+use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_query::catalog::NO_COLOCATION;
 use phantom_replication::features::OUTCOMES;
 use phantom_replication::require_features;
 use phantom_sql::statement::Body;
+use phantom_txn::catalog::Catalog;
 use phantom_txn::leader::work::{Expected, RowPut, UncommittedResult, Work};
 use phantom_types::{Datum, codec};
 use phantom_wire::pg::Outcome;
@@ -30,7 +31,11 @@ fn columns_of(key: &str) -> Vec<u8> {
 
 impl Session {
     /// Whether a statement must wait until its transaction has taken the session's idempotency key.
-    pub(in crate::session) fn lacks_key(&self, begun: &PendingStatement) -> bool {
+    pub(in crate::session) fn lacks_key(
+        &self,
+        catalog: &Catalog,
+        begun: &PendingStatement,
+    ) -> bool {
         let settings = self.pg.settings();
         let Some(key) = settings.idempotency_key() else { return false };
         let looks_at_rows = match &begun.statement.body {
@@ -43,7 +48,8 @@ impl Session {
             _ => false,
         };
         let has_key = || {
-            let key = RelationId::OUTCOMES.key(&columns_of(key));
+            let group = catalog.lock_group(settings.other_database());
+            let key = RelationId::outcomes(set_of_group(group)).key(&columns_of(key));
             self.transaction.as_ref().is_some_and(|transaction| transaction.has_written_at(&key))
         };
         looks_at_rows && begun.is_part && !settings.is_read_only() && !has_key()
@@ -61,7 +67,8 @@ impl Sessions {
         let session = &mut self.live[id];
         session.timing.begin(services.now, &begun.statement.text);
         let key = session.pg.settings().idempotency_key().expect("the key is set");
-        let RelationId { set, number } = RelationId::OUTCOMES;
+        let group = self.catalog.lock_group(session.pg.settings().other_database());
+        let RelationId { set, number } = RelationId::outcomes(set_of_group(group));
         let put = RowPut {
             relation: u64::from(set) << 32 | u64::from(number),
             key: columns_of(key),
@@ -72,10 +79,7 @@ impl Sessions {
         let procedure = Procedure::IdempotencyKey(Box::new(begun));
         self.run_next(services, id, Running { procedure, ..running });
         match require_features(OUTCOMES, services.leaders.common_features()) {
-            Ok(()) => {
-                let group = self.catalog.group();
-                self.send_work(services, id, group, Work::WriteRows(vec![put]));
-            }
+            Ok(()) => self.send_work(services, id, group, Work::WriteRows(vec![put])),
             Err(refused) => self.fail_running(services, id, refused.to_client_error()),
         }
     }

@@ -25,6 +25,8 @@ use crate::session::state::{Session, Stage};
 
 /// The session-level advisory locks of a session.
 pub struct Locks {
+    /// The group that has them.
+    group: GroupId,
     /// The transaction that owns the locks.
     txn: TxnId,
     /// The leader's grant, once any lock is held.
@@ -121,8 +123,8 @@ impl OwnLocks {
 impl Session {
     /// Identifies the session-level advisory locks at their leader, if there are any.
     pub fn held(&self) -> Option<Held> {
-        let Locks { txn, grant, .. } = self.locks.as_deref()?;
-        grant.map(|grant| Held { txn: *txn, grant })
+        let Locks { group, txn, grant, .. } = self.locks.as_deref()?;
+        grant.map(|grant| Held { group: *group, txn: *txn, grant })
     }
 
     /// The end of the keys of its advisory locks.
@@ -198,14 +200,13 @@ impl Session {
         ask: AdvisoryAsk,
         is_transactions: bool,
     ) {
-        // The group of all local tables holds the locks, so a statement on those tables reaches the leader
-        // that can verify them.
-        let group = catalog.group();
+        // That group normally has the database's tables too, so their statements reach the leader that verifies the locks.
+        let group = catalog.lock_group(self.pg.settings().other_database());
         let catalog_version = catalog.snapshot().version();
         let part = if is_transactions {
             self.whole_part(services, group)
         } else {
-            self.part_of_locks(services)
+            self.part_of_locks(services, group)
         };
         let other = if is_transactions {
             self.locks.as_ref().map(|locks| locks.txn)
@@ -214,6 +215,7 @@ impl Session {
         };
         let running = self.running.as_mut().expect("a statement is running");
         running.stage = Stage::InternalRequest;
+        running.group = group;
         self.timing.wait(services.now, Some(Wait::Leader));
         let work = Work::Advisory(Advisory { beside: other, ask });
         let start = Start { catalog_version, part: Some(part), ..self.request(group, work) };
@@ -221,10 +223,10 @@ impl Session {
     }
 
     /// The state of the transaction that owns the session-level locks, which is created if necessary.
-    fn part_of_locks(&mut self, services: &mut TxnServices<'_>) -> Part {
+    fn part_of_locks(&mut self, services: &mut TxnServices<'_>, group: GroupId) -> Part {
         let locks = self.locks.get_or_insert_with(|| {
             let txn = services.gateway.next_txn(services.leaders);
-            Box::new(Locks { txn, grant: None, taken: Map::new() })
+            Box::new(Locks { group, txn, grant: None, taken: Map::new() })
         });
         Part {
             txn: locks.txn,
@@ -252,11 +254,12 @@ impl Session {
         if let Some(&InternalRequest::Lock { key, is_shared, is_transactions: true, .. }) =
             internal_request
         {
+            let group = self.running.as_ref().expect("a statement is running").group;
             let transaction = self.transaction.as_mut().expect("a transaction is open");
             if is_done {
                 transaction.locks.add(key, mode_of(is_shared));
             }
-            return transaction.keep(GroupId::ROWS, &[], kept).map(|_| ());
+            return transaction.keep(group, &[], kept).map(|_| ());
         }
         let locks = self.locks.as_mut().expect("the session has lock state");
         locks.grant = kept.grant;

@@ -9,14 +9,17 @@
 //! statements then span, and each waits by itself.
 
 use phantom_base::{Error, GroupId, Map, sqlstate};
+use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_replication::features::PINNED;
+use phantom_sql::statement::Planned;
+use phantom_txn::catalog::Catalog;
 use phantom_txn::gateway::{FlowEvent, Input, Owner, Start};
-use phantom_txn::leader::work::{Call, Query, ShardReply, ShardWork, Work};
+use phantom_txn::leader::work::{Call, Draw, Query, ShardReply, ShardWork, Work};
 use phantom_txn::span::split_off;
 use phantom_types::SequenceValues;
 
-use super::pins::draws_exactly;
+use super::pins::{draws_exactly, home_of};
 use super::placing::is_distributed;
 use crate::session::slow::Wait;
 use crate::session::state::{Session, Stage};
@@ -84,14 +87,13 @@ impl SharedDraws {
         for (sequence, count) in lane.sent.iter().flat_map(|waiter| &waiter.calls) {
             *counts.entry(*sequence).or_default() += count;
         }
-        if counts.is_empty() {
-            return;
-        }
         let calls = counts.into_iter().map(|(of, count)| (of, count.max(cache_of(catalog, of))));
-        let work = Work::Shard(ShardWork::Draw(calls.collect(), Vec::new()));
+        // If a move has separated the sequences meanwhile, the statements get too few values, and span.
+        let Some((group, draw)) = Draw::taking(catalog, calls).pop_first() else { return };
+        let work = Work::Shard(ShardWork::Draw(Box::new(draw)));
         self.requests += 1;
         self.lanes.insert(self.requests, lane);
-        let start = Start::new(Owner::Values(self.requests), GroupId::ROWS, work);
+        let start = Start::new(Owner::Values(self.requests), group, work);
         services.send(Input::Start(Start { lock_timeout_ms: LOCK_TIMEOUT_MS, ..start }));
     }
 
@@ -113,7 +115,12 @@ fn cache_of(catalog: &CatalogSnapshot, sequence: u32) -> u64 {
 
 impl Session {
     /// Whether a query gets its sequence values before it is routed, and has none yet.
-    pub(super) fn lacks_values(&self, services: &TxnServices<'_>, query: &Query) -> bool {
+    pub(super) fn lacks_values(
+        &self,
+        services: &TxnServices<'_>,
+        catalog: &Catalog,
+        query: &Query,
+    ) -> bool {
         let Call::Local { planned, .. } = &query.call else { return false };
         if planned.sequences.is_empty() || !query.values.is_empty() || !is_distributed(planned) {
             return false;
@@ -122,6 +129,18 @@ impl Session {
             && self.running.as_ref().is_some_and(|running| !running.spans)
             && self.transaction.as_ref().is_none_or(|it| !it.changes_catalog)
             && draws_exactly(planned)
+            && self
+                .sequence_group(catalog, planned)
+                .is_some_and(|it| Some(it) != home_of(planned).map(group_of_set))
+    }
+
+    /// The group that stores all sequences of a query, if it has any and they are together.
+    pub(super) fn sequence_group(&self, catalog: &Catalog, planned: &Planned) -> Option<GroupId> {
+        let ((first, _), others) = planned.sequences.split_first()?;
+        let catalog =
+            catalog.with_written(self.transaction.as_ref().and_then(|it| it.catalog_rows()));
+        let group = Draw::group_of(&catalog, *first);
+        others.iter().all(|(oid, _)| Draw::group_of(&catalog, *oid) == group).then_some(group)
     }
 }
 

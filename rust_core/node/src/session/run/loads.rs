@@ -122,7 +122,7 @@ impl Sessions {
         let session = &mut self.live[id];
         if !plans::is_current(statement, &self.catalogs.of(session))
             || session.check_needs(&mut self.catalogs, &statement.needs).is_err()
-            || session.lacks_key(&begun)
+            || session.lacks_key(&self.catalog, &begun)
             || super::order::lacks_round(session, services, &begun)
         {
             return Err(LoadEnd::Postponed);

@@ -76,7 +76,7 @@ impl Sessions {
         if replication::lacks_positions(&begun) {
             return replication::await_positions(self, services, id, begun);
         }
-        if session.lacks_key(&begun) {
+        if session.lacks_key(&self.catalog, &begun) {
             return self.take_key(services, id, begun);
         }
         if let Some(group) =
@@ -215,7 +215,7 @@ impl Sessions {
                     Err(refused) => self.fail_running(services, id, refused.to_client_error()),
                 }
             }
-            // Sequence values are handed out by the leader of the catalog's group.
+            // Sequence values are handed out by leaders. `place` finds the one of a home.
             None if planned.tables.is_empty() && !planned.sequences.is_empty() => {
                 self.start_at_table(services, id, planned, false);
             }
@@ -332,7 +332,7 @@ impl Sessions {
 
     /// Runs a session's query at the leader of a group, or here.
     fn run_at(&mut self, services: &mut TxnServices<'_>, id: SessionId, route: Route) {
-        // Only the leader of the catalog's group knows the positions of sequences.
+        // Only leaders know the positions of sequences.
         let running = self.live.running(id);
         let has_sequences =
             running.and_then(Running::query).is_some_and(|it| !it.sequences.is_empty());
@@ -387,7 +387,7 @@ impl Sessions {
             return session.submit_job(services, Request::Snapshot { strict_in }, stage);
         }
         let (group, work) = match work {
-            Work::Query(query) if session.lacks_values(services, &query) => {
+            Work::Query(query) if session.lacks_values(services, &self.catalog, &query) => {
                 return self.await_values(services, id, query);
             }
             Work::Query(query) => match session.place(services, &self.catalog, group, &query) {
@@ -437,7 +437,8 @@ impl Sessions {
             Answer::Change(decision) => self.write_change(services, id, decision),
             Answer::Lookups(wanted) => match super::decisions::lookups::answer(session, &wanted) {
                 Ok(body) => {
-                    let body = super::decisions::homes::request(body, session, &self.catalogs);
+                    let body =
+                        super::decisions::homes::request(body, session, services, &self.catalogs);
                     self.ask(id, "schema", body);
                 }
                 Err(error) => self.fail_running(services, id, error),

@@ -86,12 +86,15 @@ pub fn set_of_pins(
     plan: Option<&Plan>,
     parameters: &[Datum],
     query: &Query,
+    sequence_set: Option<u32>,
 ) -> Option<u32> {
     if matches!(planned.query.command, Command::Settle(_)) {
         // Only a home has all the writes from which the deferred checks are derived.
         return home_of(planned).filter(|_| planned.tables.iter().all(|it| it.is_distributed()));
     }
-    let has_values = planned.sequences.is_empty() || !query.values.is_empty();
+    let has_values = planned.sequences.is_empty()
+        || !query.values.is_empty()
+        || sequence_set.is_some() && sequence_set == home_of(planned);
     if !has_values || !can_run_in_a_shard(planned) {
         return None;
     }

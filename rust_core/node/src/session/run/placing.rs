@@ -1,15 +1,15 @@
 //! Where a query runs: at the leader of one group, or on this node over several groups.
 //!
 //! A statement whose rows of distributed tables all lie in one shard goes to that shard's leader. Shard
-//! leaders know nothing of advisory locks, of uncommitted descriptors, or of a transaction's writes and
+//! leaders know nothing of uncommitted descriptors, or of the advisory locks, sequences, writes and
 //! serializable reads in other groups, so a statement that needs any of those spans, like all other statements.
 
 use phantom_base::panics::contain;
 use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
-use phantom_base::{GroupId, Set};
-use phantom_mvcc::key::group_of_set;
-use phantom_query::catalog::{NO_COLOCATION, Table};
+use phantom_base::{GroupId, Set, mutant};
+use phantom_mvcc::key::{group_of_set, set_of_group};
+use phantom_query::catalog::{NO_COLOCATION, Table, only_home};
 use phantom_replication::features::{PINNED, SHARDS};
 use phantom_sql::statement::Planned;
 use phantom_txn::catalog::Catalog;
@@ -39,6 +39,22 @@ impl Session {
         group: GroupId,
         query: &Query,
     ) -> Option<GroupId> {
+        // The leader that has the session's advisory locks must verify them.
+        let has_locks = |group: &GroupId| {
+            self.held().is_none_or(|it| it.group == *group)
+                || mutant!("locks_in_another_group_unverified")
+        };
+        self.group_of_rows(services, catalog, group, query).filter(has_locks)
+    }
+
+    /// Like `place`, for a session without advisory locks.
+    fn group_of_rows(
+        &self,
+        services: &TxnServices<'_>,
+        catalog: &Catalog,
+        group: GroupId,
+        query: &Query,
+    ) -> Option<GroupId> {
         let Call::Local { planned, parameters } = &query.call else { return Some(group) };
         let running = self.running.as_ref().expect("a statement is running");
         let transaction = self.transaction.as_deref();
@@ -49,37 +65,31 @@ impl Session {
         {
             return None;
         }
-        // Large values would be encoded here and decoded at the leader, both on event loops. Rows are only copied.
-        if query.call.size_bytes() >= LARGE_BYTES
-            && services.leaders.leader(group) != services.gateway.node()
-            && !planned.point.as_ref().is_some_and(|it| it.is_required)
-            && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1)
-        {
+        if is_costly_to_send(query, planned, group, services) {
             return None;
         }
         // The planner does not find the shards that the checks of policies read.
         if planned.query.has_event_checks() && is_distributed(planned) {
             return None;
         }
-        if ReleaseLevel::of(services.leaders.common_features()) < ReleaseLevel::CURRENT
-            && planned.query.needs_current_leader()
-        {
+        if needs_newer_leader(planned, services.leaders.common_features()) {
             return None;
-        }
-        // A leader of an earlier release has other system relations.
-        if planned.tables.iter().any(|table| table.colocation == NO_COLOCATION) {
-            let features = services.leaders.common_features();
-            if features & SHARDS != 0 && ReleaseLevel::of(features) < ReleaseLevel::CURRENT {
-                return None;
-            }
         }
         let snapshot = running.view_snapshot().or_else(|| transaction?.snapshot.as_ref());
         let is_old = snapshot.is_some_and(|snapshot| {
             services.leaders.hlc().ms() > snapshot.reading.at().ms() + SNAPSHOT_YOUNG_MS
         });
 
-        // A statement on local tables normally runs at their leader.
+        // A statement on local tables normally runs at their leader, and one without tables at that of its sequences.
+        let sequence_group = self.sequence_group(catalog, planned);
         if !is_distributed(planned) {
+            if !planned.sequences.is_empty() && sequence_group != Some(group) {
+                let needs_catalog =
+                    planned.asks.catalog || transaction.is_some_and(|it| it.changes_catalog);
+                return sequence_group.filter(|_| {
+                    planned.tables.is_empty() && !(needs_catalog || running.spans || is_old)
+                });
+            }
             let spans =
                 !planned.locks.is_empty() && locks_proxied_rows(planned, &catalog.snapshot());
             return (!spans && !is_old && running.plan.is_none()).then_some(group);
@@ -101,7 +111,8 @@ impl Session {
                 && changed_tables(planned, it.state(), snapshot).is_empty()
         });
         let is_small = query.call.size_bytes() <= PINNED_BYTES_MAX;
-        if running.spans || !is_small || !is_simple || is_old || self.held().is_some() {
+        let is_parallel = running.plan.is_some() && only_home(&planned.tables).is_some();
+        if running.spans || !is_small || !is_simple || is_old || is_parallel {
             return None;
         }
 
@@ -110,7 +121,13 @@ impl Session {
         let set = if is_by_key && planned.sequences.is_empty() && !planned.query.draws() {
             pins::set_of_keys(planned, parameters, &query.eval)
         } else if services.leaders.common_features() & PINNED != 0 {
-            pins::set_of_pins(planned, running.plan.as_deref(), parameters, query)
+            pins::set_of_pins(
+                planned,
+                running.plan.as_deref(),
+                parameters,
+                query,
+                sequence_group.map(set_of_group),
+            )
         } else {
             None
         };
@@ -221,7 +238,8 @@ impl Session {
         let has_shards = match work {
             Work::Query(query) => match &query.call {
                 Call::Local { planned, .. } => {
-                    services.leaders.has_shards() || is_distributed(planned)
+                    (services.leaders.has_shards() || is_distributed(planned))
+                        && !mutant!("snapshot_from_one_leader")
                 }
                 Call::Remote { .. } => false,
             },
@@ -236,6 +254,28 @@ impl Session {
                 || self.transaction(services).has_savepoint()
                 || self.place(services, catalog, group, query).is_none())
     }
+}
+
+/// Whether large values would be encoded here and decoded at the leader, both on event loops. Rows are only copied.
+fn is_costly_to_send(
+    query: &Query,
+    planned: &Planned,
+    group: GroupId,
+    services: &TxnServices<'_>,
+) -> bool {
+    query.call.size_bytes() >= LARGE_BYTES
+        && services.leaders.leader(group) != services.gateway.node()
+        && !planned.point.as_ref().is_some_and(|it| it.is_required)
+        && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1)
+}
+
+/// Whether some member's release could not run a query as its leader.
+fn needs_newer_leader(planned: &Planned, features: u64) -> bool {
+    // An earlier release has other system relations.
+    let reads_system =
+        || features & SHARDS != 0 && planned.tables.iter().any(|it| it.colocation == NO_COLOCATION);
+    ReleaseLevel::of(features) < ReleaseLevel::CURRENT
+        && (planned.query.needs_current_leader() || reads_system())
 }
 
 /// Records a serializable query's reads of tables that its transaction has rewritten. A rollback to a savepoint would

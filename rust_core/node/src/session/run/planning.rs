@@ -3,10 +3,13 @@
 //! The planner sees queries that only read stored rows, if they have a distributed table or a large
 //! local one. A query of local tables uses its plan only to run on several workers, or on a follower. Of a query that writes
 //! or locks rows of distributed tables, the planner only finds the shards, and cuts the source of an INSERT.
+//!
+//! The tables of a query that stays within one home count as local.
 
 use phantom_base::GroupId;
 use phantom_base::sync::Arc;
-use phantom_query::catalog::NO_COLOCATION;
+use phantom_mvcc::key::group_of_set;
+use phantom_query::catalog::{NO_COLOCATION, only_home};
 use phantom_replication::features::FRAGMENTS;
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::Planned;
@@ -36,7 +39,7 @@ fn plannable(planned: &Arc<Planned>) -> Option<&Arc<Planned>> {
     if query.point.is_some()
         || query.tables.is_empty()
         || !has_stored_rows
-        || home_of(query).is_some()
+        || home_of(query).is_some() && (query.takes_locks() || only_group(query).is_none())
     {
         return None;
     }
@@ -48,6 +51,20 @@ fn plannable(planned: &Arc<Planned>) -> Option<&Arc<Planned>> {
     gains.then_some(query)
 }
 
+/// The group that holds all tables of a query whole: that of the local tables, or a home.
+fn only_group(query: &Planned) -> Option<GroupId> {
+    if is_distributed(query) {
+        only_home(&query.tables).map(group_of_set)
+    } else {
+        Some(GroupId::ROWS)
+    }
+}
+
+/// Whether this node has a copy of a group. All nodes store the local tables.
+fn has_copy(services: &TxnServices<'_>, group: GroupId) -> bool {
+    group == GroupId::ROWS || services.leaders.is_readable(group)
+}
+
 impl Session {
     /// False in a transaction with descriptors of its own, whose plans would displace those of other sessions.
     fn plans_are_shared(&self) -> bool {
@@ -56,22 +73,24 @@ impl Session {
     }
 
     /// Whether the session's query of local tables may relieve their leader by running on this node's replica.
-    fn may_use_replica(&self, services: &TxnServices<'_>) -> bool {
+    fn may_use_replica(&self, services: &TxnServices<'_>, group: GroupId) -> bool {
         let settings = self.pg.settings();
-        services.leaders.leader(GroupId::ROWS) != services.gateway.node()
-            && !self.needs_transaction(Some(GroupId::ROWS))
+        has_copy(services, group)
+            && services.leaders.leader(group) != services.gateway.node()
+            && !self.needs_transaction(Some(group))
             && self.held().is_none()
             && settings.freshness() == Freshness::Newest
             && settings.has_pushdown()
     }
 
     /// Whether the session's query of local tables may run on this node's workers instead of at the leader.
-    fn may_use_workers(&self, services: &TxnServices<'_>, workers: usize) -> bool {
+    fn may_use_workers(&self, services: &TxnServices<'_>, group: GroupId, workers: usize) -> bool {
         let settings = self.pg.settings();
         // Without shards, a transaction gets its snapshot from the leader that runs its first query.
         let has_timestamp =
             settings.isolation().is_read_committed() || services.leaders.has_shards();
         workers > 1
+            && has_copy(services, group)
             && has_timestamp
             && settings.freshness() == Freshness::Newest
             && settings.has_pushdown()
@@ -97,12 +116,14 @@ impl Sessions {
 
         // A query on local tables needs a plan only to run in parallel, or on a follower.
         let session = &mut self.live[id];
-        let (is_distributed, is_too_large) =
-            (is_distributed(query), query.encoded.len() > TREE_BYTES_MAX);
-        let may_use_replica = session.may_use_replica(services);
-        let may_gain =
-            may_use_replica || session.may_use_workers(services, self.runtime.sql_workers());
-        if !is_distributed && (is_too_large || !may_gain) {
+        let group = only_group(query);
+        let is_too_large = query.encoded.len() > TREE_BYTES_MAX;
+        let may_use_replica = group.is_some_and(|it| session.may_use_replica(services, it));
+        let may_gain = may_use_replica
+            || group.is_some_and(|it| {
+                session.may_use_workers(services, it, self.runtime.sql_workers())
+            });
+        if group.is_some() && (is_too_large || !may_gain) {
             return false;
         }
 
@@ -130,7 +151,7 @@ impl Sessions {
         // Small local tables gain nothing. Cache that decision too.
         let rows = rows();
         let rows_min = if may_use_replica { REPLICA_ROWS_MIN } else { PARALLEL_ROWS_MIN };
-        if !is_distributed && rows.iter().all(|rows| *rows < rows_min) {
+        if group.is_some() && rows.iter().all(|rows| *rows < rows_min) {
             if session.plans_are_shared() {
                 let mut plan = Plan::spanning("");
                 plan.reads_many_rows = may_use_replica.then_some(false);
@@ -194,10 +215,12 @@ impl Sessions {
         plan: Arc<Plan>,
     ) -> bool {
         let session = &mut self.live[id];
-        let is_used = is_distributed(query)
-            || plan.has_fragments()
-                && session.may_use_workers(services, self.runtime.sql_workers());
-        let may_use_replica = session.may_use_replica(services);
+        let group = only_group(query);
+        let is_used = group.is_none_or(|it| {
+            plan.has_fragments()
+                && session.may_use_workers(services, it, self.runtime.sql_workers())
+        });
+        let may_use_replica = group.is_some_and(|it| session.may_use_replica(services, it));
         let running = session.running.as_mut().expect("a statement is running");
         if !is_used {
             running.prefers_replica = may_use_replica && plan.reads_many_rows == Some(true);

@@ -2,6 +2,7 @@
 
 use phantom_base::{Error, Severity, sqlstate};
 use phantom_mvcc::Reading;
+use phantom_sql::schema::StepKind;
 use phantom_txn::catalog::damage::with_lost_tables;
 use phantom_txn::gateway::{Delivery, FlowEvent, Input, Owner, SpanResult};
 use phantom_wire::pg::Outcome;
@@ -11,7 +12,7 @@ use crate::session::internal_requests::messages;
 use crate::session::plans::Awaited;
 use crate::session::state::{Procedure, Running, Stage};
 use crate::session::transaction::{Snapshot, two_phase};
-use crate::session::{SessionId, Sessions, TxnServices};
+use crate::session::{SessionId, Sessions, TxnServices, sequences};
 
 impl Sessions {
     /// Handles a result that the gateway has received for a session's statement.
@@ -69,6 +70,9 @@ impl Sessions {
                 running.stage = Stage::Local;
                 return self.cancel(services, id, error);
             }
+            event if matches!(running.stage, Stage::SettingSequences(_)) => {
+                return sequences::on_answer(self, services, id, event);
+            }
             FlowEvent::Rows(rows) => running.output.batches.push_back(rows),
             FlowEvent::Queued(it) => return session.timing.note_queued(services.now, it),
             FlowEvent::RowsRead(count) => return session.timing.note_rows_read(count),
@@ -84,21 +88,24 @@ impl Sessions {
                 }
                 return;
             }
-            FlowEvent::Sequences(sequences) => {
-                session.pg.note_sequences(&sequences);
-                running.sets = sequences.set;
+            FlowEvent::Sequences(mut effects) => {
+                running.sets.clone_from(&effects.set);
+                // The step that moves a sequence must not change `currval`.
+                if running.statement.as_ref().and_then(|it| it.step_kind())
+                    == Some(StepKind::Maintenance)
+                {
+                    effects.set.clear();
+                }
+                session.pg.note_sequences(&effects);
                 return;
             }
             FlowEvent::Finished(count, _) => {
-                let end = match (running.stage.take(), running.procedure.change_mut()) {
-                    (Stage::SettingSequences(end), _) => end,
-                    (_, Some(change)) => {
-                        change.mark_committed();
-                        return self.wait_for_catalog(id, Awaited::Commit);
-                    }
-                    (_, None) => Outcome::Done { rows: count, notices: Vec::new() },
-                };
-                running.stage = Stage::Ended(end);
+                running.stage = Stage::Local;
+                if let Some(change) = running.procedure.change_mut() {
+                    change.mark_committed();
+                    return self.wait_for_catalog(id, Awaited::Commit);
+                }
+                running.stage = Stage::Ended(Outcome::Done { rows: count, notices: Vec::new() });
             }
             FlowEvent::Uncommitted(kept) => {
                 running.stage = Stage::Local;
@@ -201,7 +208,7 @@ impl Sessions {
         } else if !running.sets.is_empty()
             && matches!(running.stage, Stage::Ended(Outcome::Done { .. }))
         {
-            self.set_sequences(services, id);
+            sequences::begin(self, services, id);
             return;
         } else if matches!(running.stage, Stage::Ended(_))
             && let Stage::Ended(end) = running.stage.take()

@@ -7,7 +7,7 @@ use phantom_replication::entry::BoundTable;
 use phantom_txn::commit::Commit;
 use phantom_txn::gateway::{self, Gateway, Input, Owner, Start};
 use phantom_txn::leader::lost_registration;
-use phantom_txn::leader::work::{Level, Prepare, ShardWork, Work};
+use phantom_txn::leader::work::{Held, Level, Prepare, ShardWork, Work};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
@@ -21,17 +21,24 @@ use crate::session::{SessionId, Sessions, TxnServices};
 impl Transaction {
     /// The groups where the transaction has written or locked. If there are any, also the groups
     /// that must check its serializable reads or its session's advisory locks.
-    pub(super) fn participants(&self, gateway: &Gateway, has_session_locks: bool) -> Vec<GroupId> {
+    pub(super) fn participants(&self, gateway: &Gateway, held: Option<Held>) -> Vec<GroupId> {
         let groups = self.state.groups.iter();
         let locked = groups.filter(|(_, written)| written.has_rows() || written.grant.is_some());
         let mut all: Set<GroupId> = locked.map(|(group, _)| *group).collect();
         if !all.is_empty() && self.state.level == Level::Serializable {
             all.extend(gateway.registered_groups(self.id()));
         }
-        if !all.is_empty() && has_session_locks {
-            all.insert(GroupId::ROWS);
+        if !all.is_empty() {
+            all.extend(held.map(|it| it.group));
         }
         all.into_iter().collect()
+    }
+
+    /// A group that needs a flush before it can prepare: one with a very large row, or one that must verify the
+    /// session's advisory locks but has not registered the transaction.
+    pub(super) fn group_to_flush(&self, gateway: &Gateway, held: Option<Held>) -> Option<GroupId> {
+        let unvisited = held.map(|it| it.group).filter(|it| !gateway.has_visited(self.id(), *it));
+        self.group_with_large_row().or(unvisited)
     }
 
     /// Adds the row from which the decoder of publications learns that a rewrite has changed no values.
@@ -100,8 +107,8 @@ impl Sessions {
         let session = &mut self.live[id];
         session.paused.clear(services, id);
         if let Some(transaction) = &session.transaction
-            && let Some(group) = transaction.group_with_large_row()
-            && transaction.participants(services.gateway, session.held().is_some()).len() > 1
+            && let Some(group) = transaction.group_to_flush(services.gateway, session.held())
+            && transaction.participants(services.gateway, session.held()).len() > 1
         {
             return self.flush(services, id, group, AfterFlush::Commit);
         }
@@ -118,7 +125,7 @@ impl Sessions {
 
         // Find the participants, and end the transaction in all other groups.
         let (txn, held) = (transaction.id(), session.held());
-        let participants = transaction.participants(services.gateway, held.is_some());
+        let participants = transaction.participants(services.gateway, held);
         services.send(Input::EndExcept(txn, participants.clone()));
         if participants.is_empty() {
             return self.resume(id, done);

@@ -177,7 +177,12 @@ impl Session {
         self.transaction(services).save(services.gateway.next_flow());
     }
 
-    pub(super) fn roll_back_to(&mut self, services: &mut TxnServices<'_>, savepoint: usize) {
+    pub(super) fn roll_back_to(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        catalog: &Catalog,
+        savepoint: usize,
+    ) {
         let transaction = self.transaction.as_mut().expect("a transaction is open");
         for table in std::mem::take(&mut transaction.locked_reads).values() {
             transaction.state.reads.add_table(table);
@@ -189,7 +194,8 @@ impl Session {
             for (key, _) in &mut left {
                 key.extend(&suffix);
             }
-            services.send(Input::Leave(GroupId::ROWS, txn, left));
+            let group = catalog.lock_group(self.pg.settings().other_database());
+            services.send(Input::Leave(group, txn, left));
         }
     }
 

@@ -86,8 +86,11 @@ pub fn begin(
         return sessions.resume(id, Outcome::Failed(error));
     }
 
-    let large = session.transaction.as_ref().and_then(|it| it.group_with_large_row());
-    if let (TwoPhaseVerb::Prepare, Some(group)) = (verb, large) {
+    let unflushed = session
+        .transaction
+        .as_ref()
+        .and_then(|it| it.group_to_flush(services.gateway, session.held()));
+    if let (TwoPhaseVerb::Prepare, Some(group)) = (verb, unflushed) {
         return sessions.flush(services, id, group, AfterFlush::Prepare(state.name));
     }
 
@@ -110,7 +113,7 @@ fn describe_transaction(
 ) -> Result<()> {
     require_features(ReleaseLevel(1).bits(), services.leaders.common_features())
         .map_err(|refused| refused.to_client_error())?;
-    let has_session_locks = session.held().is_some();
+    let held = session.held();
     state.number = session.transaction_number(services, true);
     let transaction = session.transaction(services);
     if transaction.uses_temporary {
@@ -125,7 +128,7 @@ fn describe_transaction(
     }
     transaction.leave_unused_keys();
     state.txn = transaction.id();
-    state.participants = transaction.participants(services.gateway, has_session_locks);
+    state.participants = transaction.participants(services.gateway, held);
     Ok(())
 }
 

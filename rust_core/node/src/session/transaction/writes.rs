@@ -337,7 +337,7 @@ impl Transaction {
 
     /// Whether the transaction has written this full key in the catalog's group.
     pub fn has_written_at(&self, key: &[u8]) -> bool {
-        self.catalog_rows().is_some_and(|rows| rows.get(key).is_some())
+        self.state.groups.values().any(|written| written.overlay.get(key).is_some())
     }
 
     /// Whether a statement that has written was bound to this version of a table.
@@ -359,9 +359,8 @@ impl Transaction {
 
     /// Removes the idempotency keys from the writes if the transaction has written nothing else.
     pub(super) fn leave_unused_keys(&mut self) {
-        let has_only_keys =
-            self.has_written_only(|key| key.starts_with(&RelationId::OUTCOMES.prefix()));
-        if let Some(written) = self.state.groups.get_mut(&GroupId::ROWS).filter(|_| has_only_keys) {
+        let has_only_keys = self.has_written_only(RelationId::is_outcome);
+        for written in self.state.groups.values_mut().filter(|_| has_only_keys) {
             let keys: Vec<Vec<u8>> = written.overlay.iter().map(|(key, _)| key.clone()).collect();
             for key in keys {
                 Arc::make_mut(&mut written.overlay).put_back(key, None);

@@ -27,6 +27,7 @@ use minicbor::decode::Error as DecodeError;
 use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decoder, Encoder};
 use phantom_base::sync::Arc;
+use phantom_base::{Set, mutant};
 use phantom_types::codec::key;
 use phantom_types::{Datum, TypeId};
 
@@ -201,6 +202,19 @@ impl CatalogSnapshot {
         })
     }
 
+    /// Like `homes`, and once more for each other set that has only sequences, or only a database's locks.
+    pub fn homes_in_use(&self) -> Vec<(u32, u32)> {
+        let mut homes: Vec<_> = self.homes().collect();
+        let mut sets: Set<u32> = homes.iter().map(|(_, set)| *set).collect();
+        let of_locks = self
+            .find(Term::HasHome)
+            .filter_map(|oid| Some((oid, self.database_by_oid(oid)?.first_home?)));
+        let of_sequences =
+            self.tables_with(Term::HomeSequence).filter_map(|it| Some((it.oid, it.home()?)));
+        homes.extend(of_locks.chain(of_sequences).filter(|(_, set)| sets.insert(*set)));
+        homes
+    }
+
     /// The tables whose shards split together with those of this table, which may be among them.
     pub fn splitting_with<'a>(&'a self, table: &'a Table) -> impl Iterator<Item = &'a Arc<Table>> {
         let hashed_type = |of: &Table| of.hashing().map(|it| of.column_type(it.column));
@@ -213,7 +227,7 @@ impl CatalogSnapshot {
         })
     }
 
-    /// The home of a schema's new tables.
+    /// The home of a schema's new tables and sequences.
     pub fn home_in(&self, schema: &str) -> Option<u32> {
         self.namespace(schema).and_then(|it| it.home).or(self.database().home)
     }
@@ -249,7 +263,7 @@ impl Table {
 
     /// Whether its shards can be split. The keys of a search index depend on their count.
     pub fn may_split(&self) -> bool {
-        self.hashing().is_some() && self.search_mapping.is_none()
+        self.hashing().is_some() && (self.search_mapping.is_none() || mutant!("search_index_split"))
     }
 
     /// The number of its shard in one of its sets.
@@ -435,6 +449,11 @@ impl Table {
     fn column_type(&self, attnum: u16) -> TypeId {
         self.column(attnum).expect("a descriptor's keys name its columns").ty
     }
+}
+
+/// The home that holds all of these tables, if there is one.
+pub fn only_home(tables: &[Arc<Table>]) -> Option<u32> {
+    tables.first()?.home().filter(|set| tables.iter().all(|it| it.home() == Some(*set)))
 }
 
 /// Reads the set of a home.

@@ -14,6 +14,7 @@ use phantom_types::{Right, is_temporary};
 
 use super::access::{Access, Grant, PUBLIC_ROLE};
 use crate::catalog::descriptor::{counted, skip};
+use crate::catalog::distribution::read_home;
 use crate::catalog::namespace::CATALOG_SET;
 use crate::catalog::object::{DATABASE, Object};
 use crate::catalog::{CatalogSnapshot, Publication};
@@ -42,6 +43,9 @@ pub struct Database {
     pub default_access: Vec<DefaultAccess>,
     /// The set that holds its new tables, unless their schemas have homes.
     pub home: Option<u32>,
+    /// The home that it was created with. Its advisory locks and idempotency keys stay there for good, since two leaders
+    /// could otherwise grant one lock.
+    pub first_home: Option<u32>,
     /// Its publications.
     pub publications: Vec<Publication>,
 }
@@ -113,6 +117,7 @@ impl Database {
                 settings,
                 default_access,
                 home: None,
+                first_home: None,
                 publications: Vec::new(),
             })
         });
@@ -167,8 +172,9 @@ impl Database {
         &self,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        let has_publications = !self.publications.is_empty();
-        let appended = if has_publications { 2 } else { u64::from(self.home.is_some()) };
+        let are_set =
+            [self.home.is_some(), !self.publications.is_empty(), self.first_home.is_some()];
+        let appended = are_set.iter().rposition(|it| *it).map_or(0, |last| last as u64 + 1);
         let writes_defaults = self.has_defaults() || appended > 0;
         out.array(8 + Self::OWN_FIELDS + 2 * u64::from(writes_defaults) + appended)?;
         out.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
@@ -181,10 +187,13 @@ impl Database {
         if writes_defaults {
             out.encode(&self.settings)?.encode(&self.default_access)?;
         }
-        if has_publications {
-            return out.encode(self.home)?.encode(&self.publications).map(drop);
+        if appended > 0 {
+            out.encode(self.home)?;
         }
-        self.home.map_or(Ok(()), |set| out.u32(set).map(drop))
+        if appended > 1 {
+            out.encode(&self.publications)?;
+        }
+        self.first_home.map_or(Ok(()), |set| out.u32(set).map(drop))
     }
 
     pub(in crate::catalog) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -213,10 +222,11 @@ impl Database {
         if has_publications && input.datatype()? == Type::Null {
             input.null()?;
         } else if fields > 10 + Self::OWN_FIELDS {
-            home = Some(crate::catalog::distribution::read_home(input)?);
+            home = Some(read_home(input)?);
         }
         let publications = if has_publications { input.decode()? } else { Vec::new() };
-        skip(input, fields, 12 + Self::OWN_FIELDS)?;
+        let first_home = (fields > 12 + Self::OWN_FIELDS).then(|| read_home(input)).transpose()?;
+        skip(input, fields, 13 + Self::OWN_FIELDS)?;
         Ok(Self {
             oid,
             version,
@@ -226,6 +236,7 @@ impl Database {
             settings,
             default_access,
             home,
+            first_home,
             publications,
         })
     }

@@ -6,6 +6,7 @@
 //! budgets       the messages, syncs and events that a transfer may cost
 //! commits       one commit across shards, stopped at each of its steps
 //! decisions     commits whose locks are released before they are resolved
+//! homes         a schema that moves into a home and out of it, with its sequence
 //! idle          the visits of idle shards that a turn or a status call may cost
 //! references    pinned statements that read a reference table
 //! splits        shards that are split beside writers, older snapshots and faults
@@ -18,12 +19,14 @@ mod budgets;
 mod commits;
 mod decisions;
 mod demand;
+pub mod homes;
 mod idle;
 mod read_sets;
 mod references;
 mod replica_reads;
 pub mod splits;
 pub mod transactions;
+mod visitor;
 
 use std::ops::Range;
 

@@ -1,12 +1,12 @@
 //! Splits of shards: beside writers and older snapshots, with a crash at each change of a disk, and under random faults.
 
 use phantom_base::{Random, mark, marks};
-use phantom_sim::{Simulation, seeds, trouble};
+use phantom_sim::{Simulation, seeds};
 
 use super::backfills::{POLICIES, build_beside, run_and_restart};
 use super::bank::{Bank, GATEWAY, balances};
+use super::visitor::Visitor;
 use crate::cluster::Cluster;
-use crate::statements::client::{Client, Progress};
 use crate::statements::scenario;
 
 /// The tenants that a run isolates.
@@ -23,39 +23,16 @@ fn isolate(tenant: i64) -> String {
 /// A client that isolates tenants at random times.
 #[derive(Default)]
 pub struct Splitter {
-    client: Option<Client>,
-    has_asked: bool,
+    visitor: Visitor,
     pub has_split: bool,
 }
 
 impl Splitter {
     pub fn step(&mut self, cluster: &mut Cluster) {
-        let Some(mut client) = self.client.take() else {
-            let node = trouble::any(cluster);
-            if cluster.random.one_in(30) && cluster.nodes[node].up.is_some() {
-                self.client = Some(Client::connect(cluster, node));
-                self.has_asked = false;
-            }
-            return;
-        };
-        match client.pump(cluster) {
-            Progress::Waiting => self.client = Some(client),
-            Progress::Answered(greeting) if !self.has_asked && greeting.error.is_none() => {
-                client.query(&isolate(1 + cluster.random.below(TENANTS.into()).cast_signed()));
-                self.client = Some(client);
-                self.has_asked = true;
-            }
-            Progress::Answered(answer) => {
-                match answer.error {
-                    None => {
-                        mark!("a_shard_is_split_under_faults");
-                        self.has_split = true;
-                    }
-                    Some((code, message)) => assert_ne!(code, "XX000", "{message}"),
-                }
-                client.close();
-            }
-            Progress::Lost => {}
+        let text = |it: &mut Cluster| isolate(1 + it.random.below(TENANTS.into()).cast_signed());
+        if self.visitor.step(cluster, text).is_some_and(|it| it.error.is_none()) {
+            mark!("a_shard_is_split_under_faults");
+            self.has_split = true;
         }
     }
 }
@@ -150,10 +127,12 @@ fn a_crash_at_any_change_of_a_disk_during_a_split_loses_and_doubles_no_row() {
 
 #[test]
 #[ignore = "slow"]
-fn workloads_show_no_anomaly_across_splits() {
+fn workloads_show_no_anomaly_across_splits_and_moves() {
     let (seeds, total) =
         seeds::run_all(env!("CARGO_PKG_NAME"), "across_splits", SEEDS, scenario::run_with_splits);
     let splits = marks::count("a_shard_is_split_under_faults");
-    println!("{} {total:?}\n{splits} splits", scenario::KINDS);
-    assert!(splits >= seeds / 5, "too little happened: {splits} splits");
+    let moves = marks::count("a_schema_moves_under_faults");
+    let tickets = marks::count("a_ticket_is_sold");
+    println!("{} {total:?}\n{splits} splits, {moves} moves, {tickets} tickets", scenario::KINDS);
+    assert!(splits.min(moves) >= seeds / 5 && tickets >= seeds, "too little happened");
 }

@@ -1,7 +1,7 @@
 //! The rows that make a table and remove it, as the control plane writes them.
 
 use minicbor::Encoder;
-use phantom_query::catalog::{Column, Table};
+use phantom_query::catalog::{Column, Namespace, Object, Table};
 use phantom_types::TypeId;
 
 pub use crate::control::{counter, is_ok};
@@ -50,6 +50,14 @@ pub fn creation_in_shard(table: &Table, set: u32) -> Vec<u8> {
     let relation = u64::from(set) << 32 | SCHEMA & 0xFFFF_FFFF;
     let schema = [table.version.to_be_bytes(), table.oid.to_be_bytes()].concat();
     writes(&[(relation, &|out| numbered(out, table.oid), Some(&schema))], Some(0))
+}
+
+/// The write that makes a schema.
+pub fn schema_creation(schema: &Namespace) -> Vec<u8> {
+    let version = [schema.version.to_be_bytes(), schema.oid.to_be_bytes()].concat();
+    let oid = |out: &mut Encoder<&mut Vec<u8>>| numbered(out, schema.oid);
+    let descriptor = Object::from(schema.clone()).encode();
+    writes(&[(SCHEMA, &oid, Some(&version)), (TABLES, &oid, Some(&descriptor))], Some(0))
 }
 
 /// The write that replaces a table's descriptor.

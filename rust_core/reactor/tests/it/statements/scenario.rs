@@ -17,6 +17,7 @@ use super::judges::Judges;
 use super::workload::{Workload, prepare};
 use crate::cluster::{Cluster, Plan};
 use crate::shards;
+use crate::shards::homes::Shop;
 use crate::shards::splits::{SPARE_SHARDS, Splitter};
 
 const NODES: u32 = 3;
@@ -57,6 +58,7 @@ struct Run {
     /// Draws the lookups that miss the cache, in a third of the runs.
     misses: Option<SeededRandom>,
     splitter: Option<Splitter>,
+    shop: Option<Shop>,
 }
 
 impl Run {
@@ -73,6 +75,7 @@ impl Run {
         let mut workload = Workload::new(NODES as usize);
         (0..NODES as usize).for_each(|n| cluster.start(n));
         prepare(&mut cluster);
+        let tenant = splitter.is_some().then(|| Shop::open(&mut cluster, seed % 2 == 1));
         let rarity =
             if shards > 0 { SHARDED_RARITY } else { 1 } * if splitter.is_some() { 3 } else { 1 };
         let trouble = Trouble::draw(&mut cluster, rarity);
@@ -104,6 +107,7 @@ impl Run {
             slow_coordinator,
             stall,
             splitter,
+            shop: tenant,
             misses: (seed % 3 == 2).then(|| SeededRandom::new(seed)),
         }
     }
@@ -125,6 +129,9 @@ impl Run {
         self.workload.step(&mut self.cluster, &mut self.judges, true);
         if let Some(splitter) = &mut self.splitter {
             splitter.step(&mut self.cluster);
+        }
+        if let Some(shop) = &mut self.shop {
+            shop.step(&mut self.cluster);
         }
     }
 
@@ -189,6 +196,9 @@ impl Run {
             is_quiet.then_some(())
         });
         judges.judge(NODES as usize, |n, text| cluster.ask(n, text));
+        if let Some(shop) = &self.shop {
+            shop.judge(cluster);
+        }
     }
 }
 
@@ -219,7 +229,7 @@ pub fn run_with(seed: u64, shards: u32, session_threads: u8) -> (u64, Counts) {
     play(Run::new(seed, shards, session_threads, None))
 }
 
-/// The same while shards are split. Some tables are in a home.
+/// The same while shards are split, and a schema moves into a home and out of it. Some tables are in a home.
 pub fn run_with_splits(seed: u64) -> Counts {
     play(Run::new(seed, 2, 2 * u8::from(seed % 4 == 3), Some(Splitter::default()))).1
 }

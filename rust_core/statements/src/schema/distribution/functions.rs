@@ -32,6 +32,10 @@ pub enum DistributionFunction {
     DistributeSchema,
     /// `citus_schema_undistribute`
     UndistributeSchema,
+    /// `phantom_database_distribute`
+    DistributeDatabase,
+    /// `phantom_database_undistribute`
+    UndistributeDatabase,
     /// `citus_add_local_table_to_metadata`. Every node already serves local tables, so it only checks.
     AddLocal,
     /// `truncate_local_data_after_distributing_table`. Distributing leaves no local rows, so it only checks.
@@ -55,6 +59,8 @@ impl DistributionFunction {
             Self::IsolateTenant,
             Self::DistributeSchema,
             Self::UndistributeSchema,
+            Self::DistributeDatabase,
+            Self::UndistributeDatabase,
             Self::AddLocal,
             Self::TruncateLocal,
             Self::Function,
@@ -76,6 +82,8 @@ impl DistributionFunction {
             Self::DropTimePartitions => "drop_old_time_partitions()",
             Self::DistributeSchema => "citus_schema_distribute()",
             Self::UndistributeSchema => "citus_schema_undistribute()",
+            Self::DistributeDatabase => "phantom_database_distribute()",
+            Self::UndistributeDatabase => "phantom_database_undistribute()",
             Self::AddLocal => "citus_add_local_table_to_metadata()",
             Self::TruncateLocal => "truncate_local_data_after_distributing_table()",
             Self::Function => "create_distributed_function()",
@@ -94,6 +102,7 @@ impl DistributionFunction {
                 &[TABLE, COLUMN, ("distribution_type", TypeId::TEXT), COLOCATE, COUNT]
             }
             Self::Reference => &[TABLE],
+            Self::DistributeDatabase | Self::UndistributeDatabase => &[],
             Self::CreateTimePartitions => &[
                 TABLE,
                 ("partition_interval", TypeId::INTERVAL),
@@ -129,6 +138,7 @@ impl DistributionFunction {
     /// How many leading parameters have no default.
     pub fn required(self) -> usize {
         match self {
+            Self::DistributeDatabase | Self::UndistributeDatabase => 0,
             Self::CreateTimePartitions => 3,
             Self::Distribute
             | Self::DistributeConcurrently

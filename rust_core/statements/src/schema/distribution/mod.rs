@@ -11,16 +11,16 @@
 
 mod functions;
 mod request;
-mod schemas;
 mod split;
 mod time_partitions;
+mod units;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::Expr;
 use phantom_query::catalog::{
-    CatalogSnapshot, Column, Distribution, NO_COLOCATION, Namespace, Parameter, SHARD_COUNT_MAX,
-    Sharding, Table,
+    CatalogSnapshot, Column, Distribution, NO_COLOCATION, Parameter, SHARD_COUNT_MAX, Sharding,
+    Table,
 };
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format, is_temporary, quoted};
@@ -30,6 +30,8 @@ pub use self::functions::DistributionFunction;
 pub use self::request::with_home;
 use self::request::{Colocation, NO_COLUMN, ShardRequest, column_type};
 pub(super) use self::split::SplitPlan;
+pub(super) use self::units::Unit;
+use self::units::copying_positions;
 use super::message::Bytes;
 use super::{Step, TableName};
 
@@ -78,8 +80,8 @@ struct Plan {
     children: Vec<Arc<Table>>,
     target: Target,
     request: Option<ShardRequest>,
-    /// The schema that gains or loses its home.
-    schema: Option<Arc<Namespace>>,
+    /// The unit that gains or loses its home.
+    unit: Option<Unit>,
     is_online: bool,
     steps: Vec<Step>,
 }
@@ -96,6 +98,7 @@ pub(super) struct DistributionMessage {
     moves: Vec<MoveMessage>,
     target: Option<TargetMessage>,
     schema: Option<Bytes>,
+    database: Option<Bytes>,
 }
 
 #[derive(Serialize)]
@@ -129,28 +132,32 @@ impl DistributionChange {
         let values = self.arguments.iter().map(|argument| scope.value(argument, &NoColumns));
         let values = values.collect::<Result<_>>()?;
         let call = Call { function: self.function, values, context };
-        let first = call.required(self.function.parameters()[0].0)?;
+        let first = || call.required(self.function.parameters()[0].0);
 
         // Find the tables to change, and their new distribution.
-        let mut schema = None;
         let (tables, target) = match self.function {
-            DistributionFunction::DistributeSchema | DistributionFunction::UndistributeSchema => {
-                schemas::moved(
-                    schema.insert(schemas::find(first, context)?),
-                    self.function,
-                    context.catalog,
-                )
+            DistributionFunction::DistributeSchema
+            | DistributionFunction::UndistributeSchema
+            | DistributionFunction::DistributeDatabase
+            | DistributionFunction::UndistributeDatabase => {
+                let unit = Unit::of(&call)?;
+                let plan = self.plan_moves(
+                    unit.moved(self.function, context.catalog),
+                    Some(unit),
+                    context,
+                )?;
+                return Ok(Self { plan: Some(plan), ..self.clone() });
             }
             DistributionFunction::Distribute | DistributionFunction::DistributeConcurrently => {
-                call.distribute(call.table(first)?)?
+                call.distribute(call.table(first()?)?)?
             }
             DistributionFunction::Reference => {
-                let table = call.table(first)?;
+                let table = call.table(first()?)?;
                 refuse_distributed(&table)?;
                 (vec![(table, 0)], Target::Reference)
             }
-            DistributionFunction::Undistribute => call.undistribute(call.table(first)?)?,
-            DistributionFunction::Alter => call.alter(call.table(first)?)?,
+            DistributionFunction::Undistribute => call.undistribute(call.table(first()?)?)?,
+            DistributionFunction::Alter => call.alter(call.table(first()?)?)?,
             DistributionFunction::SplitShard | DistributionFunction::IsolateTenant => {
                 let split = split::plan(&call)?;
                 return Ok(Self {
@@ -164,45 +171,43 @@ impl DistributionChange {
                 return time_partitions::resolve(self.clone(), &call);
             }
             DistributionFunction::AddLocal => {
-                refuse_distributed(&*call.table(first)?)?;
+                refuse_distributed(&*call.table(first()?)?)?;
                 (Vec::new(), Target::Local)
             }
             DistributionFunction::Function => {
-                call.check_function(first)?;
+                call.check_function(first()?)?;
                 (Vec::new(), Target::Local)
             }
             DistributionFunction::TruncateLocal => {
-                let table = call.table(first)?;
+                let table = call.table(first()?)?;
                 if table.distribution == Distribution::Local {
                     sharding_of(&table, "truncate the local data of")?;
                 }
                 (Vec::new(), Target::Local)
             }
         };
-        Ok(Self { plan: Some(self.plan_moves((tables, target), schema, context)?), ..self.clone() })
+        Ok(Self { plan: Some(self.plan_moves((tables, target), None, context)?), ..self.clone() })
     }
 
     /// Plans the way of tables to their new distribution.
     fn plan_moves(
         &self,
         (tables, target): Changed,
-        schema: Option<Arc<Namespace>>,
+        unit: Option<Unit>,
         context: CallContext<'_>,
     ) -> Result<Plan> {
-        let tables = if schema.is_some() {
-            tables
-        } else {
-            with_partitions(tables, target, context.catalog)?
-        };
+        let tables =
+            if unit.is_some() { tables } else { with_partitions(tables, target, context.catalog)? };
 
         // Rows move online if possible, and otherwise in steps of this statement.
         let moved = tables.iter().filter(|(table, _)| target.moves_rows_of(table));
-        let moved: Vec<_> = moved.map(|(table, _)| Arc::clone(table)).collect();
+        let (sequences, moved): (Vec<_>, Vec<_>) =
+            moved.map(|(table, _)| Arc::clone(table)).partition(|it| it.sequence.is_some());
         let is_online = (context.moves_online)(&moved);
         let steps = moved.iter().filter(|_| !is_online).flat_map(|table| copying(table));
-        let repetition = schema.as_ref().and_then(|it| schemas::repetition(it, self.function));
-        let schema = schema.filter(|_| repetition.is_some());
-        let steps = steps.chain(repetition).collect();
+        let repetition = unit.as_ref().and_then(|it| it.repetition(self.function));
+        let unit = unit.filter(|_| repetition.is_some());
+        let steps = steps.chain(copying_positions(&sequences)).chain(repetition).collect();
 
         // Collect the distributed children of reference tables.
         let parents = tables.iter().filter(|(table, _)| table.is_reference());
@@ -212,16 +217,16 @@ impl DistributionChange {
         let children = children.filter(|it| it.is_distributed()).filter(stays).cloned().collect();
 
         let request = target.request(context);
-        Ok(Plan { tables, children, target, request, schema, is_online, steps })
+        Ok(Plan { tables, children, target, request, unit, is_online, steps })
     }
 
     pub(super) fn steps(&self) -> &[Step] {
         self.plan.as_ref().map_or(&[], |plan| &plan.steps)
     }
 
-    /// The name of the schema that gains or loses its home.
-    pub(super) fn schema(&self) -> Option<&str> {
-        Some(&self.plan.as_ref()?.schema.as_ref()?.name)
+    /// The unit that gains or loses its home.
+    pub(super) fn unit(&self) -> Option<&Unit> {
+        self.plan.as_ref()?.unit.as_ref()
     }
 
     pub(super) fn names(&self) -> Vec<TableName> {
@@ -238,13 +243,18 @@ impl DistributionChange {
         let plan = self.plan.as_ref().expect("a call is resolved before it is decided");
         let moves = plan.tables.iter().map(|(table, column)| {
             let moves_rows = plan.target.moves_rows_of(table);
-            let hidden = (moves_rows && !plan.is_online).then(|| hidden_name(table));
-            MoveMessage { column: *column, hidden, is_online: moves_rows && plan.is_online }
+            let is_online = plan.is_online && table.sequence.is_none();
+            let hidden = (moves_rows && !is_online).then(|| hidden_name(table));
+            MoveMessage { column: *column, hidden, is_online: moves_rows && is_online }
         });
         let reference = (plan.target == Target::Reference).then_some(TargetMessage::Reference);
         let target = plan.request.clone().map(TargetMessage::ShardRequest).or(reference);
-        let schema = plan.schema.as_deref().map(Bytes::descriptor);
-        DistributionMessage { moves: moves.collect(), target, schema }
+        let (schema, database) = match &plan.unit {
+            Some(Unit::Schema(it)) => (Some(Bytes::descriptor(&**it)), None),
+            Some(Unit::Database(it)) => (None, Some(Bytes::descriptor(&**it))),
+            None => (None, None),
+        };
+        DistributionMessage { moves: moves.collect(), target, schema, database }
     }
 }
 

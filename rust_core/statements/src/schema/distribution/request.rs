@@ -72,7 +72,7 @@ impl ShardRequest {
         copies: u32,
         cluster: &CatalogSnapshot,
     ) -> Self {
-        let homes = cluster.homes().map(|(_, set)| set).collect();
+        let homes = cluster.homes_in_use().into_iter().map(|(_, set)| set).collect();
         let in_use = colocations(cluster).collect();
         Self {
             count,

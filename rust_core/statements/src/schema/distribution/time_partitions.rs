@@ -1,15 +1,15 @@
 //! `create_time_partitions` and `drop_old_time_partitions`, whose steps are the statements that a user would write.
 //!
 //! Bounds and names are those that Citus chooses, so a table that comes from there keeps its pattern. All arithmetic
-//! uses SQL's own functions, in the session's time zone.
+//! uses SQL's own functions. Bounds without a zone are computed as if they were in UTC, which skips and repeats no hour.
 
 use std::ops::Range;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, Severity, sqlstate};
+use phantom_base::{Error, Result, Set, Severity, sqlstate};
 use phantom_query::catalog::{BoundValue, PartitionBound, Strategy, Table};
-use phantom_types::Interval;
 use phantom_types::{Datum, EvalContext, TypeId, catalog, format, quoted};
+use phantom_types::{Interval, TimeZone};
 
 use super::{Call, DistributionChange, DistributionFunction, Plan, Target};
 use crate::schema::{Step, object_name};
@@ -34,6 +34,7 @@ const MINUS_INTERVAL: u32 = 1190;
 const DATE_TRUNC: u32 = 1217;
 const NOW: u32 = 1299;
 const LOCAL_TO_CHAR: u32 = 1770;
+const TO_TIMESTAMP: u32 = 2027;
 const FROM_TIMESTAMP: u32 = 2028;
 const PLAIN_TO_CHAR: u32 = 2049;
 
@@ -48,13 +49,18 @@ pub(super) fn resolve(
         let Datum::Interval(width) = *call.required("partition_interval")? else {
             return Err(Error::internal("partition_interval is not an interval"));
         };
-        let start = call.given("start_from").map_or_else(|| parent.instant(NOW, &[]), micros)?;
-        for range in parent.missing(width, start..micros(call.required("end_at")?)?)? {
-            texts.push(parent.creation(width, range)?);
+        let now = parent.call(NOW, &[])?;
+        let start = parent.argument(call.given("start_from").unwrap_or(&now), call)?;
+        let mut names = parent.partitions.iter().map(|it| it.table.name.clone()).collect();
+        for range in
+            parent.missing(width, start..parent.argument(call.required("end_at")?, call)?)?
+        {
+            let name = parent.name(width, range.start, &mut names)?;
+            texts.push(parent.creation(&name, range)?);
         }
         change.result = Some(Datum::Bool(!texts.is_empty()));
     } else {
-        let cutoff = micros(call.required("older_than")?)?;
+        let cutoff = parent.argument(call.required("older_than")?, call)?;
         for old in parent.partitions.iter().filter(|it| it.range.end <= cutoff) {
             let [from, to] = &old.shown_bounds;
             let message =
@@ -80,7 +86,7 @@ pub(super) fn resolve(
         children,
         target: Target::Local,
         request: None,
-        schema: None,
+        unit: None,
         is_online: false,
         steps,
     });
@@ -88,12 +94,13 @@ pub(super) fn resolve(
 }
 
 /// A table that is partitioned by ranges of time.
-struct TimeTable<'a> {
+struct TimeTable {
     table: Arc<Table>,
     key_type: TypeId,
     /// All but the default partition, earliest first.
     partitions: Vec<TimePartition>,
-    eval: &'a EvalContext,
+    /// The session's context, in the zone of the bounds.
+    eval: EvalContext,
 }
 
 struct TimePartition {
@@ -104,8 +111,8 @@ struct TimePartition {
     shown_bounds: [String; 2],
 }
 
-impl<'a> TimeTable<'a> {
-    fn of(call: &Call<'a>) -> Result<Self> {
+impl TimeTable {
+    fn of(call: &Call<'_>) -> Result<Self> {
         let table = call.table(call.required("table_name")?)?;
         let by_range = table.partitioning.as_ref().filter(|it| it.strategy == Strategy::Range);
         let key_type = match by_range.map(|it| it.keys.as_slice()) {
@@ -122,7 +129,11 @@ impl<'a> TimeTable<'a> {
             }
         };
 
-        let mut parent = Self { table, key_type, partitions: Vec::new(), eval: call.context.eval };
+        let mut eval = call.context.eval.clone();
+        if key_type != TypeId::TIMESTAMPTZ {
+            Arc::make_mut(&mut eval.format).time_zone = TimeZone::utc();
+        }
+        let mut parent = Self { table, key_type, partitions: Vec::new(), eval };
         for table in call.context.catalog.partitions(&parent.table) {
             let Some(PartitionBound::Range(from, to)) =
                 table.partition.as_ref().map(|it| &it.bound)
@@ -141,6 +152,15 @@ impl<'a> TimeTable<'a> {
         }
         parent.partitions.sort_by_key(|it| it.range.start);
         Ok(parent)
+    }
+
+    /// Converts a `timestamptz` of a call, so that it compares with the bounds.
+    fn argument(&self, value: &Datum, call: &Call<'_>) -> Result<i64> {
+        if self.key_type == TypeId::TIMESTAMPTZ {
+            return micros(value);
+        }
+        let cast = catalog::procedure(TO_TIMESTAMP).expect("the function is built in");
+        self.instant(FROM_TIMESTAMP, &[cast.call(std::slice::from_ref(value), call.context.eval)?])
     }
 
     /// The instant and the text of a bound.
@@ -234,8 +254,25 @@ impl<'a> TimeTable<'a> {
             .ok_or_else(|| refusal("partition_interval must be positive".to_owned()))
     }
 
+    /// Names a partition after its start, and adds the name to those that are `taken`. A number tells apart two
+    /// partitions that start in one month, or in an hour that the zone repeats.
+    fn name(&self, width: Interval, start: i64, taken: &mut Set<String>) -> Result<String> {
+        let start =
+            self.text(&self.call(
+                LOCAL_TO_CHAR,
+                &[Datum::TimestampTz(start), Datum::text(name_pattern(width))],
+            )?);
+        let mut name = object_name(&self.table.name, "", &format!("p{start}"));
+        let mut number = 1;
+        while !taken.insert(name.clone()) {
+            number += 1;
+            name = object_name(&self.table.name, "", &format!("p{start}_{number}"));
+        }
+        Ok(name)
+    }
+
     /// The statement that creates a partition. Its bounds mean the same under any `DateStyle`.
-    fn creation(&self, width: Interval, range: Range<i64>) -> Result<String> {
+    fn creation(&self, name: &str, range: Range<i64>) -> Result<String> {
         let print = |function, value, pattern| {
             self.call(function, &[value, Datum::text(pattern)]).map(|it| self.text(&it))
         };
@@ -246,8 +283,7 @@ impl<'a> TimeTable<'a> {
                 print(LOCAL_TO_CHAR, Datum::TimestampTz(at), "YYYY-MM-DD HH24:MI:SS.US BC")
             }
         };
-        let suffix = print(LOCAL_TO_CHAR, Datum::TimestampTz(range.start), name_pattern(width))?;
-        let name = quoted(&object_name(&self.table.name, "", &format!("p{suffix}")));
+        let name = quoted(name);
         let schema = quoted(&self.table.schema);
         Ok(format!(
             "CREATE TABLE {schema}.{name} PARTITION OF {schema}.{} FOR VALUES FROM ('{}') TO ('{}')",
@@ -258,7 +294,7 @@ impl<'a> TimeTable<'a> {
     }
 
     fn call(&self, function: u32, arguments: &[Datum]) -> Result<Datum> {
-        catalog::procedure(function).expect("the function is built in").call(arguments, self.eval)
+        catalog::procedure(function).expect("the function is built in").call(arguments, &self.eval)
     }
 
     fn instant(&self, function: u32, arguments: &[Datum]) -> Result<i64> {

@@ -76,7 +76,10 @@ impl Shard<'_> {
 }
 
 fn tables(catalog: &CatalogSnapshot) -> impl Iterator<Item = &Table> {
-    catalog.tables().map(|table| &**table).filter(|table| table.distribution != Distribution::Local)
+    catalog
+        .tables()
+        .map(|table| &**table)
+        .filter(|table| table.distribution != Distribution::Local && table.sequence.is_none())
 }
 
 fn shards(catalog: &CatalogSnapshot) -> impl Iterator<Item = Shard<'_>> {

@@ -52,7 +52,7 @@ pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
         write_stamps(fragment.intents.iter().copied(), out)?;
     }
     match fragment.held {
-        Some(Held { txn, grant }) => {
+        Some(Held { txn, grant, .. }) => {
             out.array(2)?.bytes(&txn)?;
             write_grant(grant, out)?;
         }
@@ -117,7 +117,7 @@ pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> 
                 .bytes()?
                 .try_into()
                 .map_err(|_| DecodeError::message("invalid transaction ID"))?;
-            Ok(Held { txn, grant: read_grant(input)? })
+            Ok(Held { group: fragment.group, txn, grant: read_grant(input)? })
         })?;
     }
     if fields > 4 {

@@ -3,7 +3,7 @@
 //! ```text
 //! request  [0, at, [range..], [range..]]                                            fence
 //!          [1, waits, [table..], [write..], [lock..], NOWAIT table, then, needs locks]  apply
-//!          [2, [[sequence, count]..], [values..]]                                   draw
+//!          [2, [[sequence, count]..], [values..], [descriptor..]?]                  draw
 //!          [3, [table..], [participant..], receipt, is held?]                       prepare
 //!          [4, txn, 0 status | 1 commit | 2 abort | 3 decided | 4 discard held, timestamp]  resolve
 //!          [5]                                                                      waits
@@ -37,6 +37,7 @@ use phantom_mvcc::Own;
 use phantom_mvcc::changes::{ChangePage, ChangeRead};
 use phantom_mvcc::run::Run;
 use phantom_query::bound::WaitPolicy;
+use phantom_query::catalog::Table;
 use phantom_types::SequenceValues;
 
 use super::part::{read_grant, write_grant};
@@ -47,7 +48,7 @@ use crate::cbor::{
     write_maybe,
 };
 use crate::leader::work::{
-    Apply, ApplyAction, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind,
+    Apply, ApplyAction, Draw, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind,
     Resolution, RowLock, RowPage, ShardRead, ShardReply, ShardWork, SortedRows, TableLocks,
     TableStep,
 };
@@ -90,10 +91,7 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
             write_apply(apply, out.array(fields)?.u8(tag)?.bool(*waits)?)?;
             apply.inserts.as_deref().map_or(Ok(()), |rows| out.encode(rows).map(drop))
         }
-        ShardWork::Draw(calls, unused) => {
-            write_list(calls, out.array(3)?.u8(2)?, |call, out| out.encode(call).map(drop))?;
-            write_list(unused, out, write_values)
-        }
+        ShardWork::Draw(draw) => write_draw(draw, out),
         ShardWork::Prepare(prepare) => {
             write_tables(&prepare.tables, out.array(4 + u64::from(prepare.is_held))?.u8(3)?)?;
             write_list(&prepare.participants, out, |group, out| out.u64(group.0).map(drop))?;
@@ -137,7 +135,7 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
             let waits = input.bool()?;
             ShardWork::Apply(Arc::new(read_apply(input, fields == 9)?), waits)
         }
-        (2, 3) => ShardWork::Draw(input.decode()?, list(input, read_values)?),
+        (2, 3 | 4) => ShardWork::Draw(Box::new(read_draw(input, fields == 4)?)),
         (3, 4 | 5) => ShardWork::Prepare(Box::new(Prepare {
             tables: read_tables(input)?,
             participants: list(input, |input| input.u64().map(GroupId))?,
@@ -403,6 +401,29 @@ fn one_of<T: Copy>(all: &[T], input: &mut Decoder<'_>) -> Read<T> {
     let number = input.u8()?;
     let found = all.get(usize::from(number)).copied();
     found.ok_or_else(|| Wrong::message(format!("invalid choice {number} of {}", all.len())))
+}
+
+fn write_draw(draw: &Draw, out: &mut Out<'_>) -> Written {
+    let has_descriptors = !draw.sequences.is_empty();
+    out.array(3 + u64::from(has_descriptors))?.u8(2)?.encode(&draw.calls)?;
+    write_list(&draw.unused, out, write_values)?;
+    if has_descriptors {
+        write_list(&draw.sequences, out, |it, out| out.bytes(&it.encode()).map(drop))?;
+    }
+    Ok(())
+}
+
+fn read_draw(input: &mut Decoder<'_>, has_descriptors: bool) -> Read<Draw> {
+    let descriptor = |input: &mut Decoder<'_>| {
+        Table::decode(input.bytes()?)
+            .map(Arc::new)
+            .map_err(|_| minicbor::decode::Error::message("invalid sequence"))
+    };
+    Ok(Draw {
+        calls: input.decode()?,
+        unused: list(input, read_values)?,
+        sequences: if has_descriptors { list(input, descriptor)? } else { Vec::new() },
+    })
 }
 
 pub fn write_values(values: &SequenceValues, out: &mut Out<'_>) -> Written {

@@ -41,7 +41,8 @@ fn advisory() -> [ToLeader; 5] {
     let take = AdvisoryAsk::Take { key: vec![1], mode: Mode::Update, waits: true };
     let run = |beside, ask| {
         let work = Work::Advisory(Advisory { beside, ask });
-        let held = Held { txn: [5; 16], grant: Grant { term: Term(3), owner: 4 } };
+        let held =
+            Held { group: GroupId(2), txn: [5; 16], grant: Grant { term: Term(3), owner: 4 } };
         let fragment = Fragment::autocommit(GroupId(2), [3; 16], 9, work);
         let pid = u32::from(fragment.txn[0]);
         ToLeader::Run(Fragment { finish: Finish::Keep, pid, held: Some(held), ..fragment })

@@ -6,6 +6,7 @@
 //! - No values are drawn from a sequence while another transaction alters it: `nextval` waits for
 //!   the outcome.
 //! - Reservations are not part of the statement's transaction.
+//! - A sequence is stored in its home, or else beside the catalog.
 //!
 //! ```text
 //! reservation  the requests that reserve values
@@ -13,14 +14,17 @@
 
 mod reservation;
 
-use phantom_base::{Error, Map};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, mutant};
 use phantom_mvcc::Overlay;
-use phantom_query::catalog::Table;
+use phantom_mvcc::key::FIRST_SET;
+use phantom_query::catalog::{Position, Table};
 use phantom_types::{SequenceValues, VolatileState};
 
 use super::active::Blocker;
+use super::leaves_its_shard;
 use super::shared::{Shared, stale_schema};
-use super::transactions::schema::{SchemaLocks, schema_key};
+use super::transactions::schema::{SchemaLocks, schema_key_in};
 use crate::catalog::number_key;
 
 pub use reservation::SequenceReservation;
@@ -76,6 +80,7 @@ impl Sequences {
         }
         if !self.held.contains_key(&table.oid)
             && let Some(held) = self.elsewhere.remove(&now.0)
+            && held.values.sequence == table.oid
         {
             self.held.insert(table.oid, held);
         }
@@ -93,12 +98,14 @@ impl Sequences {
         self.elsewhere.retain(|storage, _| number_key(*storage) != key);
     }
 
-    /// The value that an altered sequence continues from: the last one handed out or, if there is none, the
-    /// start minus the new increment.
-    fn goes_on_from(&self, sequence: u32, increment: i64) -> Option<i64> {
-        let held = self.held.get(&sequence).filter(|held| held.has_changed)?;
-        let step = if held.values.is_called { held.values.increment } else { increment };
-        Some(held.values.next.wrapping_sub(step))
+    /// The position that an altered sequence continues from, which is not the end of its reservation.
+    fn goes_on_from(&self, sequence: u32) -> Option<Position> {
+        let values = &self.held.get(&sequence).filter(|held| held.has_changed)?.values;
+        Some(if values.is_called {
+            Position::After(values.next.wrapping_sub(values.increment))
+        } else {
+            Position::Before(values.next)
+        })
     }
 
     /// Takes values for a statement, or takes none and returns the sequence that needs a reservation first.
@@ -187,10 +194,12 @@ impl Sequences {
 /// Returns the lock to wait for if another transaction is altering one that the query draws from.
 ///
 /// # Errors
-/// A stale schema, if one of them was dropped.
+/// A stale schema, if one of them was dropped or moved. A home without `carried` descriptors makes the query span instead,
+/// since its own node's catalog may be the stale one.
 pub(super) fn see_sequences(
     shared: &mut Shared,
     sequences: &[(u32, u32)],
+    carried: &[Arc<Table>],
     own: &Overlay,
     locks: SchemaLocks<'_>,
 ) -> Result<Option<Blocker>, Error> {
@@ -198,12 +207,27 @@ pub(super) fn see_sequences(
         return Ok(None);
     }
     let catalog = shared.catalog.all_seen_by(own)?;
+    let set = locks.set();
+    let carried: Map<u32, _> = carried.iter().map(|it| (it.oid, it)).collect();
+    let is_lag_possible = set != FIRST_SET && carried.is_empty();
     for (oid, draws) in sequences {
-        let sequence = catalog.table_by_oid(*oid).ok_or_else(stale_schema)?;
-        if *draws > 0 && locks.is_closed(*oid) {
-            return Ok(Some(Blocker::Schema(schema_key(sequence))));
+        // In a home, only the schema key is in the same log as the position.
+        let is_current = |it: &&Arc<Table>| match it.home().filter(|_| it.sequence.is_some()) {
+            Some(home) => {
+                home == set
+                    && (shared.catalog.schema_version(set, *oid, own) == Some(it.version)
+                        || mutant!("home_sequence_unchecked"))
+            }
+            None => set == FIRST_SET,
+        };
+        let sequence =
+            carried.get(oid).copied().or_else(|| catalog.table_by_oid(*oid)).filter(is_current);
+        if (*draws > 0 || sequence.is_none()) && locks.is_closed(*oid) {
+            return Ok(Some(Blocker::Schema(schema_key_in(set, *oid))));
         }
-        shared.sequences.see(sequence);
+        let sequence =
+            sequence.ok_or_else(if is_lag_possible { leaves_its_shard } else { stale_schema })?;
+        shared.sequences(set).see(sequence);
     }
     Ok(None)
 }

@@ -6,10 +6,10 @@
 use std::borrow::Cow;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, NodeId, sqlstate};
+use phantom_base::{Error, GroupId, NodeId, Result, sqlstate};
 use phantom_exec::{StepBudget, StoredRow};
-use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::Table;
+use phantom_mvcc::key::{RelationId, set_of_group};
+use phantom_query::catalog::{Position, Table};
 use phantom_types::{SequenceValues, Share};
 
 use super::{Calls, Shortage, see_sequences, used_up};
@@ -32,23 +32,49 @@ pub struct SequenceReservation {
 impl SequenceReservation {
     /// The key of the row that stores the sequence's position.
     pub fn key(&self) -> Vec<u8> {
-        RelationId::SEQUENCES.key(&number_key(self.sequence.storage_id))
+        RelationId::sequences(self.sequence.sets().first())
+            .key(&number_key(self.sequence.storage_id))
     }
 }
 
 impl Active {
+    /// The descriptor of a sequence, as the request has sent it or its transaction sees it.
+    fn sequence(&self, context: &Context<'_>, oid: u32) -> Result<Arc<Table>> {
+        let catalog = context.shared.catalog.all_seen_by(&self.overlay)?;
+        let sent = match &self.job {
+            Job::Shard(ShardWork::Draw(draw)) => draw.sequences.iter().find(|it| it.oid == oid),
+            _ => None,
+        };
+        match sent.or_else(|| catalog.table_by_oid(oid)) {
+            Some(found) if found.sequence.is_some() => Ok(Arc::clone(found)),
+            Some(other) => Err(Error::new(
+                sqlstate::WRONG_OBJECT_TYPE,
+                format!("\"{}\" is not a sequence", other.name),
+            )),
+            None => Err(Error::new(
+                sqlstate::UNDEFINED_TABLE,
+                format!("could not open relation with OID {oid}"),
+            )),
+        }
+    }
+
     /// Updates the reservations after a request has committed: adds the values that it reserved, or
     /// drops those of sequences whose position it overwrote.
-    pub(in crate::leader) fn update_reservations(&mut self, context: &mut Context<'_>) {
+    pub(in crate::leader) fn update_reservations(
+        &mut self,
+        context: &mut Context<'_>,
+        group: GroupId,
+    ) {
+        let set = set_of_group(group);
         match &mut self.job {
             Job::Reservation(reservation) => {
                 let Some((values, is_last)) = reservation.values.take() else { return };
                 let of = (reservation.sequence.storage_id, reservation.sequence.version);
-                context.shared.sequences.fill(values, is_last, of);
+                context.shared.sequences(set).fill(values, is_last, of);
             }
             Job::WriteRows(puts) => {
-                for put in rows::keys_of(puts, RelationId::SEQUENCES) {
-                    context.shared.sequences.forget_at(put);
+                for put in rows::keys_of(puts, RelationId::sequences(set)) {
+                    context.shared.sequences(set).forget_at(put);
                 }
             }
             _ => {}
@@ -59,6 +85,7 @@ impl Active {
 impl GroupLeader {
     /// Gives a request its sequence values and resumes it, or makes it wait for a reservation.
     pub(in crate::leader) fn draw_values(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let set = self.set();
         let active = &mut self.active[request];
         let owner = active.scope.owner;
         if let Job::Shard(_) = active.job {
@@ -66,7 +93,13 @@ impl GroupLeader {
         }
         if let Job::Steps(job) = &active.job {
             let locks = SchemaLocks::new(&self.admissions, self.group, owner);
-            match see_sequences(context.shared, &job.planned().sequences, &active.overlay, locks) {
+            match see_sequences(
+                context.shared,
+                &job.planned().sequences,
+                &[],
+                &active.overlay,
+                locks,
+            ) {
                 Ok(None) => {}
                 Ok(Some(blocker)) => return self.block(context, request, blocker),
                 Err(error) => return self.fail(context, request, error),
@@ -81,7 +114,7 @@ impl GroupLeader {
 
         // A job that runs in steps starts again with more values.
         if let Job::Steps(job) = &mut active.job {
-            match context.shared.sequences.take(&calls) {
+            match context.shared.sequences(set).take(&calls) {
                 Ok(more) => {
                     job.draw_also(more);
                     self.run_again(context, request);
@@ -103,7 +136,7 @@ impl GroupLeader {
         ) {
             Ok(Some(Job::WantsValues(query, calls))) => {
                 let lacking =
-                    context.shared.sequences.take(&calls).expect_err("values are missing");
+                    context.shared.sequences(set).take(&calls).expect_err("values are missing");
                 self.active[request].job = Job::WantsValues(query, calls);
                 self.await_values(context, request, lacking);
             }
@@ -122,24 +155,26 @@ impl GroupLeader {
 
     /// Sends values to a statement that runs at its gateway, after taking its unused ones back.
     fn draw_for_gateway(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let set = self.set();
         let active = &mut self.active[request];
-        let Job::Shard(ShardWork::Draw(calls, unused)) = &mut active.job else {
+        let Job::Shard(ShardWork::Draw(draw)) = &mut active.job else {
             unreachable!("this shard work uses no sequences")
         };
-        context.shared.sequences.give_back(&std::mem::take(unused));
-        let (calls, own, owner) = (calls.clone(), Arc::clone(&active.overlay), active.scope.owner);
-        let drawn: Vec<_> = calls.iter().map(|(of, count)| (*of, u32::from(*count > 0))).collect();
+        context.shared.sequences(set).give_back(&std::mem::take(&mut draw.unused));
+        let drawn: Vec<_> =
+            draw.calls.iter().map(|(of, count)| (*of, u32::from(*count > 0))).collect();
         match see_sequences(
             context.shared,
             &drawn,
-            &own,
-            SchemaLocks::new(&self.admissions, self.group, owner),
+            &draw.sequences,
+            &active.overlay,
+            SchemaLocks::new(&self.admissions, self.group, active.scope.owner),
         ) {
             Ok(None) => {}
             Ok(Some(blocker)) => return self.block(context, request, blocker),
             Err(error) => return self.fail(context, request, error),
         }
-        match context.shared.sequences.take(&calls) {
+        match context.shared.sequences(set).take(&draw.calls) {
             Ok(values) => self.end_with(context, request, ShardReply::Values(values)),
             Err(lacking) => self.await_values(context, request, lacking),
         }
@@ -148,16 +183,11 @@ impl GroupLeader {
     /// Parks a request until values are reserved, and starts the reservation unless one is in progress.
     fn await_values(&mut self, context: &mut Context<'_>, request: RequestId, lacking: Shortage) {
         let Shortage { sequence, count } = lacking;
+        let set = self.set();
         let active = &mut self.active[request];
-        let catalog = context.shared.catalog.all_seen_by(&active.overlay);
-        let found = catalog.map(|catalog| catalog.table_by_oid(sequence).cloned());
-        let found = match found {
-            Ok(found) => found.filter(|found| found.sequence.is_some()),
+        let found = match active.sequence(context, sequence) {
+            Ok(found) => found,
             Err(error) => return self.fail(context, request, error),
-        };
-        let Some(found) = found else {
-            let message = format!("could not open relation with OID {sequence}");
-            return self.fail(context, request, Error::new(sqlstate::UNDEFINED_TABLE, message));
         };
 
         // Only the first waiter starts a reservation.
@@ -170,7 +200,7 @@ impl GroupLeader {
 
         // The reservation is a transaction of its own, so that no rollback undoes it.
         let own = context.shared.next_request();
-        let count = context.shared.sequences.count_of(sequence, count);
+        let count = context.shared.sequences(set).count_of(sequence, count);
         let scope = Scope {
             txn: [0; 16],
             owner: own,
@@ -205,16 +235,22 @@ impl GroupLeader {
         request: RequestId,
         found: &[Option<StoredRow>],
     ) {
+        let set = self.set();
         let active = &mut self.active[request];
         let Job::Reservation(reservation) = &mut active.job else {
             unreachable!("the caller matched the job");
         };
-        let last = found.first().and_then(Option::as_ref);
-        let last =
-            last.and_then(|row| row.bytes.as_slice().try_into().ok()).map(i64::from_be_bytes);
-        let sequence = reservation.sequence.sequence.expect("the relation is a sequence");
-        let sequences = &context.shared.sequences;
-        let last = sequences.goes_on_from(reservation.sequence.oid, sequence.increment).or(last);
+        let stored = found.first().and_then(|row| Position::decode(&row.as_ref()?.bytes));
+        let position =
+            context.shared.sequences(set).goes_on_from(reservation.sequence.oid).or(stored);
+        let mut sequence = reservation.sequence.sequence.expect("the relation is a sequence");
+        let mut last = None;
+        match position {
+            Some(Position::After(value)) => last = Some(value),
+            Some(Position::Before(value)) => sequence.restart = Some(value),
+            None => {}
+        }
+
         let (next, left, ends) = sequence.following(last, reservation.count);
         let is_called = last.is_some_and(|last| (sequence.min..=sequence.max).contains(&last));
         let increment = sequence.increment;
@@ -227,7 +263,7 @@ impl GroupLeader {
         reservation.values = Some((values, ends));
         if reservation.count == 0 {
             // No values are needed: the waiters only read the sequence's position.
-            active.update_reservations(context);
+            active.update_reservations(context, self.group);
             self.prove(context, request, true, Ok(Answer::default()));
             return;
         }
@@ -236,7 +272,7 @@ impl GroupLeader {
             Some(steps) => next.wrapping_add(increment.wrapping_mul(steps.cast_signed())),
             None => last.unwrap_or(limit),
         };
-        let row = Some(Cow::Owned(last.to_be_bytes().to_vec()));
+        let row = Some(Cow::Owned(Position::After(last).encode()));
         self.propose(context, request, &[], &[Put { key, row }], Answer::default());
     }
 

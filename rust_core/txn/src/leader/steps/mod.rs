@@ -555,7 +555,10 @@ impl GroupLeader {
     }
 
     fn steps_done(&mut self, context: &mut Context<'_>, request: RequestId, finished: Finished) {
-        context.shared.sequences.give_back(&finished.unused);
+        context
+            .shared
+            .sequences(phantom_mvcc::key::set_of_group(self.group))
+            .give_back(&finished.unused);
         let active = &mut self.active[request];
         let has_intents = !active.intents.is_empty();
         let job = active.steps_job();

@@ -6,6 +6,7 @@
 //!   may then take them. Every statement of such a session therefore names its locks (`Held`) and is refused
 //!   if they are gone. Entries proposed in the lock's term precede everything that the next holder sees.
 //! - A lock is reported as granted only after a barrier, so a deposed leader grants none.
+//! - A database's locks are in the home that it was created with, or else beside the catalog.
 //! - A key ends with its database. Below release level 1 it does not, and locks its number in all databases. The
 //!   two forms of one number are never in use together.
 
@@ -68,7 +69,7 @@ fn as_held(
 impl Transactions {
     /// Whether this leader still has the advisory locks that a session claims to hold.
     pub(in crate::leader) fn has_locks_of(&self, term: Option<Term>, held: Option<Held>) -> bool {
-        held.is_none_or(|Held { txn, grant }| {
+        held.is_none_or(|Held { txn, grant, .. }| {
             let transaction = self.open.get(&txn);
             let has_owner = transaction.is_some_and(|transaction| transaction.owner == grant.owner);
             term == Some(grant.term) && has_owner

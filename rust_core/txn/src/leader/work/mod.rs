@@ -5,9 +5,10 @@
 //!
 //! ```text
 //! replies      the leader's replies     shards  requests of statements and commits that span groups
-//! sorted_rows  the rows of a bulk load
+//! sorted_rows  the rows of a bulk load  draws   requests for the values of sequences
 //! ```
 
+mod draws;
 mod replies;
 mod shards;
 mod sorted_rows;
@@ -27,6 +28,7 @@ pub use self::shards::{
     Resolution, RowLock, RowPage, ShardRead, ShardReply, ShardWork, TableLocks, TableStep, Verdict,
 };
 pub use self::sorted_rows::{NewRow, SortedRows};
+pub use draws::Draw;
 
 /// A term that never has a leader. In `Fragment::in_term` it means any term.
 pub const ANY_TERM: Term = Term(0);
@@ -124,6 +126,8 @@ pub struct Grant {
 /// A session's session-level advisory locks. They belong to a separate transaction that writes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Held {
+    /// The group that has the locks. Only requests to it name them.
+    pub group: GroupId,
     /// The transaction that owns the locks.
     pub txn: TxnId,
     /// The grant of the locks.
@@ -273,7 +277,7 @@ pub struct Query {
     pub eval: EvalContext,
     /// Whether foreign key checks may be deferred to the commit. Set by the leader.
     pub defers: bool,
-    /// The values of sequences that the gateway has drawn for it. A shard's leader has no others.
+    /// The values of sequences that the gateway has drawn for it, from another group.
     pub values: Vec<SequenceValues>,
     /// Set if the query builds indexes of this descriptor, which is not written yet.
     pub built: Option<Arc<Table>>,

@@ -28,8 +28,8 @@ pub enum ShardWork {
     Apply(Arc<Apply>, bool),
     /// Writes a run as intents, in storage that only its transaction knows.
     Run(Run),
-    /// Takes values of sequences, by OID and count, after returning unused ones.
-    Draw(Vec<(u32, u64)>, Vec<SequenceValues>),
+    /// Takes or returns values of sequences.
+    Draw(Box<super::Draw>),
     /// Validates a transaction's part and logs it as prepared.
     Prepare(Box<Prepare>),
     /// Asks for the state of a transaction's part, or ends it.

@@ -393,7 +393,7 @@ impl LeaderScene {
     fn held(&self, words: &[&str]) -> Option<Held> {
         let txn = named(words, "held")?;
         let grant = self.transactions.get(&txn)?.grant?;
-        Some(Held { txn: [txn as u8; 16], grant })
+        Some(Held { group: GroupId::ROWS, txn: [txn as u8; 16], grant })
     }
 
     fn drive(&mut self, request: u64, seen: &mut Vec<String>) {

@@ -54,7 +54,7 @@ pub fn fragment(
     } else if let ["ASK", term] = text.as_slice() {
         Work::Ask(Term(term.parse().expect("a term")))
     } else if let ["KEY", key] = text.as_slice() {
-        let relation = RelationId::OUTCOMES;
+        let relation = RelationId::outcomes(phantom_mvcc::key::FIRST_SET);
         Work::WriteRows(vec![RowPut {
             relation: u64::from(relation.set) << 32 | u64::from(relation.number),
             key: key.as_bytes().to_vec(),

@@ -5,11 +5,13 @@
 //! runs again unless its client has received rows. Dropping a `Gather` stops all of its tasks.
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
-use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Set, Timestamp, mark, sqlstate};
+use phantom_base::{
+    Error, GroupId, LogIndex, Map, Nanos, NodeId, Set, Timestamp, mark, mutant, sqlstate,
+};
 use phantom_exec::{FragmentInput, NodeMeasurements, NodeReport, PlanReport};
 use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_query::bound::{self, AnalysisMode};
-use phantom_query::catalog::Table;
+use phantom_query::catalog::{Table, only_home};
 use phantom_replication::features::{FRAGMENTS, PINNED};
 use phantom_replication::frame::Section;
 use phantom_runtime::Mailbox;
@@ -85,7 +87,10 @@ fn reason_to_stay(query: &Query, plan: &Plan, flows: &Flows<'_, '_>) -> Option<&
     let parameter_bytes: usize = query.parameters.iter().map(Datum::heap_bytes).sum();
     if flows.context.cluster.common_features() & FRAGMENTS == 0 {
         Some("a node of the cluster runs an older release")
-    } else if plan.has_fragments() && needs_own_writes(query, plan) {
+    } else if plan.has_fragments()
+        && needs_own_writes(query, plan)
+        && !mutant!("tasks_miss_own_writes")
+    {
         Some("the transaction has uncommitted writes")
     } else if !query.changed_tables.is_empty() {
         Some("a table was altered after the transaction's snapshot")
@@ -171,10 +176,10 @@ impl Gather {
             outbox: flows.queues.fragments.outbox.clone(),
         };
 
-        // Start each fragment's tasks: by shard, or by key range for a local table.
+        // Start each fragment's tasks: by shard, or by key range for a local table and within one home.
         for (at, fragment) in plan.fragments.iter().enumerate() {
             let driver = gather.table(fragment.driver);
-            if driver.is_distributed() {
+            if driver.is_distributed() && only_home(&gather.input.tables).is_none() {
                 let most = if fragment.split.is_empty() { 1 } else { usize::MAX };
                 gather.place(at, &driver.read_sets().take(most).collect::<Vec<_>>(), flows);
             } else {
@@ -571,7 +576,7 @@ impl Gather {
         self.send(task.node, number, &Request::Cancel);
         self.lost.insert(task.node);
         flows.queues.fragments.retries += 1;
-        if task.has_rows {
+        if task.has_rows && !mutant!("lost_task_repeats_its_rows") {
             self.has_lost_rows = true;
             let table = self.table(self.fragment(task.fragment).driver);
             self.inbox.fail(task.fragment, lost_rows(&table, &task, why));

@@ -53,7 +53,7 @@ pub fn deal(sets: &[u32], workers: usize) -> Vec<Vec<u32>> {
 /// Cuts a local table into at most `pieces` ranges of about equal size. Rows with equal values in
 /// the first key column stay together, so tables that are joined on it can share the ranges.
 pub fn key_ranges(table: &Table, pieces: usize, engine: &Engine) -> Vec<KeyRange> {
-    let relation = RelationId { set: table.colocation, number: table.storage_id };
+    let relation = RelationId { set: table.sets().first(), number: table.storage_id };
     let (prefix, end) = (relation.prefix(), relation.end());
     let keys =
         engine.keys_between_cached(Keyspace(DATA), (&prefix, &end), pieces).unwrap_or_default();

@@ -24,7 +24,7 @@ use phantom_query::bound::{
     AnalysisMode, Command, Expr, ExprKind, Query, Rows, codec, extreme_aggregates,
     listing_aggregates,
 };
-use phantom_query::catalog::{Index, Table};
+use phantom_query::catalog::{Index, Table, only_home};
 use phantom_query::equality::same_keys;
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_sql::statement::Planned;
@@ -261,9 +261,10 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
     let write = || -> Written {
         out.array(8)?.bytes(&planned.encoded)?.array(rows.len() as u64)?;
         let mut colocations = Map::new();
+        let has_shards = only_home(&planned.tables).is_none();
         for (at, (table, rows)) in planned.tables.iter().zip(rows).enumerate() {
             let colocation = *colocations.entry(table.shard_map()).or_insert(at);
-            write_table(table, *rows, colocation, out)?;
+            write_table(table, *rows, has_shards.then_some(colocation), out)?;
             out.encode(searches(table, &called, &equalities))?;
         }
         for oids in [equalities, comparisons, volatile, listing, extremes, distances] {
@@ -275,15 +276,17 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
     bytes
 }
 
-/// Writes all fields of a table but its searches. `colocation` is equal for tables with equal shards.
-fn write_table(table: &Table, rows: u64, colocation: usize, out: &mut Out<'_>) -> Written {
+/// Writes all fields of a table but its searches. `colocation` is equal for tables with equal shards. Without it, the
+/// table counts as local.
+fn write_table(table: &Table, rows: u64, colocation: Option<usize>, out: &mut Out<'_>) -> Written {
     out.array(10)?.str(&table.name)?.u64(rows)?;
-    match table.sharding() {
+    let sharding = table.sharding().filter(|_| colocation.is_some());
+    match sharding {
         Some(sharding) => out.encode((colocation, sharding.map.count()))?,
         None => out.null()?,
     };
     let first = table.primary_key.first().copied();
-    let key = table.sharding().map(|sharding| sharding.column).or(first).unwrap_or(0);
+    let key = sharding.map(|sharding| sharding.column).or(first).unwrap_or(0);
     let column = table.column(key);
     out.u16(key)?.str(column.map_or("", |it| &it.name))?.u32(column.map_or(0, |it| it.ty.0))?;
     let leading =

@@ -51,8 +51,8 @@ impl TaskStorage {
     }
 
     fn shows(&self, table: &Table, key: &[u8]) -> bool {
-        if table.is_distributed() {
-            return table.reads_set(table.set_of(key));
+        if table.is_distributed() && !table.reads_set(table.set_of(key)) {
+            return false;
         }
         let KeyRange { start, end } = &self.range;
         !self.is_ranged(table)

@@ -18,7 +18,7 @@ mod parsing;
 mod writing;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, Result, mark, sqlstate};
+use phantom_base::{Error, Result, mark, sqlstate};
 use phantom_exec::Chunk;
 use phantom_types::{SequenceValues, Share};
 
@@ -29,7 +29,7 @@ use self::writing::Writing;
 use super::{Event, Flows, Query};
 use crate::gateway::{FlowEvent, Loaded, Round, SpanResult};
 use crate::leader::is_stale_schema;
-use crate::leader::work::{ShardReply, ShardWork, Work};
+use crate::leader::work::ShardReply;
 
 /// A round aims at this much for each group, within the two bounds that follow.
 const GROUP_BYTES: usize = 5 << 18;
@@ -99,13 +99,15 @@ impl Load {
             }
             (Event::Start, _) => self.draw(flows),
             (Event::Answer(_, FlowEvent::Shard(ShardReply::Values(values))), Stage::Values) => {
-                self.begin(Some(values), flows);
+                self.values.extend(values);
+                self.on_values(flows);
             }
+            (Event::Answer(..), Stage::Returning) if flows.is_waiting() => {}
             (Event::Answer(..), Stage::Returning) => self.end(flows),
             (Event::Answer(_, FlowEvent::Failed(error)), _) if !is_recoverable(&error) => {
                 return Err(error);
             }
-            (Event::Answer(..), Stage::Values) => self.begin(None, flows),
+            (Event::Answer(..), Stage::Values) => self.on_values(flows),
             (Event::Answer(group, answer), Stage::Running) => {
                 let kept =
                     if let FlowEvent::Uncommitted(kept) = answer { Some(*kept) } else { None };
@@ -124,6 +126,15 @@ impl Load {
         let rows: u64 = self.chunks.iter().map(|chunk| chunk.rows() as u64).sum();
         let calls = self.query.planned.sequences.iter();
         flows.draw(calls.map(|(of, calls)| (*of, rows * u64::from(*calls))).collect());
+    }
+
+    /// Begins once all leaders have answered the requests for values.
+    fn on_values(&mut self, flows: &Flows<'_, '_>) {
+        if !flows.is_waiting() {
+            let of =
+                |(oid, _): &(u32, u32)| self.values.iter().find(|it| it.sequence == *oid).cloned();
+            self.begin(self.query.planned.sequences.iter().map(of).collect(), flows);
+        }
     }
 
     /// Starts to write, and to parse unless the chunks have got no sequence values.
@@ -180,7 +191,7 @@ impl Load {
         if self.parsed.is_some() || unused.is_empty() {
             return self.end(flows);
         }
-        flows.send(GroupId::ROWS, Work::Shard(ShardWork::Draw(Vec::new(), unused)));
+        flows.give_back(unused);
         self.stage = Stage::Returning;
     }
 

@@ -31,9 +31,9 @@ impl Writing {
         let mut groups = query.caller.transaction.iter().flat_map(|it| it.groups.values());
         let is_large = groups.any(|written| !written.intents.is_empty())
             || query.written_bytes() + round.buffered_bytes > flows.context.node.intents_from_bytes;
-        if query.caller.held.is_some() {
+        if let Some(held) = query.caller.held {
             // That group's leader verifies the session's advisory locks with each request.
-            round.parts.entry(GroupId::ROWS).or_insert_with(|| [RoundPart::default()].into());
+            round.parts.entry(held.group).or_insert_with(|| [RoundPart::default()].into());
         }
         Self {
             round,

@@ -41,7 +41,7 @@ use super::writes::{Applying, empty};
 use super::{Flows, Query, TableLocking, Wait};
 use crate::gateway::{DAMAGED_AGAIN_NS, FlowEvent, LEADER_WAIT_NS, Owner, SpanResult};
 use crate::leader::work::{
-    Apply, ApplyAction, FlowId, Rows, ShardReply, ShardWork, UncommittedResult, Verdict, Work,
+    Apply, ApplyAction, FlowId, Rows, ShardReply, UncommittedResult, Verdict,
 };
 use crate::leader::{
     CREDIT_BYTES, Progress, Restarts, Running, Stepped, hidden_keys, is_snapshot_conflict,
@@ -191,7 +191,10 @@ impl Statement {
         match self.stage {
             Stage::Clock => {
                 // After a partial round, any leader may still raise the timestamp.
-                self.demand.take_if(|_| flows.has_partial_round());
+                self.demand.take_if(|_| {
+                    flows.has_partial_round()
+                        && !phantom_base::mutant!("demand_after_a_partial_round")
+                });
                 self.stage = Stage::Fences(Demand::fence(self.demand.as_ref(), &self.query, flows));
             }
             Stage::Failover => return self.run_again(flows),
@@ -294,7 +297,7 @@ impl Statement {
             (FlowEvent::Failed(error), _) => Err(error),
             (FlowEvent::Shard(ShardReply::Values(values)), Stage::Values) => {
                 self.values.extend(values);
-                self.begin_run(flows)
+                if flows.is_waiting() { Ok(()) } else { self.begin_run(flows) }
             }
             (FlowEvent::Shard(ShardReply::Fenced(index, taken)), Stage::Fences(fences)) => {
                 fences.note(group, index, taken, flows.context.now);
@@ -313,6 +316,7 @@ impl Statement {
                     None => Ok(()),
                 }
             }
+            (_, Stage::Returning(_)) if flows.is_waiting() => Ok(()),
             (FlowEvent::Shard(ShardReply::Values(_)), Stage::Returning(_)) => {
                 let stage = std::mem::replace(&mut self.stage, Stage::Working);
                 let Stage::Returning(finished) = stage else { unreachable!("matched above") };
@@ -648,7 +652,7 @@ impl Statement {
         if unused.is_empty() {
             return self.end(finished, flows);
         }
-        flows.send(GroupId::ROWS, Work::Shard(ShardWork::Draw(Vec::new(), unused)));
+        flows.give_back(unused);
         self.stage = Stage::Returning(finished);
     }
 

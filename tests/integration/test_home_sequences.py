@@ -1,0 +1,76 @@
+"""Sequences live in the home of their schema, and move with it."""
+
+import pytest
+from kit.databases import fresh_database
+from kit.waiting import blocked, result
+
+MOVE = "SELECT citus_schema_undistribute('one')"
+
+
+@pytest.fixture
+def sessions(sharding_node):
+    with (
+        fresh_database(sharding_node.pg.port) as it,
+        it.connect() as db,
+        it.connect() as other,
+        it.connect() as observer,
+    ):
+        db.execute(
+            "SET citus.enable_schema_based_sharding = on; CREATE SCHEMA one; CREATE SCHEMA two"
+        )
+        db.execute(
+            "CREATE SEQUENCE s; CREATE SEQUENCE one.s START 100; CREATE SEQUENCE two.s START 200"
+        )
+        yield db, other, observer
+
+
+@pytest.fixture
+def db(sessions):
+    return sessions[0]
+
+
+@pytest.mark.parametrize("schema", ["public", "one"])
+def test_a_statement_draws_from_several_groups_without_gaps(db, schema):
+    db.execute(f"""CREATE TABLE {schema}.t (
+        k int, a int DEFAULT nextval('two.s'), b int DEFAULT nextval('s'),
+        c int DEFAULT nextval('one.s'))""")
+    db.execute(f"INSERT INTO {schema}.t VALUES (0)")
+    db.execute(f"INSERT INTO {schema}.t SELECT generate_series(1, 70)")
+    with db.cursor().copy(f"COPY {schema}.t (k) FROM STDIN") as copy:
+        copy.write("".join(f"{k}\n" for k in range(71, 5_000)))
+
+    assert result(db, f"SELECT DISTINCT a - k, b - k, c - k FROM {schema}.t") == [(200, 1, 100)]
+    last = "SELECT last_value FROM pg_sequences ORDER BY 1"
+    assert result(db, last) == [(5_000,), (5_099,), (5_199,)]
+    db.execute("SELECT setval(oid, 7) FROM pg_class WHERE relkind = 'S'")
+    assert result(db, "SELECT nextval('s'), nextval('one.s'), nextval('two.s')") == [(8, 8, 8)]
+
+
+def test_a_move_keeps_the_state_of_its_sequences_and_of_its_session(db):
+    db.execute("CREATE SEQUENCE one.unused START 5; CREATE SEQUENCE one.down INCREMENT -2")
+    db.execute("SELECT setval('one.down', -50, false); SELECT nextval('one.s')")
+    db.execute(f"BEGIN; {MOVE}; ROLLBACK")
+    assert result(db, "SELECT nextval('one.s')") == [(101,)]
+
+    db.execute(MOVE)
+    assert result(db, "SELECT currval('one.s')") == [(101,)]
+    drawn = "SELECT nextval('one.s'), nextval('one.unused'), nextval('one.down')"
+    assert result(db, drawn) == [(132, 5, -50)]
+
+
+@pytest.mark.parametrize("start", ["SELECT", "BEGIN; CREATE TABLE t ()"])
+@pytest.mark.parametrize(("call", "value"), [("nextval('one.s')", 100), ("setval('one.s', 7)", 7)])
+def test_a_call_waits_for_a_move(sessions, start, call, value):
+    db, mover, observer = sessions
+    db.execute(start)
+    mover.execute(f"BEGIN; {MOVE}")
+    finish = blocked(db, f"SELECT {call}", observer=observer)
+    mover.execute("COMMIT")
+    assert finish() == [(value,)]
+    assert result(observer, "SELECT nextval('one.s')") == [(value + 1,)]
+
+
+def test_a_home_with_only_a_sequence_stays_in_use(db):
+    db.execute("SELECT nextval('one.s'); ALTER SEQUENCE one.s RENAME TO left_behind")
+    db.execute("ALTER SEQUENCE one.left_behind SET SCHEMA public; DROP SCHEMA one")
+    assert result(db, "SELECT nextval('left_behind')") == [(101,)]
