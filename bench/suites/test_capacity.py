@@ -2,134 +2,162 @@
 
 All nodes share one machine, so a rate would show only that machine's limit. The busiest node's
 processor time shows the rate that a machine for each node would allow, if the network were free.
-Three nodes hold the same tables twice, local and over 30 shards, and six nodes hold them over 30
-shards. The clients are spread evenly over all nodes.
+Each node has the same number of clients, so that batches do not shrink as nodes are added. The
+control for six nodes is two separate clusters of three, each with half of the load.
 
 `PHANTOMDB_BENCH_S` is how long a cell takes, 5 s by default. `PHANTOMDB_BENCH_TINY=1` runs fewer
-clients to check the suite itself; its figures mean nothing.
+clients and databases to check the suite itself; its figures mean nothing.
 """
 
 import os
 import random
 import statistics
-from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
 
 import pytest
-from kit.cells import SECONDS
-from kit.cluster import running_cluster
-from kit.cpu import used_s
-from kit.endpoints import ROUNDS, Endpoint, connect
-from kit.pgbench import WORKLOADS, pgbench
+from kit.builds import BEFORE
+from kit.cells import rounds
+from kit.cluster import ROWS_GROUP, leader_of, running_cluster
+from kit.rebalancing import run, wait_moved
+from kit.shops import ONE_TENANT, Shop, capacity
 from kit.spread import start_shard_groups, wait_spread
 from kit.targets import verdict
 
-from phantomdb.tools.processes import Cluster
+from phantomdb.tools.processes import COMMAND, Cluster
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = pytest.mark.timeout(3600)
 
-CLIENTS = 6 if os.environ.get("PHANTOMDB_BENCH_TINY") == "1" else 48
+IS_TINY = os.environ.get("PHANTOMDB_BENCH_TINY") == "1"
+CLIENTS_PER_NODE = 2 if IS_TINY else 16
+DATABASES = 6 if IS_TINY else 24
 #: Three nodes and six lead equal shares of them.
 SHARDS = 30
-LOCAL, THREE, SIX = "local", "three nodes", "six nodes"
-SHARDED, DOUBLED = "shards / local", "six nodes / three"
-ONE_TENANT = ("read", "update", "insert", "last_ten", "order")
-#: A query whose value each operation of a load raises by a number.
-TALLIES = {
-    "update": ("SELECT sum(balance) FROM accounts", 1),
-    "insert": ("SELECT count(*) FROM events", 1),
-    "order": ("SELECT count(*) FROM lines", 2),
-    "transfer": ("SELECT sum(balance) FROM accounts WHERE tenant > 500", 1),
-}
+ROUNDS = rounds(5)
+#: Homes reach their clients after seconds instead of minutes.
+EAGER = (*COMMAND, "--network", "shared", "--balance-after-s", "6")
+#: The most runs of a load that homes get for that.
+WARM_UPS_MAX = 20
+#: Each ratio, as its two setups.
+GROWTH = [("six nodes", "three nodes"), ("control", "three nodes"), ("six nodes", "control")]
+
+Setups = dict[str, list[Shop]]
 
 
-@dataclass(frozen=True)
-class Shop:
-    """A database with the tables of `workloads/tenants`."""
-
-    cluster: Cluster
-    database: str
-
-    def value(self, query: str) -> int:
-        with connect(Endpoint(self.cluster.nodes[0].pg.port, [], self.database)) as db:
-            [(value,)] = db.execute(query)
-        return value
-
-    def capacity(self, load: str) -> float:
-        """Run a load through all nodes, and check that each of its writes happened once."""
-        wait_spread(self.cluster)
-        nodes, (tally, step) = self.cluster.nodes, TALLIES.get(load, ("SELECT 0", 0))
-        options = {"clients": CLIENTS // len(nodes), "seconds": SECONDS, "database": self.database}
-        tally_before, before = self.value(tally), [used_s([node.pid]) for node in nodes]
-        with ThreadPoolExecutor(len(nodes)) as threads:
-            runs = threads.map(lambda it: pgbench(it.pg.port, f"tenants/{load}", **options), nodes)
-            count = sum(ran.count for ran in runs)
-        busiest_s = max(used_s([node.pid]) - it for node, it in zip(nodes, before, strict=True))
-        assert self.value(tally) - tally_before == step * count
-        return count / busiest_s
-
-
-def open_shop(cluster: Cluster, database: str, *, is_distributed: bool) -> Shop:
-    port = cluster.nodes[0].pg.port
-    with connect(Endpoint(port, [])) as db:
-        db.execute(f"CREATE DATABASE {database}")
-    with connect(Endpoint(port, [], database)) as db:
-        db.execute((WORKLOADS / "tenants" / "schema.sql").read_text())
-        if is_distributed:
-            db.execute(f"SET citus.shard_count = {SHARDS}")
-            db.execute("SELECT create_reference_table('products')")
-            for table in ("accounts", "events", "counters", "orders", "lines"):
-                db.execute("SELECT create_distributed_table(%s, 'tenant')", (table,))
-        db.execute((WORKLOADS / "tenants" / "rows.sql").read_text())
-        db.execute("ANALYZE")
-    return Shop(cluster, database)
-
-
-@pytest.fixture(scope="module")
-def shops(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Shop]]:
-    with (
-        running_cluster(tmp_path_factory.mktemp("three")) as three,
-        running_cluster(tmp_path_factory.mktemp("six"), nodes=6) as six,
-    ):
-        for cluster in (three, six):
-            start_shard_groups(cluster, SHARDS)
-        yield {
-            LOCAL: open_shop(three, "unsharded", is_distributed=False),
-            THREE: open_shop(three, "sharded", is_distributed=True),
-            SIX: open_shop(six, "sharded", is_distributed=True),
-        }
-
-
-def compare(benchmark, shops: dict[str, Shop], loads: tuple[str, ...]) -> dict[str, float]:
-    """Print a row for each load, and return the geometric means of both ratios."""
-    taken: dict[tuple[str, str], list[float]] = {(load, it): [] for load in loads for it in shops}
+def compare(
+    benchmark, setups: Setups, loads: Sequence[str], pairs: list[tuple[str, str]]
+) -> dict[str, float]:
+    """Print a row for each load, and return the geometric mean of each ratio."""
+    taken: dict[tuple[str, str], list[float]] = {(load, it): [] for load in loads for it in setups}
 
     def one_round() -> None:
         for load, name in random.sample(list(taken), len(taken)):
-            taken[load, name].append(shops[name].capacity(load))
+            taken[load, name].append(capacity(setups[name], load))
 
     benchmark.pedantic(one_round, rounds=ROUNDS, iterations=1)
-    ratios: dict[str, list[float]] = {SHARDED: [], DOUBLED: []}
-    print(f"\n| | {' | '.join([*shops, *ratios])} |")
+    ratios: dict[str, list[float]] = {f"{one} / {other}": [] for one, other in pairs}
+    print(f"\n| | {' | '.join([*setups, *ratios])} |")
     for load in loads:
-        medians = {name: statistics.median(taken[load, name]) for name in shops}
-        ratios[SHARDED].append(medians[THREE] / medians[LOCAL])
-        ratios[DOUBLED].append(medians[SIX] / medians[THREE])
+        medians = {name: statistics.median(taken[load, name]) for name in setups}
+        for one, other in pairs:
+            ratios[f"{one} / {other}"].append(medians[one] / medians[other])
         benchmark.extra_info.update({f"{load}, {name}": round(it) for name, it in medians.items()})
         cells = [f"{it:,.0f}" for it in medians.values()]
         cells += [f"{it[-1]:.2f}x" for it in ratios.values()]
         print(f"| {load} | {' | '.join(cells)} |")
+
     means = {name: statistics.geometric_mean(it) for name, it in ratios.items()}
     benchmark.extra_info.update({name: round(it, 3) for name, it in means.items()})
+    print("; ".join(f"{name}: {it:.2f}x" for name, it in means.items()))
     return means
 
 
-def test_loads_of_one_tenant(benchmark, shops: dict[str, Shop]) -> None:
-    for name, mean in compare(benchmark, shops, ONE_TENANT).items():
-        print(verdict("capacity", f"one tenant: {name}", mean))
+@pytest.fixture(scope="class")
+def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Cluster]]:
+    with ExitStack() as stack:
+        yield [
+            stack.enter_context(
+                running_cluster(tmp_path_factory.mktemp("nodes"), nodes=it, command=EAGER)
+            )
+            for it in (3, 3, 6)
+        ]
 
 
-@pytest.mark.parametrize("load", ["transfer", "lookup"])
-def test_a_load_across_shards(benchmark, shops: dict[str, Shop], load: str) -> None:
-    print(verdict("capacity", f"{load}: {SHARDED}", compare(benchmark, shops, (load,))[SHARDED]))
+class TestShards:
+    @pytest.fixture(scope="class")
+    def setups(self, clusters: list[Cluster]) -> Setups:
+        for cluster in clusters:
+            start_shard_groups(cluster, SHARDS)
+            run(cluster.nodes[0], "rebalance", "stop")
+        three, twin, six = (
+            Shop(it, "sharded", it.nodes, CLIENTS_PER_NODE).create(shards=SHARDS) for it in clusters
+        )
+        local = replace(three, database="unsharded").create()
+        for cluster in clusters:
+            wait_spread(cluster)
+        return {
+            "local": [local],
+            "three nodes": [three],
+            "control": [three, twin],
+            "six nodes": [six],
+        }
+
+    def test_loads_of_one_tenant(self, benchmark, setups: Setups) -> None:
+        means = compare(benchmark, setups, ONE_TENANT, [("three nodes", "local"), *GROWTH])
+        print(verdict("capacity", "one tenant: shards / local", means["three nodes / local"]))
+        print(
+            verdict("capacity", "one tenant: six nodes / three", means["six nodes / three nodes"])
+        )
+        print(verdict("capacity", "one tenant: six nodes / control", means["six nodes / control"]))
+
+    @pytest.mark.parametrize("load", ["transfer", "lookup"])
+    def test_a_load_across_shards(self, benchmark, setups: Setups, load: str) -> None:
+        means = compare(benchmark, setups, [load], [("three nodes", "local"), *GROWTH])
+        print(verdict("capacity", f"{load}: shards / local", means["three nodes / local"]))
+
+
+def tenants(cluster: Cluster, count: int) -> list[Shop]:
+    """Return databases whose clients each use one node."""
+    nodes = cluster.nodes
+    clients = CLIENTS_PER_NODE * len(nodes) // count
+    return [Shop(cluster, f"d{n}", [nodes[n * len(nodes) // count]], clients) for n in range(count)]
+
+
+def let_homes_follow(shops: list[Shop]) -> None:
+    """Run a load until the homes have reached their clients, and then keep them where they are."""
+    leader = "SELECT min(leader) FROM phantom_shards"
+    for _ in range(WARM_UPS_MAX):
+        capacity(shops, "read")
+        arrived = sum(it.value(leader) == it.gateways[0].name for it in shops)
+        if arrived == len(shops):
+            break
+    print(f"\n{arrived} of {len(shops)} homes are led by the node of their clients")
+    wait_moved(shops[0].gateways[0])
+    run(shops[0].gateways[0], "rebalance", "stop")
+
+
+class TestDatabases:
+    def test_unmodified_programs(self, benchmark, clusters: list[Cluster]) -> None:
+        three, twin, six = clusters
+        half = [it.create() for it in tenants(twin, DATABASES // 2)]
+        setups = {
+            "three nodes": [it.create() for it in tenants(three, DATABASES)],
+            "control": tenants(three, DATABASES // 2) + half,
+            "six nodes": [it.create() for it in tenants(six, DATABASES)],
+        }
+        let_homes_follow(setups["six nodes"])
+        means = compare(benchmark, setups, ONE_TENANT, GROWTH)
+        print(verdict("capacity", "databases: six nodes / control", means["six nodes / control"]))
+
+
+@pytest.mark.skipif(not BEFORE, reason="PHANTOMDB_BENCH_BEFORE names no other build")
+def test_clients_of_the_primary_against_another_build(benchmark, tmp_path) -> None:
+    with ExitStack() as stack:
+        setups = {}
+        for name, command in ("before", (BEFORE, *COMMAND[1:])), ("now", COMMAND):
+            cluster = stack.enter_context(running_cluster(tmp_path / name, command=command))
+            primary = leader_of(cluster, ROWS_GROUP)
+            setups[name] = [Shop(cluster, "shop", [primary], CLIENTS_PER_NODE).create()]
+        means = compare(benchmark, setups, ONE_TENANT, [("now", "before")])
+    print(verdict("capacity", "primary: now / before", means["now / before"]))

@@ -46,7 +46,7 @@ FAILED, REFUSED, INTERRUPTED = 1, 3, 130
 @click.option(
     "--add-node",
     is_flag=True,
-    help="Add a node during writes, and show its shards move (with flights).",
+    help="Add a node during writes, and show shards and tenants move (with flights).",
 )
 @click.option(
     "--keep", is_flag=True, help="Keep the cluster running until Ctrl-C, and keep its files."

@@ -30,4 +30,5 @@ def test_the_flights_are_distributed_and_every_sum_survives_a_kill_and_a_join(tm
     assert "every sum was 100,000" in done.stdout
     assert "no GET after an UPDATE was stale" in done.stdout
     assert "n4 has its share of the shards" in done.stdout
-    assert "27 of 27 checks hold" in done.stdout
+    assert "tenants have spread to n4" in done.stdout
+    assert "28 of 28 checks hold" in done.stdout

@@ -55,7 +55,7 @@ def test_a_move_keeps_the_state_of_its_sequences_and_of_its_session(db):
     db.execute(MOVE)
     assert result(db, "SELECT currval('one.s')") == [(101,)]
     drawn = "SELECT nextval('one.s'), nextval('one.unused'), nextval('one.down')"
-    assert result(db, drawn) == [(132, 5, -50)]
+    assert result(db, drawn) == [(102, 5, -50)]
 
 
 @pytest.mark.parametrize("start", ["SELECT", "BEGIN; CREATE TABLE t ()"])
@@ -68,6 +68,12 @@ def test_a_call_waits_for_a_move(sessions, start, call, value):
     mover.execute("COMMIT")
     assert finish() == [(value,)]
     assert result(observer, "SELECT nextval('one.s')") == [(value + 1,)]
+
+
+def test_a_move_does_not_use_up_a_small_sequence(db):
+    db.execute("SELECT nextval('one.s'); ALTER SEQUENCE one.s MAXVALUE 105")
+    db.execute(MOVE)
+    assert result(db, "SELECT nextval('one.s')") == [(101,)]
 
 
 def test_a_home_with_only_a_sequence_stays_in_use(db):

@@ -186,7 +186,7 @@ def test_an_empty_home_with_few_copies_gets_a_warning(db, statement):
 
 
 @pytest.mark.parametrize("moves", [False, True])
-def test_a_local_parent_of_a_table_in_a_home_becomes_a_reference_table(quiet_node, db, moves):
+def test_a_local_parent_takes_no_part_in_the_commits_of_a_home(quiet_node, db, moves):
     db.execute("CREATE TABLE plans (id int PRIMARY KEY); INSERT INTO plans VALUES (1), (2)")
     db.execute(f"SET citus.enable_schema_based_sharding = {not moves}; CREATE SCHEMA shop")
     db.execute("CREATE TABLE shop.people (id serial PRIMARY KEY, plan int REFERENCES plans)")
@@ -199,6 +199,16 @@ def test_a_local_parent_of_a_table_in_a_home_becomes_a_reference_table(quiet_nod
     assert result(db, "DELETE FROM plans WHERE id = 1") == "23503"
     db.execute("DELETE FROM plans WHERE id = 2")
     assert result(db, "INSERT INTO shop.people (plan) VALUES (2)") == "23503"
+
+    # To its users, the parent is still an ordinary table.
+    assert result(db, "SELECT table_name::text FROM citus_tables") == [("shop.people",)]
+    for change in (
+        "CREATE TABLE old_plans () INHERITS (plans)",
+        "DROP TABLE old_plans; SELECT create_distributed_table('plans', 'id', shard_count => 2)",
+    ):
+        db.execute(change)
+        db.execute("INSERT INTO shop.people (plan) VALUES (1)")
+        assert result(db, "DELETE FROM plans") == "23503"
 
 
 @pytest.mark.parametrize("column", ["NULL", "'plan'"])

@@ -16,6 +16,7 @@ from phantomdb.control.catalog.descriptors import (
     Table,
     columns_in,
 )
+from phantomdb.control.catalog.sharding import Reference
 
 
 def check_partitioned(table: Table) -> None:
@@ -48,7 +49,7 @@ def check_inheriting(table: Table) -> None:
         return
     if table.partitioning or table.partition:
         raise WrongObjectType(f'table "{table.name}" cannot use both partitioning and inheritance')
-    if table.distribution and not (table.sharding and table.sharding.is_home):
+    if table.distribution == Reference() or (table.sharding and not table.sharding.is_home):
         raise NotSupported(f'inheritance of distributed table "{table.name}" is not supported')
     if table.inheritance.children and (any(table.prefixes) or table.search_mapping):
         what = f'a key prefix or search mapping on parent table "{table.name}"'

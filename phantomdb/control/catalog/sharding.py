@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 _HOME = 3
 _SPLIT_HASH = 4
+_PROXIED = 5
 #: The number of values of the hash bits that choose a shard.
 HASH_BITS_END = 1 << 16
 
@@ -46,9 +47,12 @@ def shards_of(first_set: int, count: int, splits: Splits) -> tuple[Shard, ...]:
 class Reference:
     """Marks a reference table, whose rows are stored like those of a local table."""
 
+    #: Set for a table that only has children in homes, and is local to its users.
+    is_implied: bool = False
+
     def fields(self) -> list[Any]:
         """Return the stored form."""
-        return [1]
+        return [_PROXIED if self.is_implied else 1]
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +95,8 @@ def read_distribution(fields: Sequence[Any] | None) -> Reference | Sharding | No
     """Decode the stored form, which is `None` for a local table."""
     if fields is None:
         return None
+    if fields[0] == _PROXIED:
+        return Reference(is_implied=True)
     if fields[0] == _HOME:
         return Sharding(0, fields[1], 1)
     if fields[0] == _SPLIT_HASH:

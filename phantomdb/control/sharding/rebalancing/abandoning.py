@@ -59,6 +59,8 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
     for database, table in found:
         for group in table.sharding.groups if table.sharding else ():
             tables[group].append(f"{database}.{table.schema}.{table.name}")
+    for group in cluster.sizes.keys() & tables.keys():
+        tables[group] = tables[group] or ["a home without tables"]
     if unknown := sorted(set(groups) - tables.keys()):
         raise UsageError(
             f"there is no shard group {unknown[0]}", hint="See `phantomdb shard list`."

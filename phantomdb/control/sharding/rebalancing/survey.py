@@ -66,7 +66,7 @@ class Survey:
         self._named: tuple[tuple[int, int], set[int]] = ((-1, 0), set())
         #: The last result of `uneven_copies`, and what it was made from.
         self._uneven: tuple[object, list[tuple[int, Sequence[int]]]] = (None, [])
-        #: The shard groups that tables use; `None` until `follow_tables` has run.
+        #: The shard groups in use; `None` until `follow_tables` has run.
         self.used: frozenset[int] | None = None
         #: Those of them that are homes.
         self.homes: frozenset[int] = frozenset()
@@ -79,14 +79,15 @@ class Survey:
         if version == self._catalog_version:
             return
         found = {}
-        for _, descriptor in await self.node.distributed_tables(with_sequences=True):
+        for _, descriptor in await self.node.distributed_tables():
             if descriptor in self._shardings:
                 found[descriptor] = self._shardings[descriptor]
             else:
                 found[descriptor] = Table.decode(descriptor).sharding
                 await trio.lowlevel.checkpoint()
         shardings = {it for it in found.values() if it}
-        self.used = frozenset(group for it in shardings for group in it.groups)
+        # Only the sizes list the homes without tables, which may have the locks of a database.
+        self.used = frozenset(group for _, group, _ in await self.node.shard_sizes())
         self.homes = frozenset(it.groups[0] for it in shardings if it.is_home)
         self._catalog_version = version
         self._shardings = found

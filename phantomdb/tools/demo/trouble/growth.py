@@ -1,4 +1,4 @@
-"""The growth demo: a node joins during transfers, and its share of the shards moves to it."""
+"""The growth demo: a node joins during transfers, and shards and tenants move to it."""
 
 import json
 from collections import defaultdict
@@ -16,6 +16,7 @@ from phantomdb.tools.demo.trouble import (
     check_books,
     check_sums,
     show_writes,
+    tenants,
     transfers,
 )
 from phantomdb.tools.processes import Cluster, Deadline, NodeProcess
@@ -36,6 +37,7 @@ def add_node(cluster: Cluster, checks: Checks, clock: Clock, before: Writes | No
     if before is None:
         with connect(teller.pg) as db:
             transfers.open_accounts(db)
+    tenants.create(teller, checks)
     writer = Writer(teller, transfers.book, cluster.watch, clock)
     if before is not None:
         writer.writes = Writes(before.acknowledged, before.unknown, before.refused)
@@ -46,6 +48,8 @@ def add_node(cluster: Cluster, checks: Checks, clock: Clock, before: Writes | No
         joiner.wait_ready()
     output.say("")
     _show_copies(cluster, status, checks)
+    output.say("")
+    tenants.check_spread(cluster, joiner, checks)
     output.say("")
     show_writes(writer.writes, output)
     job, share = status["job"] or {}, _copies_on(joiner, status)

@@ -6,7 +6,7 @@ use phantom_base::Set;
 use rpds::RedBlackTreeSetSync;
 
 use super::system::numbers::default_of;
-use super::{Column, Distribution, Object, Table};
+use super::{Column, Object, Table};
 
 /// A fact by which objects are found.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -116,7 +116,7 @@ fn terms_of(object: &Object) -> Vec<Term> {
     }
     if let Some(table) = object.table() {
         terms.push(Term::DefaultsFrom(default_of(table.oid, 0)));
-        if table.distribution != Distribution::Local {
+        if !table.is_local() {
             terms.push(if table.sequence.is_some() { Term::HomeSequence } else { Term::NotLocal });
         }
         terms.extend(table.security.is_enabled.then_some(Term::RowSecurity));

@@ -58,8 +58,12 @@ pub fn colocations(catalog: &CatalogSnapshot, count: u32) -> Vec<&Table> {
     let has_count = |table: &&Table| {
         table.sharding().is_some_and(|it| it.map.count() == count) && !is_at_home(catalog, table)
     };
-    let mut tables: Vec<&Table> =
-        catalog.tables().map(|table| &**table).filter(has_count).collect();
+    let mut tables: Vec<&Table> = catalog
+        .tables()
+        .map(|table| &**table)
+        .filter(|it| it.sequence.is_none())
+        .filter(has_count)
+        .collect();
     tables.sort_by(|a, b| (&a.schema, &a.name).cmp(&(&b.schema, &b.name)));
     let mut seen = Set::new();
     tables.retain(|table| seen.insert(table.shard_map().cloned()));

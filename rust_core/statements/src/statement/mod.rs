@@ -368,7 +368,7 @@ impl Planned {
     pub fn read_references(&self) -> impl Iterator<Item = &Arc<Table>> {
         let checks_parents = self.tables.iter().any(|table| !table.is_distributed())
             && ForeignKeyChecks::of_statement(&self.query, &self.tables).parents;
-        let parents = self.tables.iter().filter(move |it| checks_parents && it.is_reference());
+        let parents = self.tables.iter().filter(move |it| checks_parents && it.has_proxies());
         self.scanned_references().chain(parents)
     }
 

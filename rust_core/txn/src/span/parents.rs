@@ -28,7 +28,7 @@ pub fn lock_proxies(
     (writes, locks): (&[RowWrite], &[LockedRow]),
     then: ApplyAction,
 ) {
-    let is_parent = |table: &&Arc<Table>| table.is_reference() && !table.referenced_by.is_empty();
+    let is_parent = |table: &&Arc<Table>| table.has_proxies() && !table.referenced_by.is_empty();
     let parents: Map<u32, _> = tables.iter().filter(is_parent).map(|it| (it.oid, it)).collect();
     for parent in parents.into_values().filter(|_| !mutant!("no_proxies_of_parents")) {
         let removed = writes.iter().zip(write_modes(tables, writes)).filter(|(write, mode)| {
@@ -61,6 +61,6 @@ pub fn lock_proxies(
 /// The sets of the distributed tables that refer to a reference table. Those in `bound` may be uncommitted.
 fn sets_of_children(parent: &Table, bound: &[Arc<Table>], catalog: &CatalogSnapshot) -> Set<u32> {
     let table = |oid: &u32| bound.iter().find(|it| it.oid == *oid).or(catalog.table_by_oid(*oid));
-    let children = parent.referenced_by.iter().filter(|_| parent.is_reference()).filter_map(table);
+    let children = parent.referenced_by.iter().filter(|_| parent.has_proxies()).filter_map(table);
     children.filter(|child| child.is_distributed()).flat_map(|child| child.sets()).collect()
 }

@@ -60,7 +60,7 @@ fn has_spare_nodes(leaders: &dyn Leaders) -> bool {
 pub(super) fn inherit(catalog: &CatalogSnapshot, objects: &mut OwnObjects) {
     let changed: Vec<Arc<Table>> =
         objects.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid)).cloned().collect();
-    for (oid, object) in objects {
+    for (oid, object) in &mut *objects {
         let Some(Object::Table(table)) = object else { continue };
         // The hidden table of a rewrite names rows that exist, and a search index gets shards.
         let is_new = catalog.table_by_oid(*oid).is_none()
@@ -80,7 +80,7 @@ pub(super) fn inherit(catalog: &CatalogSnapshot, objects: &mut OwnObjects) {
     mark_parents(catalog, objects);
 }
 
-/// Makes reference tables of the local parents that gain a child in a home. The child's writers then lock proxies in their
+/// Marks the local parents that gain a child in a home. The child's writers then lock proxies in their
 /// own group, and need no commit across groups.
 fn mark_parents(catalog: &CatalogSnapshot, objects: &mut OwnObjects) {
     let mut parents = Set::new();
@@ -104,13 +104,13 @@ fn mark_parents(catalog: &CatalogSnapshot, objects: &mut OwnObjects) {
     {
         match objects.iter_mut().find(|(oid, _)| *oid == parent.oid) {
             Some((_, Some(Object::Table(changed)))) if may_mark(changed) => {
-                changed.distribution = Distribution::Reference;
+                changed.distribution = Distribution::Proxied;
             }
             Some(_) => {}
             None => {
                 let marked = Table {
                     version: parent.version + 1,
-                    distribution: Distribution::Reference,
+                    distribution: Distribution::Proxied,
                     ..Table::clone(parent)
                 };
                 objects.push((parent.oid, Some(marked.into())));

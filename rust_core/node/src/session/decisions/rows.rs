@@ -134,7 +134,7 @@ pub(super) fn table_locking(
     let parents = moved
         .flat_map(|table| &table.foreign_keys)
         .filter_map(|key| catalog.table_by_oid(key.parent));
-    let mut parents = parents.filter(|it| it.is_reference()).peekable();
+    let mut parents = parents.filter(|it| it.has_proxies()).peekable();
     let has_parents = parents.peek().is_some();
     let all: Map<u32, _> = stored.chain(parents).map(|it| (it.oid, it)).collect();
 

@@ -46,10 +46,13 @@ pub const SHARD_ID_FACTOR: i64 = 1_000;
 /// The sets at which a run of shards may begin.
 const SHARD_SETS: Range<u32> = FIRST_SHARD_SET..u32::MAX - SHARD_COUNT_MAX;
 
+const HIDDEN_PREFIX: &str = "........pg.rows.";
+
 const REFERENCE: u8 = 1;
 const HASH: u8 = 2;
 const HOME: u8 = 3;
 const SPLIT_HASH: u8 = 4;
+const PROXIED: u8 = 5;
 
 /// Where the rows of a table are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,6 +62,8 @@ pub enum Distribution {
     Local,
     /// The same, marked by `create_reference_table`. Every node has a replica of that set.
     Reference,
+    /// Local, with children in homes. They lock its rows as those of a reference table; users see no difference.
+    Proxied,
     /// Spread over shards by the hash of a column, or whole in a home.
     Hash(Sharding),
 }
@@ -137,12 +142,13 @@ impl Distribution {
         Self::Hash(Sharding { entries: Some(route), ..sharding.clone() })
     }
 
-    /// Writes null, [1] for a reference table, [2, column, first set, count], [3, set] for a home, or
-    /// [4, column, first set, count, splits].
+    /// Writes null, [1] for a reference table, [2, column, first set, count], [3, set] for a home,
+    /// [4, column, first set, count, splits], or [5] for a local table with proxies.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Result<(), EncodeError<W::Error>> {
         match self {
             Self::Local => out.null(),
             Self::Reference => out.array(1)?.u8(REFERENCE),
+            Self::Proxied => out.array(1)?.u8(PROXIED),
             Self::Hash(Sharding { column: 0, map, .. }) => {
                 out.array(2)?.u8(HOME)?.u32(map.sets().first())
             }
@@ -163,6 +169,7 @@ impl Distribution {
         let fields = counted(input)?;
         match input.u8()? {
             REFERENCE => skip(input, fields, 1).map(|()| Self::Reference),
+            PROXIED => skip(input, fields, 1).map(|()| Self::Proxied),
             HOME => {
                 let set = read_home(input)?;
                 skip(input, fields, 2).map(|()| Self::home(set))
@@ -280,7 +287,7 @@ impl Table {
     pub fn sharding(&self) -> Option<&Sharding> {
         match &self.distribution {
             Distribution::Hash(sharding) => Some(sharding),
-            Distribution::Local | Distribution::Reference => None,
+            Distribution::Local | Distribution::Reference | Distribution::Proxied => None,
         }
     }
 
@@ -332,10 +339,30 @@ impl Table {
         self.distribution == Distribution::Reference
     }
 
+    /// Whether it is neither distributed nor a reference table.
+    pub fn is_local(&self) -> bool {
+        matches!(self.distribution, Distribution::Local | Distribution::Proxied)
+    }
+
+    /// Whether its children in shards lock its rows by proxy.
+    pub fn has_proxies(&self) -> bool {
+        matches!(self.distribution, Distribution::Reference | Distribution::Proxied)
+    }
+
+    /// The name of the hidden relation that keeps its old storage during a move.
+    pub fn hidden_name(&self) -> String {
+        format!("{HIDDEN_PREFIX}{}........", self.oid)
+    }
+
+    /// If this is such a relation, the OID of the moved one.
+    pub fn moved_oid(&self) -> Option<u32> {
+        self.name.strip_prefix(HIDDEN_PREFIX)?.trim_end_matches('.').parse().ok()
+    }
+
     /// Whether a foreign key refers to the primary key of this reference table, so that shards lock its
     /// rows by proxy.
     pub fn has_proxies_for(&self, key: &ForeignKey) -> bool {
-        self.is_reference()
+        self.has_proxies()
             && key.parent_columns.len() == self.primary_key.len()
             && key.parent_columns.iter().all(|column| self.primary_key.contains(column))
     }

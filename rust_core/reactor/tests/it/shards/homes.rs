@@ -98,13 +98,23 @@ impl Shop {
 }
 
 #[test]
-fn a_moved_sequence_continues_after_its_reserved_values() {
+fn a_moved_sequence_continues_after_its_last_value() {
     let mut cluster = Bank::open(1).cluster;
     Shop::open(&mut cluster, false);
-    for (into_home, expected) in [(true, 1), (false, 33), (true, 65)] {
+    for (into_home, expected) in [(true, 1), (false, 2), (true, 3)] {
         assert_eq!(balances(&cluster.ask(1, SALES[0])), [expected]);
         assert_eq!(cluster.ask(2, &move_call(into_home)).error, None);
     }
+}
+
+#[test]
+fn a_move_skips_the_values_that_an_earlier_leader_has_reserved() {
+    let mut bank = Bank::open(1);
+    Shop::open(&mut bank.cluster, true);
+    bank.session(GATEWAY, DRAW);
+    bank.move_leader(0, 2);
+    bank.session(GATEWAY, &move_call(false));
+    assert_eq!(balances(&bank.cluster.ask(GATEWAY, DRAW)), [33]);
 }
 
 #[test]

@@ -180,7 +180,7 @@ impl DistributionChange {
             }
             DistributionFunction::TruncateLocal => {
                 let table = call.table(first()?)?;
-                if table.distribution == Distribution::Local {
+                if table.is_local() {
                     sharding_of(&table, "truncate the local data of")?;
                 }
                 (Vec::new(), Target::Local)
@@ -210,7 +210,7 @@ impl DistributionChange {
         let steps = steps.chain(copying_positions(&sequences)).chain(repetition).collect();
 
         // Collect the distributed children of reference tables.
-        let parents = tables.iter().filter(|(table, _)| table.is_reference());
+        let parents = tables.iter().filter(|(table, _)| table.has_proxies());
         let children: Set<u32> = parents.flat_map(|(it, _)| &it.referenced_by).copied().collect();
         let children = children.into_iter().filter_map(|oid| context.catalog.table_by_oid(oid));
         let stays = |child: &&Arc<Table>| tables.iter().all(|(it, _)| it.oid != child.oid);
@@ -244,7 +244,7 @@ impl DistributionChange {
         let moves = plan.tables.iter().map(|(table, column)| {
             let moves_rows = plan.target.moves_rows_of(table);
             let is_online = plan.is_online && table.sequence.is_none();
-            let hidden = (moves_rows && !is_online).then(|| hidden_name(table));
+            let hidden = (moves_rows && !is_online).then(|| table.hidden_name());
             MoveMessage { column: *column, hidden, is_online: moves_rows && is_online }
         });
         let reference = (plan.target == Target::Reference).then_some(TargetMessage::Reference);
@@ -436,7 +436,7 @@ impl Call<'_> {
     }
 
     fn undistribute(&self, table: Arc<Table>) -> Result<Changed> {
-        if table.distribution == Distribution::Local {
+        if table.is_local() {
             sharding_of(&table, "undistribute")?;
         }
         let cascades = self.is_set("cascade_via_foreign_keys");
@@ -447,7 +447,7 @@ impl Call<'_> {
             let connected = parents.chain(&table.referenced_by).filter(|_| cascades);
             let new = connected.filter(|oid| seen.insert(**oid));
             next.extend(new.filter_map(|oid| self.context.catalog.table_by_oid(*oid)).cloned());
-            if table.distribution != Distribution::Local {
+            if !table.is_local() {
                 tables.push((table, 0));
             }
         }
@@ -532,7 +532,9 @@ fn shard_count(count: i64) -> Result<u32> {
 
 fn refuse_distributed(table: &Table) -> Result<()> {
     let (what, hint) = match table.distribution {
-        Distribution::Local | Distribution::Hash(Sharding { column: 0, .. }) => return Ok(()),
+        Distribution::Local
+        | Distribution::Proxied
+        | Distribution::Hash(Sharding { column: 0, .. }) => return Ok(()),
         Distribution::Reference => ("a reference table", "Call undistribute_table() first."),
         Distribution::Hash(_) => {
             ("distributed", "Use alter_distributed_table() or undistribute_table().")
@@ -581,17 +583,12 @@ fn distribution_column(table: &Table, name: &Datum) -> Result<u16> {
     Ok(attnum)
 }
 
-/// The name of the table that holds the old rows while they are copied.
-fn hidden_name(table: &Table) -> String {
-    format!("........pg.rows.{}........", table.oid)
-}
-
 /// The steps that copy a table's rows. No value changes, so constraints are not checked again.
 fn copying(table: &Table) -> [Step; 2] {
     let columns = table.columns.iter().filter(|column| column.is_writable());
     let columns = columns.map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ");
     let (schema, name) = (quoted(&table.schema), quoted(&table.name));
-    let hidden = format!("{schema}.{}", quoted(&hidden_name(table)));
+    let hidden = format!("{schema}.{}", quoted(&table.hidden_name()));
     let listed = if columns.is_empty() { String::new() } else { format!("({columns})") };
     let copy = format!(
         "INSERT INTO {schema}.{name} {listed} OVERRIDING SYSTEM VALUE SELECT {columns} FROM {hidden}"

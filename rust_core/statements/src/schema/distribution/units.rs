@@ -11,7 +11,7 @@ use phantom_query::catalog::{
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format, is_temporary, quoted};
 
 use super::request::Colocation;
-use super::{Call, CallContext, Changed, DistributionFunction, Target, hidden_name};
+use super::{Call, CallContext, Changed, DistributionFunction, Target};
 use crate::schema::Step;
 
 /// An object that can have a home.
@@ -101,10 +101,10 @@ fn distributes(function: DistributionFunction) -> bool {
     )
 }
 
-/// The steps that copy the positions of moved sequences. No leader has reserved values for a hidden sequence, so it shows the
-/// stored bound of all reservations, beyond which not even a deposed leader hands out values.
+/// The steps that copy the positions of moved sequences. A hidden sequence shows the last value that its leader has handed
+/// out, or else the stored bound of all reservations. Those of earlier leaders lie before both.
 pub(super) fn copying_positions(sequences: &[Arc<Table>]) -> Vec<Step> {
-    let hidden = |it: &Arc<Table>| format!("{}.{}", quoted(&it.schema), quoted(&hidden_name(it)));
+    let hidden = |it: &Arc<Table>| format!("{}.{}", quoted(&it.schema), quoted(&it.hidden_name()));
     let copy = |it: &Arc<Table>| {
         Step::of(format!(
             "SELECT pg_catalog.setval({}, last_value, is_called) FROM {}",

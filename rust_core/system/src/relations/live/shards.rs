@@ -79,7 +79,7 @@ fn tables(catalog: &CatalogSnapshot) -> impl Iterator<Item = &Table> {
     catalog
         .tables()
         .map(|table| &**table)
-        .filter(|table| table.distribution != Distribution::Local && table.sequence.is_none())
+        .filter(|table| !table.is_local() && table.sequence.is_none())
 }
 
 fn shards(catalog: &CatalogSnapshot) -> impl Iterator<Item = Shard<'_>> {

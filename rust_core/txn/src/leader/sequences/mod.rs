@@ -72,6 +72,14 @@ impl Sequences {
     /// Notes a sequence's current descriptor, so that values reserved before a change are not handed out.
     pub fn see(&mut self, table: &Table) {
         let now = (table.storage_id, table.version);
+        // A move reads the position through a hidden sequence, while its lock keeps all others from drawing.
+        if let Some(moved) =
+            table.moved_oid().and_then(|oid| self.held.get(&oid)).filter(|it| it.of.0 == now.0)
+        {
+            let values =
+                SequenceValues { sequence: table.oid, left: 0, end: None, ..moved.values.clone() };
+            self.held.insert(table.oid, Held { values, of: now, ..*moved });
+        }
         if self.held.get(&table.oid).is_some_and(|held| held.of.0 != now.0) {
             if self.elsewhere.len() >= ELSEWHERE_MAX {
                 self.elsewhere.clear();

@@ -163,7 +163,7 @@ impl GroupLeader {
 
 /// Whether a lock is that of a foreign key on its parent in a reference table.
 fn is_proxied(row: &LockedRow) -> bool {
-    row.table.is_reference() && row.version.is_none()
+    row.table.has_proxies() && row.version.is_none()
 }
 
 /// Checks that the parents which a query has found in its transaction's snapshot still exist.
