@@ -277,3 +277,7 @@ INSERT INTO unwatched VALUES (setval('watched', 70)) RETURNING n
 SELECT setval('watched', nextval('watched') + 10)
 
 SELECT nextval('watched')
+
+DROP SEQUENCE watched
+
+DROP TABLE unwatched
