@@ -17,7 +17,7 @@ pytestmark = [
     pytest.mark.skipif(not has_opensearch(), reason="needs Java, Maven and root"),
 ]
 #: Members that depend on the server, the time or the number of copies, or that are absent here.
-VOLATILE = ("took", "_seq_no", "_shards", "print_format", "_ignored")
+VOLATILE = ("took", "_seq_no", "_shards", "print_format")
 # Equal scores are ordered by id here and by arrival there, so ids are in the order of arrival.
 DOCUMENTS = {f"{int(key):04}": it for key, it in corpus(500).items()}
 SESSIONS = search_requests.SESSIONS | search_types.SESSIONS | search_vectors.SESSIONS

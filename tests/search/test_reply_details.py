@@ -77,3 +77,30 @@ def test_a_wait_for_all_shards_does_not_end_before_the_index_exists(search_node)
     assert (status, body["timed_out"]) == (408, True)
     ok(search_node, "PUT", f"/{name}")
     assert ok(search_node, "GET", path)["active_shards"] == 1
+
+
+def test_a_document_lists_the_fields_that_left_out_a_malformed_value(server):
+    fields = {it: {"type": it, "ignore_malformed": True} for it in ("byte", "date", "geo_point")}
+    fields["word"] = {"type": "keyword", "copy_to": "byte", "fields": {"n": fields["byte"]}}
+    fields["part"] = {"type": "nested", "properties": {"n": fields["byte"]}}
+    ok(server, "PUT", path := f"/{new_name()}", {"mappings": {"properties": fields}})
+    cases = [
+        ({"byte": ["", 1.5, None], "date": "2024-05-06", "geo_point": [200, 100.5]}, None),
+        ({"geo_point": "all", "date": "2024-5-6", "byte": [1, 300]}, ["byte", "date", "geo_point"]),
+        ({"word": "all"}, ["byte", "word.n"]),
+        ({"part": [{"n": 1}, {"n": "all"}]}, ["part.n"]),
+    ]
+    for at, (document, _) in enumerate(cases):
+        ok(server, "PUT", f"{path}/_doc/{at}?refresh=true", document)
+
+    def listed(documents):
+        return [it.get("_ignored") and sorted(it["_ignored"]) for it in documents]
+
+    expected, nothing = [names for _, names in cases], [None] * len(cases)
+    for options in ("", "_source=false", "stored_fields=word", "stored_fields=_none_"):
+        hits = ok(server, "GET", f"{path}/_search?{options}")["hits"]["hits"]
+        assert listed(hits) == (nothing if "_none_" in options else expected), options
+    for options in ("", "_source=false"):
+        documents = ok(server, "POST", f"{path}/_mget?{options}", {"ids": [*"0123"]})["docs"]
+        assert listed(documents) == (nothing if options else expected), options
+    assert ok(server, "GET", f"{path}/_doc/3")["_ignored"] == ["part.n"]

@@ -69,6 +69,11 @@ def indexed(servers, fields, documents):
             send(server.search, "DELETE", "/values")
 
 
+def ignored(server):
+    hits = ok(server, "GET", "/values/_search?size=1000")["hits"]["hits"]
+    return {it["_id"]: sorted(it["_ignored"]) for it in hits if "_ignored" in it}
+
+
 def instants(server, field):
     """Return the value in the index of each document that has one."""
     body = {"query": {"exists": {"field": field}}, "sort": field, "size": 200}
@@ -90,6 +95,7 @@ def test_drawn_dates_are_the_same_instants(servers, source):
         assert {date: it for date, it in loose.items() if theirs.get(date, it) != it} == {}
         assert loose.keys() >= theirs.keys() or source == LISTS[0]
 
+        assert ignored(servers[0]) == ignored(servers[1])
         queries = [{"exists": {"field": "_ignored"}}]
         # OpenSearch turns a query's float into Java's notation, which it then cannot read.
         for date in [it for it in theirs if not isinstance(it, float)][::4]:
@@ -133,6 +139,7 @@ def test_the_same_malformed_values_are_found(servers):
         {"geo_distance": {"distance": "1km", "geo_point": "80,20"}},
     ]
     with indexed(servers, fields, documents):
+        assert ignored(servers[0]) == ignored(servers[1])
         for query in queries:
             ours, theirs = (found(it, "/values/_search", query) for it in servers)
             assert ours == theirs, query

@@ -399,13 +399,13 @@ def _compile(
     has_details = search.highlight or compiler.inner_hits
     details = Details(search, compiler, index.checker, query) if index and has_details else None
     details = details if details and details.is_wanted else None
-    has_routing = bool(definition.routing_fields) and search.shows_id
+    has_metadata = bool(definition.routing_fields or definition.lenient_fields) and search.shows_id
     skip = search.skip if round_.shard_count == 1 else 0
     request: Json = {
         "query": _scoped(query, search, index, compiler),
         "skip": skip,
         "size": search.skip + search.size - skip if search.size else 0,
-        "source": search.needs_source or details is not None or has_routing,
+        "source": search.needs_source or details is not None or has_metadata,
         "track_scores": search.tracks_scores,
         "aggs": compile_all(search.aggregations, compiler, round_),
     }
@@ -482,7 +482,7 @@ async def _show(
     compiled: Mapping[str, _Compiled],
     pacer: Pacer,
 ) -> list[Json]:
-    shown = await search.show(hits, {it.name: it.definition.fields for it in indexes}, pacer)
+    shown = await search.show(hits, {it.name: it.definition for it in indexes}, pacer)
     for hit, members in zip(hits, shown, strict=True):
         if details := compiled[hit.index_name].details:
             members.update(await details.of(hit, pacer, has_plain_total=search.has_plain_total))

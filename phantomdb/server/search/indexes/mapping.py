@@ -89,6 +89,11 @@ class Field:
         has_doc_values = self.type != "text" and self.mapping.get("doc_values", True)
         return bool(self.mapping.get("index", True) or has_doc_values)
 
+    @property
+    def reports_malformed(self) -> bool:
+        """Whether `_ignored` may list it. OpenSearch lists no `scaled_float`."""
+        return bool(self.mapping.get("ignore_malformed")) and self.mapping["type"] != "scaled_float"
+
     def rounded(self, value: Any) -> Any:
         """Return a converted value as a `scaled_float` stores it. Those of other types stay."""
         factor = self.mapping.get("scaling_factor")
@@ -226,6 +231,17 @@ class Definition:
         settings = self.settings | dict.fromkeys((CREATED, ORIGINATED, ROLLED_OVER))
         stored = self._stored | {"settings": sorted(settings.items())}
         return hashlib.sha256(values.dumps(stored)).digest()
+
+    @cached_property
+    def lenient_fields(self) -> dict[str, list[tuple[Field, bytes]]]:
+        """The fields that `_ignored` may list, with the core's JSON of each, by their sources."""
+        found: dict[str, list[tuple[Field, bytes]]] = {}
+        for name, it in self.fields.items():
+            if name == it.name and it.reports_malformed:
+                stored = values.dumps(self._stored["fields"][it.position] | {"path": ""})
+                for path in it.sources:
+                    found.setdefault(path, []).append((it, stored))
+        return found
 
     @property
     def text_for_checks(self) -> str:

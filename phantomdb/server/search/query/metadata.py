@@ -50,6 +50,5 @@ def malformed(definition: Definition, is_wanted: Callable[[str], bool]) -> list[
     return [
         {"type": "malformed", "field": it.position}
         for name, it in definition.fields.items()
-        if name == it.name and it.mapping.get("ignore_malformed") and is_wanted(name)
-        if it.mapping["type"] != "scaled_float"  # OpenSearch does not list these.
+        if name == it.name and it.reports_malformed and is_wanted(name)
     ]

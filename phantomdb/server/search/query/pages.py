@@ -7,7 +7,8 @@ from functools import lru_cache
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import illegal
-from phantomdb.server.search.indexes.mapping import Field
+from phantomdb.server.search.indexes.malformed import ignored_fields
+from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.query import fetching, source
 from phantomdb.server.search.query.fetching import Fetch, Wanted
 from phantomdb.server.search.query.highlighting import Style, read_highlight
@@ -52,19 +53,26 @@ class Page:
         return self.source.is_wanted or bool(self.fetch.wanted)
 
     async def show(
-        self, hits: Sequence[Hit], mappings: Mapping[str, dict[str, Field]], pacer: Pacer
+        self, hits: Sequence[Hit], definitions: Mapping[str, Definition], pacer: Pacer
     ) -> list[Json]:
-        """Return hits as a reply has them. `mappings` has the fields of each index."""
+        """Return hits as a reply has them. `definitions` are by the name of the index."""
         order, shown = self.order, []
         has_scores = self.tracks_scores or any(key.name == "_score" for key in order.keys)
         columns: dict[str, dict[str, fetching.Column]] = {}
         for at, hit in enumerate(hits):
             name = hit.index_name
+            definition = definitions[name]
             own: Json = {"_index": name, "_id": hit.id, "_score": hit.score if has_scores else None}
             if not self.shows_id:
                 del own["_id"]
             elif hit.routing is not None:
                 own["_routing"] = hit.routing
+            if (
+                definition.lenient_fields
+                and self.shows_id
+                and (ignored := await ignored_fields(definition, hit.source or "{}", pacer))
+            ):
+                own["_ignored"] = ignored
             if self.shows_version:
                 own["_version"] = hit.version
             if self.shows_seq_no:
@@ -73,13 +81,13 @@ class Page:
                 own["_source"] = await self.source.apply(hit.source)
             if hit.source is not None and self.fetch.wanted:
                 if name not in columns:
-                    columns[name] = self.fetch.columns(mappings[name])
+                    columns[name] = self.fetch.columns(definition.fields)
                 if columns[name] and (
                     found := await fetching.fetch(hit.source, columns[name], pacer)
                 ):
                     own["fields"] = found
             if order.is_shown:
-                own["sort"] = order.show(hit, mappings[name])
+                own["sort"] = order.show(hit, definition.fields)
             shown.append(own)
             if at % HITS_AT_ONCE == HITS_AT_ONCE - 1 or not self.source.is_whole:
                 await pacer.pause()

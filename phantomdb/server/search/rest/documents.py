@@ -23,6 +23,7 @@ from phantomdb.server.search.indexes.documents import (
     Update,
     Write,
 )
+from phantomdb.server.search.indexes.malformed import ignored_fields
 from phantomdb.server.search.indexes.writer import Writer
 from phantomdb.server.search.query import source
 from phantomdb.server.search.query.source import SourceFilter
@@ -252,15 +253,18 @@ def _item(call: Call, write: Write, shards: Json) -> Json:
     return {write.action: own}
 
 
-async def _found(index: str, name: str, document: Document | None, wanted: SourceFilter) -> Json:
-    shown: Json = {"_index": index, "_id": name}
+async def _found(index: Index, name: str, document: Document | None, wanted: SourceFilter) -> Json:
+    shown: Json = {"_index": index.name, "_id": name}
     if document is None:
         return shown | {"found": False}
     shown |= {"_version": document.version, "_seq_no": document.seq_no, "_primary_term": 1}
-    if document.routing is not None and wanted.is_wanted:
+    if not wanted.is_wanted:
+        return shown | {"found": True}
+    if document.routing is not None:
         shown["_routing"] = document.routing
-    shown["found"] = True
-    return shown | {"_source": await wanted.apply(document.source)} if wanted.is_wanted else shown
+    if ignored := await ignored_fields(index.definition, document.source, Pacer()):
+        shown["_ignored"] = ignored
+    return shown | {"found": True, "_source": await wanted.apply(document.source)}
 
 
 def _row_of(call: Call, name: str, document_id: str, given: object) -> tuple[Index, str]:
@@ -281,7 +285,7 @@ async def _get(call: Call) -> Json:
         rows = Rows(catalog, call.services.sessions, call.role, index)
         document = (await rows.get([key])).get(key)
         call.status = 200 if document else 404
-        return await _found(index.name, name, document, wanted)
+        return await _found(index, name, document, wanted)
 
     # A routed key depends on the count of shards, and the index may have been created again.
     if call.index in catalog.indexes and not call.parameters.get("routing"):
@@ -344,9 +348,11 @@ async def _mget(call: Call) -> Json:
     pacer = Pacer()
     wanted = await _read_mget(call, pacer)
     by_shard: defaultdict[tuple[str, int], set[str]] = defaultdict(set)
+    indexes: dict[str, Index] = {}
     for name, _, key, own in wanted:
         if isinstance(own, SourceFilter):
-            by_shard[name, catalog.get(name).shard_of(key)].add(key)
+            indexes[name] = catalog.get(name)
+            by_shard[name, indexes[name].shard_of(key)].add(key)
     found: dict[tuple[str, str], Document | SearchError] = {}
     size_bytes = 0
     for (name, _), ids in by_shard.items():
@@ -368,7 +374,7 @@ async def _mget(call: Call) -> Json:
             docs.append({"_index": name, "_id": document_id, "error": it.body()["error"]})
         elif isinstance(own, SourceFilter):
             _check_size(size_bytes := size_bytes + (len(it.source) if it else 0))
-            docs.append(await _found(name, document_id, it, own))
+            docs.append(await _found(indexes[name], document_id, it, own))
         await pacer.pause()
     return {"docs": docs}
 
