@@ -5,16 +5,19 @@ import json
 import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import psycopg
 import pytest
 import redis
+import trio
 from kit.certified import certified_cluster, made_certificates
 from kit.cluster import STATEMENT_S, wait_until
 from kit.resp import Raw, client, login_role, memory_limit
+from kit.splits import halve
 
 from phantomdb.server.node.world import RealWorld
-from phantomdb.server.redis.store.tables import SHARDS, shard_of
+from phantomdb.server.redis.store.tables import SHARDS, Tables
 from phantomdb.tools.processes import free_ports
 
 #: The node remembers a key's misses for ten seconds, so tests of fills take rows of their own.
@@ -316,7 +319,20 @@ def test_dropped_tables_are_created_again(raw, db):
     assert (raw("GET", "h"), raw("HSET", "h", "a", 1)) == ("$-1", ":1")
 
 
-def test_a_setting_gives_new_tables_their_shards_and_leaves_existing_ones(raw, db):
+def lanes_and_shards(db, rows):
+    """Return the distinct pairs of a lane and a shard, for rows of database 6."""
+
+    async def query(text):
+        return SimpleNamespace(rows=db.execute(text).fetchall())
+
+    tables = Tables(SimpleNamespace(query=query))
+    trio.run(tables.read_shards)
+    pairs = {(tables.shard_of(6, row_id[8:]), shard) for row_id, shard in rows}
+    assert len(dict(pairs)) == len(pairs)
+    return pairs
+
+
+def test_a_setting_shards_only_new_tables_and_each_shard_has_one_lane(raw, db):
     shards = "SELECT id, get_shard_id_for_distribution_column('kv.keys{}', id) FROM kv.keys{}"
     pairs = [part for number in range(100) for part in (b"\0%d" % number, 1)]
     assert raw("CONFIG", "SET", "key-shards", 3) == "+OK"
@@ -325,8 +341,10 @@ def test_a_setting_gives_new_tables_their_shards_and_leaves_existing_ones(raw, d
     finally:
         raw("CONFIG", "SET", "key-shards", SHARDS)
     assert len({shard for _, shard in db.execute(shards.format(0, 0))}) == 1
-    rows = db.execute(shards.format(6, 6))
-    assert len({(shard_of(row_id[8:], 3), shard) for row_id, shard in rows}) == 3
+    assert len(lanes_and_shards(db, db.execute(shards.format(6, 6)))) == 3
+    halve(db, "kv.keys6")
+    assert len(lanes_and_shards(db, db.execute(shards.format(6, 6)))) == 4
+    assert raw("EXISTS", *pairs[::2]) == ":100"
     db.execute("DROP TABLE kv.keys6, kv.items6")
 
 

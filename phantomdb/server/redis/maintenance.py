@@ -48,7 +48,7 @@ class Maintenance:
         self._watch_clock()
         await self.settings.read()
         self._apply()
-        await self._store.tables.count_shards()
+        await self._store.tables.read_shards()
 
     async def refresh(self) -> None:
         """Read the settings again."""

@@ -9,6 +9,7 @@ The core's shortcut shares `keys`. It must get no index or foreign key, or upser
 go straight to their shard's leader.
 """
 
+from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from enum import IntEnum
 from functools import cache
@@ -48,9 +49,9 @@ _EXISTING = """
 SELECT relname::text FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
  WHERE nspname = 'kv' AND relkind = 'r'"""
 _WANTED_SHARDS = "SELECT value FROM kv.settings WHERE name = 'key-shards'"
-_SHARD_COUNTS = """
-SELECT table_name::text, shard_count::text FROM citus_tables
- WHERE table_name::text LIKE 'kv.keys%'"""
+_SHARD_STARTS = """
+SELECT logicalrelid::text, shardminvalue FROM pg_dist_shard
+ WHERE logicalrelid::text LIKE 'kv.keys%' AND shardminvalue IS NOT NULL"""
 _ROLES = "SELECT rolname::text FROM pg_roles WHERE rolname IN ($1, $2)"
 _USES_KEYS = f"SELECT pg_has_role($1::name, '{KEYS_ROLE}', 'USAGE')::text"
 _OPEN_TABLES = """
@@ -99,8 +100,8 @@ class Tables:
         self._pool = pool
         self._known: set[str] = set()
         self._creating = trio.Lock()
-        #: By table, as of the last look.
-        self._shards: dict[str, int] = {}
+        #: The least hash of each shard but the first, by table, as of the last look.
+        self._bounds: dict[str, list[int]] = {}
 
     def forget(self) -> None:
         """Look again at the next use, because a table may have been dropped."""
@@ -130,22 +131,24 @@ class Tables:
             [[shards]] = text_rows(await self._pool.query(_WANTED_SHARDS)) or [[""]]
             count = int(shards) if shards.isdecimal() else SHARDS
             await self._create(f"keys{number}", _definitions(number, count))
-            await self.count_shards()
+            await self.read_shards()
 
     async def is_open_to(self, number: int, role: str) -> bool:
         """Whether a role may read and write a database, and all roles see the same rows of it."""
         checks = [(_OPEN_TABLES, (f"kv.{it}{number}", role)) for it in ("keys", "items")]
         return all(result.rows for result in await self._pool.run(checks))
 
-    async def count_shards(self) -> None:
-        """Read the numbers of shards again, which `alter_distributed_table` may have changed."""
-        found = text_rows(await self._pool.query(_SHARD_COUNTS))
-        self._shards = {name.removeprefix("kv."): int(count) for name, count in found}
+    async def read_shards(self) -> None:
+        """Read the bounds of the shards again, which a split or a new count may have changed."""
+        starts: dict[str, list[int]] = {}
+        for table, least in text_rows(await self._pool.query(_SHARD_STARTS)):
+            starts.setdefault(table, []).append(int(least))
+        self._bounds = {table: sorted(own)[1:] for table, own in starts.items()}
 
     def shard_of(self, number: int, key: bytes) -> int:
-        """Return the shard of a key's rows. Only speed depends on this."""
-        shards = self._shards.get(f"keys{number}", 1)
-        return shard_of(key, shards) if shards > 1 else 0
+        """Return the position of the shard of a key's rows. Only speed depends on this."""
+        bounds = self._bounds.get(f"kv.keys{number}")
+        return bisect_right(bounds, _hash_of(key)) if bounds else 0
 
     async def _check_creator(self, number: int, role: str) -> None:
         if role == SUPERUSER or text_rows(await self._pool.query(_USES_KEYS, role)) == [["true"]]:
@@ -199,10 +202,10 @@ def _definitions(number: int, shards: int) -> list[str]:
     ]
 
 
-def shard_of(key: bytes, shards: int) -> int:
-    """Return the shard of a key's rows, by the core's rule."""
+def _hash_of(key: bytes) -> int:
+    """Return the hash by which the core places a key's rows, as `pg_dist_shard` shows hashes."""
     encoded = b"\x01%b\x00\x00" % kv_id(key).replace(b"\x00", b"\x00\xff")
-    return int.from_bytes(kv_id(encoded)[:4]) * shards >> 32
+    return int.from_bytes(kv_id(encoded)[:4]) - (1 << 31)
 
 
 def in_chunks(rows: Sequence[_T]) -> Iterator[Sequence[_T]]:
