@@ -130,6 +130,17 @@ def test_the_keys_that_a_batch_builds_around_ids_are_locked_together(cache_node,
     assert count <= 4
 
 
+@pytest.mark.parametrize("name", ["ARGV[1]", "redis.call('rpop', 'l')"])
+def test_the_members_that_a_batch_names_are_read_together(cache_node, raw, name):
+    script = f"""local id = {name}
+        return {{redis.call('zadd', 'z', 1, id), redis.call('hdel', 'h', id)}}"""
+    pairs, ids = [it // 2 for it in range(600)], [*range(290, 310), 290, 309]
+    raw.pipeline([["ZADD", "z", *pairs], ["HSET", "h", *pairs], ["LPUSH", "l", *ids]])
+    replies, count = exchanges(cache_node, raw, [["EVAL", script, 3, *"zhl", it] for it in ids])
+    assert replies == [[":0", ":1"]] * 10 + [[":1", ":0"]] * 10 + [[":0", ":0"]] * 2
+    assert count <= 4
+
+
 def test_scripts_and_commands_of_a_transaction_see_each_other_in_a_large_collection(raw):
     raw("ZADD", "z", *(part for it in range(600) for part in (it, it)))
     script = ["EVAL", "redis.call('zpopmin', 'z') return redis.call('zrank', 'z', 599)", 0]

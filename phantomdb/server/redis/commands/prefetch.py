@@ -26,5 +26,15 @@ def expected_fields(name: str, words: Args, entry: Entry, earlier: int) -> list[
         return [field_at(entry, entry.count - 1 - earlier)]
     if entry.kind is Kind.STREAM:
         return [HEADER]
+    return fields_named(entry, member_names(name, words))
+
+
+def member_names(name: str, words: Args) -> Args:
+    """Return the first of a command's words that name a field or member. May be wrong."""
+    return words[_NAMES[name]][:POINTS_MAX] if name in _NAMES else []
+
+
+def fields_named(entry: Entry, names: Args) -> list[bytes]:
+    """Return the fields under which a hash, a set or a sorted set stores some names."""
     prefix = BY_NAME if entry.kind is Kind.ZSET else b""
-    return [prefix + field_of(it) for it in words[_NAMES.get(name, slice(0))][:POINTS_MAX]]
+    return [prefix + field_of(it) for it in names]

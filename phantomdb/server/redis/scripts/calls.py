@@ -116,8 +116,12 @@ class ScriptRun:
             self.has_delegated = True
             changes = run_blocking(self._databases.give_back())
             return cast("Reply", self._databases.ask(Delegate(self._db.number, words, changes)))
-        if len(keys) == 1 and keys[0] not in self._db.entries:
-            self._ahead.load(self._db, keys[0])
+        if len(keys) == 1:
+            entry = self._db.entries.get(keys[0])
+            if entry is None:
+                self._ahead.load(self._db, keys[0])
+            elif entry.generation is not None:
+                self._ahead.load_members(self._db, keys[0], command.name, words)
         reply = run_blocking(execute(self._db, command, words, keys))
         if command.name in ID_SOURCES:
             self._ahead.note_id(command.name, words, reply)

@@ -7,6 +7,9 @@ A wrong prediction locks a key in vain, and changes no result. There are two kin
 - A script builds keys around an *ID*: one of its declared keys, a counter that it has incremented,
   or an element that it has popped. Job queues do all three. The later calls of that script in the
   batch will do the same with their own IDs, and with the endings that earlier calls have appended.
+
+The members of large collections are predicted too. If a script names one by an argument or by an
+ID, the members that the batch's later calls will name are read in the same statement.
 """
 
 from collections.abc import Sequence
@@ -15,6 +18,7 @@ from typing import NamedTuple
 
 from phantomdb.core.pacing import run_blocking
 from phantomdb.server.redis.commands.lists import Elements
+from phantomdb.server.redis.commands.prefetch import fields_named, member_names
 from phantomdb.server.redis.commands.table import Args
 from phantomdb.server.redis.limits import KEY_BYTES_MAX
 from phantomdb.server.redis.replies import Members, Reply
@@ -31,8 +35,10 @@ _LENGTH_MIN = 16
 _WINDOW_MAX = 512
 #: A script that appends more endings to one ID computes them, so they cannot be predicted.
 _ENDINGS_MAX = 6
-#: The declared keys that are tried as IDs.
+#: The declared keys that are tried as IDs, and the arguments that are tried as members.
 _DECLARED_MAX = 32
+#: The script that predicts is charged for all that is read, so large values are left alone.
+_HASH_BYTES_MAX = 4 << 20
 
 
 class _Drawn(NamedTuple):
@@ -94,6 +100,30 @@ class ReadAhead:
         ]
         self._databases.borrow(db.number, wanted)
 
+    def load_members(self, db: Keyspace, key: bytes, command: str, words: Args) -> None:
+        """Read a command's members of a large collection, with those of the later scripts."""
+        if not self._following or not (names := member_names(command, words)):
+            return
+        entry = db[key]
+        if entry.kind not in (Kind.SET, Kind.ZSET) and entry.items_bytes > _HASH_BYTES_MAX:
+            return
+        items, own = db.items(key, entry.kind), fields_named(entry, names)
+        if not items.unread(own):
+            return
+
+        script, drawn = self._script, self._drawn
+        later = [it.arguments for it in self._later() if key in it.keys or key not in script.keys]
+        places = [at for at, it in enumerate(script.arguments[:_DECLARED_MAX]) if it in names]
+        likely = [it[at] for at in places[: len(names)] for it in later if at < len(it)]
+        if drawn and drawn.id in names:
+            likely += _next_ids(db, drawn, len(later))
+        if likely := [it for it in dict.fromkeys(likely) if len(it) <= KEY_BYTES_MAX]:
+            run_blocking(items.get_many([*dict.fromkeys(own + fields_named(entry, likely))]))
+
+    def _later(self) -> list[Script]:
+        """Return the batch's later calls of the same script."""
+        return [it for it in self._following if it.name == self._script.name]
+
     def _next_listed(self, key: bytes) -> Args:
         if self._positions is None:
             self._positions = dict(zip(self._listed, range(len(self._listed)), strict=True))
@@ -104,7 +134,7 @@ class ReadAhead:
 
     def _around_ids(self, db: Keyspace, key: bytes) -> Args:
         script, drawn = self._script, self._drawn
-        later = [it for it in self._following if it.name == script.name]
+        later = self._later()
         stems = [it for it in script.keys[:_DECLARED_MAX] if key.startswith(it)]
         if drawn and drawn.id in key:
             start, _, ending = key.rpartition(drawn.id)

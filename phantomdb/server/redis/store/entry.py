@@ -174,13 +174,16 @@ class Items:
         """Return the values of fields."""
         known = self._known
         if self.rows is not None:
-            missing = [it for it in fields if it not in known and it not in self._sought]
-            async for some in Slices(missing, self._page_size()):
+            async for some in Slices(self.unread(fields), self._page_size()):
                 found = await self.rows.get(some)
                 self._charge_read(sum(map(len, chain.from_iterable(found))), len(found))
                 known.update(found)
                 self._sought.update(some)
         return [known.get(field) for field in fields]
+
+    def unread(self, fields: Sequence[bytes]) -> list[bytes]:
+        """Return those fields of a large collection whose values would take a statement."""
+        return [it for it in fields if it not in self._known and it not in self._sought]
 
     def put(self, field: bytes, value: bytes) -> bool:
         """Set a field, which must have been read or be new. Return whether it is new."""
