@@ -4,10 +4,9 @@ The list must agree with queries of `_ignored`, so the core judges the values he
 them against a mapping of one field that lacks the option.
 """
 
-import json
 import re
 from collections import defaultdict
-from collections.abc import Container, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import lru_cache
 
@@ -15,11 +14,10 @@ from phantomdb.core.pacing import Pacer
 from phantomdb.core.search import Mapping
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError
-from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Definition
+from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Definition, is_object
 
-#: Keeps the spelling of fractions, by which the core reads dates.
-_DECODER = json.JSONDecoder(parse_float=values.raw)
-_DIGITS = re.compile(rb"[0-9]+")
+#: Digits, or an escape of JSON, whose digits must stay.
+_DIGITS = re.compile(rb"(\\u....)|[0-9]+")
 
 
 async def ignored_fields(definition: Definition, source: str, pacer: Pacer) -> list[str]:
@@ -29,7 +27,7 @@ async def ignored_fields(definition: Definition, source: str, pacer: Pacer) -> l
     names = set()
     by_path = defaultdict[str, list[object]](list)
     with suppress(ValueError, RecursionError, SearchError):  # Only SQL can store such a document.
-        for path, value in _values(_DECODER.decode(source), "", lenient):
+        for path, value in _values(values.raw(source), "", definition):
             if path in lenient:
                 by_path[path].append(value)
             await pacer.pause()
@@ -39,23 +37,30 @@ async def ignored_fields(definition: Definition, source: str, pacer: Pacer) -> l
             text = values.dumps({"value": [None, *given]})
             for field, stored in lenient[path]:
                 # The option also wraps coordinates that are out of range, so only the form counts.
-                checked = _DIGITS.sub(b"0", text) if field.type == "geo_point" else text
+                checked = _zeroed(text) if field.type == "geo_point" else text
                 if any(_strict_mapping(stored).check([checked])):
                     names.add(field.name)
                 await pacer.pause()
     return sorted(names)
 
 
-def _values(value: object, path: str, whole: Container[str]) -> Iterator[tuple[str, object]]:
-    """Yield the values of a document by path. An array or object at a `whole` path is one."""
-    if isinstance(value, dict) and path not in whole:
-        for name, inner in value.items():
-            yield from _values(inner, f"{path}.{name}" if path else name, whole)
-    elif isinstance(value, list) and path not in whole:
-        for inner in value:
-            yield from _values(inner, path, whole)
-    else:
-        yield path, value
+def _values(raw: object, path: str, definition: Definition) -> Iterator[tuple[str, object]]:
+    """Yield the parts of a document by path, unparsed. Only mapped objects are opened."""
+    yield path, raw
+    mapped = definition.properties.get(path)
+    if path and not (mapped and is_object(mapped[1]) and mapped[1].get("enabled", True)):
+        return
+    match (text := values.raw_text(raw)) and values.split(text):
+        case dict() as members:
+            for name in filter(None, members):
+                yield from _values(members[name], f"{path}.{name}" if path else name, definition)
+        case list() as elements if path:
+            for element in elements:
+                yield from _values(element, path, definition)
+
+
+def _zeroed(text: bytes) -> bytes:
+    return _DIGITS.sub(lambda it: it[1] or b"0", text)
 
 
 @lru_cache(maxsize=FIELDS_MAX)
