@@ -13,7 +13,9 @@ def test_a_star_in_filter_path_spans_one_level(server):
         ("*.n", {"n": 1}),
         ("*.*.s*", {"in": [{"sin": 3}]}),
         ("**.n", {"n": 1, "in": [{"n": 2}]}),
-        ("_source.**.n", {"n": 1, "in": [{"n": 2}]}),
+        ("_source.**.n", {"in": [{"n": 2}]}),
+        ("**.**.n", {"in": [{"n": 2}]}),
+        ("_source,-_source.in.*n", {"n": 1}),
         ("_source,-*.n", {"in": [{"n": 2, "sin": 3}]}),
         ("_source.**,-**.n", {"in": [{"sin": 3}]}),
     ):
@@ -104,3 +106,15 @@ def test_a_document_lists_the_fields_that_left_out_a_malformed_value(server):
         documents = ok(server, "POST", f"{path}/_mget?{options}", {"ids": [*"0123"]})["docs"]
         assert listed(documents) == (nothing if options else expected), options
     assert ok(server, "GET", f"{path}/_doc/3")["_ignored"] == ["part.n"]
+
+
+def test_a_boost_of_no_index_and_a_slop_of_no_phrase_are_refused(server):
+    ok(server, "PUT", f"/{(name := new_name())}")
+    sloppy = {"multi_match": {"query": "a b", "type": "bool_prefix", "slop": 1}}
+    for options, body, status in (
+        ("", {"indices_boost": [{"misspelt": 2}]}, 404),
+        ("", {"indices_boost": [{"misspelt*": 2}, {name: 2}]}, 200),
+        ("ignore_unavailable=true", {"indices_boost": [{"misspelt": 2}]}, 200),
+        ("", {"query": sloppy}, 400),
+    ):
+        assert send(server.search, "POST", f"/{name}/_search?{options}", body)[0] == status, body

@@ -207,6 +207,8 @@ class Compiler(Leaves):
             "type",
             (*words.KINDS, "phrase_prefix", "bool_prefix", "cross_fields"),
         )
+        if kind == "bool_prefix" and values.integer(options.get("slop", 0), "slop"):
+            raise illegal("[slop] not allowed for type [bool_prefix]")
         boosts, is_all = self.boosts(options.get("fields"))
         options = {"lenient": is_all} | options
         self.count(len(boosts))

@@ -72,7 +72,7 @@ class SourceFilter:
 
 
 class ReplyFilter(SourceFilter):
-    """The parameter `filter_path`, in which only `**` spans several levels."""
+    """The parameter `filter_path`, in which `*` spans one level, and `**` one or more."""
 
     @classmethod
     def of(cls, parameter: str) -> Self:
@@ -87,15 +87,6 @@ class ReplyFilter(SourceFilter):
         return _Levels(self.includes), _Levels(self.excludes)
 
 
-def _steps_of(pattern: str) -> list[str]:
-    """Split a pattern at its dots. A run of `**` becomes one, or its cost would be quadratic."""
-    steps: list[str] = []
-    for step in _DOT.split(pattern):
-        if step != "**" or steps[-1:] != ["**"]:
-            steps.append(step.replace("\\.", "."))
-    return steps
-
-
 class _Levels:
     """Patterns with a step for each level. A name with dots is one level."""
 
@@ -103,7 +94,7 @@ class _Levels:
 
     def __init__(self, patterns: tuple[str, ...]) -> None:
         self.is_empty = not patterns
-        self._steps = [_steps_of(it) for it in patterns]
+        self._steps = [[step.replace("\\.", ".") for step in _DOT.split(it)] for it in patterns]
         # The elements of an array repeat their paths.
         self._positions = lru_cache(_PATHS_MAX)(self._find_positions)
 
@@ -115,18 +106,22 @@ class _Levels:
         """Whether a pattern could match a member of the object at a path."""
         return bool(self._positions(path))
 
+    def drops_empty(self, path: str) -> bool:
+        """Whether these exclusions also remove the object or array at a path if it is empty."""
+        return bool(path) and self.may_cover_below(path)
+
     def _find_positions(self, path: str) -> set[tuple[int, int]]:
         """Return the patterns whose first steps match a path, each with the count of those."""
         parent, has_parent, name = path.rpartition(self.separator)
         starts = ((number, 0) for number in range(len(self._steps)))
         found = set()
-        for number, start in self._positions(parent) if has_parent else starts:
-            for at, step in enumerate(self._steps[number][start:], start):
-                if values.is_match(step, name):
-                    found.add((number, at + 1))
-                if step != "**":
-                    break
-                found.add((number, at))
+        for number, at in self._positions(parent) if has_parent else starts:
+            steps = self._steps[number]
+            if at < len(steps) and values.is_match(steps[at], name):
+                found.add((number, at + 1))
+                # Of a run of `**`, only the last needs to take further levels.
+                if steps[at] == "**" and steps[at + 1 : at + 2] != ["**"]:
+                    found.add((number, at))
         return found
 
 
@@ -154,6 +149,10 @@ class _Patterns:
         """Whether a pattern could cover a member of the object at a path."""
         below = f"{path}."
         return below.startswith(self._heads) or any(it.startswith(below) for it in self._parents)
+
+    def drops_empty(self, _path: str) -> bool:
+        """Return false: `_source` keeps an object whose members are all excluded."""
+        return False
 
 
 _Matcher = _Patterns | _Levels
@@ -190,7 +189,7 @@ class _Selection:
             return await self._text(text, path, is_included=is_included)
         else:
             return value if is_included else _NOTHING
-        return kept if kept or is_included else _NOTHING
+        return kept if kept or (is_included and not self._excludes.drops_empty(path)) else _NOTHING
 
     async def _member(self, value: object, path: str, is_included: bool) -> object:  # noqa: FBT001
         if self._excludes.covers(path):

@@ -149,6 +149,8 @@ async def run_call(
         values.choice(call.parameters["search_type"], "search_type", ["query_then_fetch"])
 
     async def find() -> list[Index]:
+        if boosted := ",".join(pattern for pattern, _ in search.index_boosts):
+            await call.indexes(boosted, is_search=True)  # Raises a 404 for a misspelt name.
         indexes = await call.indexes(is_search=True)
         if "*" not in call.index and call.index not in ("", "_all"):
             return indexes
