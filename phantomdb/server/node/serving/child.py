@@ -88,6 +88,20 @@ def serve(events: system.Frames, queries: system.Frames, control: system.Frames)
         system.start_timer(0, timer.tick)
 
 
+class Features:
+    """The features that all members have. Only a missing one is asked for again, which blocks."""
+
+    def __init__(self, ask: Callable[[int], bool]) -> None:
+        self._ask = ask
+        self._known: set[int] = set()
+
+    def has(self, feature: int) -> bool:
+        """Whether all members have a feature. No older node can join after that."""
+        if feature not in self._known and self._ask(feature):
+            self._known.add(feature)
+        return feature in self._known
+
+
 class Child:
     """The services of one serving process."""
 
@@ -111,7 +125,8 @@ class Child:
         node.resp.has_shortcut = setup.has_shortcut
         #: The linked nodes whose releases have search, and the cache.
         self._searching = self._caching = frozenset[int]()
-        self._ask_node, self._is_upgraded, self._asked_at = ask_node, False, -math.inf
+        self._has_feature = Features(partial(ask_node, "has_feature")).has
+        self._is_upgraded, self._asked_at = False, -math.inf
         self._metrics = SearchMetrics()
         self._peers = Peers(node, lambda: self._searching, world.random)
         replicas = Replicas(node, layout.lag_ms, self._metrics, setup.search_address)
@@ -131,9 +146,13 @@ class Child:
         from phantomdb.server.search.node import NodeSearch  # noqa: PLC0415 - only with its listener
         from phantomdb.server.search.rest.service import SearchService  # noqa: PLC0415 - the same
 
-        has_feature = partial(self._ask_node, "has_feature")
         service = SearchService(
-            self._node, self._topology, self._peers, self._metrics, self._world.random, has_feature
+            self._node,
+            self._topology,
+            self._peers,
+            self._metrics,
+            self._world.random,
+            self._has_feature,
         )
         return NodeSearch(self._node, service, self._metrics, self._nursery)
 
@@ -148,14 +167,14 @@ class Child:
             address=(setup.resp_host, setup.resp_port),
             is_restart=self._node.incarnation > 1 or setup.generation > 1,
             is_upgraded=self._has_streams,
-            has_level=partial(self._ask_node, "has_feature", messages.LEVEL_1),
+            has_level=partial(self._has_feature, messages.LEVEL_1),
             read_changes=partial(self._calls.call, "changes"),
         )
 
     def _has_streams(self) -> bool:
-        """Whether all members have the feature `STREAMS`. No older node can join after that."""
+        """Whether all members have `STREAMS`. Most commands ask, so a no is kept for a while."""
         if not self._is_upgraded and trio.current_time() >= self._asked_at + REPORT_S:
-            self._is_upgraded = self._ask_node("has_feature", STREAMS)
+            self._is_upgraded = self._has_feature(STREAMS)
             self._asked_at = trio.current_time()
         return self._is_upgraded
 
