@@ -189,6 +189,15 @@ def test_a_repeated_write_of_a_small_key_is_one_statement(cache_node, raw):
         assert min(counts) == 1
 
 
+def test_a_few_keys_are_locked_by_one_statement_and_written_by_another(cache_node, raw):
+    counts = []
+    for _ in range(5):
+        before = metric(cache_node, "phantomdb_statements_total")
+        raw.pipeline([["MULTI"], *(["RPUSH", key, 1] for key in range(15)), ["EXEC"]])
+        counts.append(metric(cache_node, "phantomdb_statements_total") - before)
+    assert min(counts) == 2
+
+
 def test_such_a_write_sees_what_has_happened_to_the_key_meanwhile(raw, db):
     assert [raw("APPEND", "s", "a"), raw("SET", "s", "bb"), raw("APPEND", "s", "c")][2] == ":3"
     assert [raw("GETDEL", "s"), raw("SET", "s", "bb"), raw("APPEND", "s", "c")][2] == ":3"

@@ -211,10 +211,12 @@ def _hash_of(key: bytes) -> int:
 def in_chunks(rows: Sequence[_T]) -> Iterator[Sequence[_T]]:
     """Split rows for multi-row statements. Few sizes occur, so few texts are prepared."""
     start = 0
-    for size in (128, 64, 32, 16, 8, 4, 2, 1):
+    for size in (128, 64, 32, 16):
         while len(rows) - start >= size:
             yield rows[start : start + size]
             start += size
+    if start < len(rows):
+        yield rows[start:]
 
 
 def in_bounded_chunks(rows: Sequence[_T], size_of: Callable[[_T], int]) -> Iterator[Sequence[_T]]:
