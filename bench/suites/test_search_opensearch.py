@@ -2,7 +2,7 @@
 
 `PHANTOMDB_BENCH_DOCUMENTS` is the size, 100,000 by default. `PHANTOMDB_BENCH_S` is how long a cell
 takes, 5 s by default. Before it, OpenSearch runs until its JIT compiler no longer raises the rate.
-A target is printed; that of aggregations is a known miss.
+The loads are drawn products and real flights. Targets are printed; those of rates are known misses.
 """
 
 import os
@@ -10,11 +10,12 @@ import statistics
 import time
 
 import pytest
+from kit import search_flights
 from kit.cells import SECONDS
 from kit.cluster import running_cluster
 from kit.cpu import settle, used_s
 from kit.opensearch import opensearch
-from kit.search import MAPPINGS, corpus, send
+from kit.search import MAPPINGS, corpus, ok, send
 from kit.searching import AGGREGATIONS, QUERIES, aggregating, bulk_bodies, hammer
 from kit.targets import known_miss, verdict
 
@@ -26,9 +27,9 @@ SLICE_S, STEADY_SLICES, SLICES_MAX, GAIN = 2, 3, 20, 0.03
 NAMES = ("PhantomDB", "OpenSearch")
 
 
-def fill(server, index, bodies):
+def fill(server, index, bodies, mappings=MAPPINGS):
     """Return the seconds until all documents are searchable, and the server's processor time."""
-    body = {"settings": {"number_of_replicas": 0}, "mappings": MAPPINGS}
+    body = {"settings": {"number_of_replicas": 0}, "mappings": mappings}
     assert send(server.search, "PUT", f"/{index}", body)[0] == 200
     began, before_s = time.perf_counter(), used_s([server.pid])
     for text in bodies:
@@ -54,23 +55,23 @@ def servers(tmp_path_factory, bodies):
         yield cluster.nodes[0], peer
 
 
-def warm_up(server, body, clients):
+def warm_up(server, index, body, clients):
     best, steady = 0, 0
     for _ in range(SLICES_MAX):
-        rate = hammer([server], "products", body, seconds=SLICE_S, clients=clients).rate
+        rate = hammer([server], index, body, seconds=SLICE_S, clients=clients).rate
         best, steady = max(best, rate), 0 if rate > best * (1 + GAIN) else steady + 1
         if steady == STEADY_SLICES:
             return
 
 
-def ratio(servers, name, body, clients):
+def ratio(servers, name, body, clients, index="products"):
     runs = []
     for who, server in zip(NAMES, servers, strict=True):
         if who == "OpenSearch":
-            warm_up(server, body, clients)
+            warm_up(server, index, body, clients)
         else:
-            hammer([server], "products", body, seconds=0.5, clients=clients)
-        runs.append(hammer([server], "products", body, seconds=SECONDS, clients=clients))
+            hammer([server], index, body, seconds=0.5, clients=clients)
+        runs.append(hammer([server], index, body, seconds=SECONDS, clients=clients))
         print(f"{name:15} {who:11}{runs[-1]}")
     return runs[0].rate / runs[1].rate
 
@@ -92,7 +93,29 @@ def test_filtered_aggregations(benchmark, servers):
 def test_query_rate(benchmark, servers, kind):
     rate = benchmark.pedantic(ratio, (servers, kind, QUERIES[kind], 16), rounds=1, iterations=1)
     benchmark.extra_info["rate"] = rate
-    print(verdict("search_opensearch", f"{kind} queries", rate))
+    print(judged := verdict("search_opensearch", f"{kind} queries", rate))
+    known_miss([judged])
+
+
+def test_flights(servers):
+    bodies = bulk_bodies(search_flights.documents(DOCUMENTS))
+    for server in servers:
+        fill(server, "flights", bodies, search_flights.MAPPINGS)
+    settle([it.pid for it in servers])
+
+    def checked_ratio(name, body, clients):
+        path = "/flights/_search?track_total_hits=true"
+        ours, theirs = (ok(it, "POST", path, body)["hits"]["total"]["value"] for it in servers)
+        assert ours == theirs > 0
+        return ratio(servers, name, body, clients, "flights")
+
+    rates = {f"{it[0]} queries": checked_ratio(*it, 16) for it in search_flights.QUERIES.items()}
+    rates["aggregations, median"] = statistics.median(
+        checked_ratio(*it, 1) for it in search_flights.AGGREGATIONS.items()
+    )
+    judged = [verdict("search_opensearch", f"flights: {name}", it) for name, it in rates.items()]
+    print(*judged, sep="\n")
+    known_miss(judged)
 
 
 def test_bulk_until_searchable(servers, bodies):

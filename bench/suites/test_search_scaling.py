@@ -1,8 +1,7 @@
-"""How the times and the memory of search grow with ten times the documents.
+"""How search scales with ten times the documents, and with nodes at both sizes.
 
 `PHANTOMDB_BENCH_DOCUMENTS` is the smaller size, 100,000 by default. `PHANTOMDB_BENCH_S` is how long
-a cell takes. A target is printed, and never asserted. test_distributed_performance.py measures how
-search scales with nodes.
+a cell takes. A target is printed, and never asserted. Those for nodes are known misses.
 """
 
 import os
@@ -14,12 +13,14 @@ import pytest
 from kit.cells import SECONDS
 from kit.search import corpus
 from kit.searching import hammer
-from kit.targets import verdict
-from kit.validation.search import MIXED, fill, nodes_of
+from kit.targets import known_miss, verdict
+from kit.validation.search import MIXED, aggregation_overhead, doubling, fill, nodes_of
+from kit.validation.sizes import Sizes
 
 pytestmark = pytest.mark.timeout(1_800)
 
 DOCUMENTS = int(os.environ.get("PHANTOMDB_BENCH_DOCUMENTS", "100000"))
+at_both_sizes = pytest.mark.parametrize("size", [DOCUMENTS, 10 * DOCUMENTS])
 
 
 def test_growth(tmp_path):
@@ -38,3 +39,21 @@ def test_growth(tmp_path):
         )
     for name, small, large in zip(("load", "search", "memory"), *figures, strict=True):
         print(verdict("search_scaling", f"{name} with ten times the data", large / small))
+
+
+@at_both_sizes
+@pytest.mark.parametrize(("count", "name"), [(1, "two nodes to one"), (2, "four nodes to two")])
+def test_twice_the_nodes_beside_separate_clusters(tmp_path, size, count, name):
+    joined, separate = doubling(tmp_path, Sizes(documents=size), count)
+    print(f"\n{size:,} documents: two separate clusters gain {separate:.2f}x")
+    print(judged := verdict("search_scaling", f"searches, {name}", joined))
+    known_miss([judged])
+
+
+@at_both_sizes
+def test_an_aggregation_on_three_nodes(tmp_path, size):
+    figures = aggregation_overhead(tmp_path, Sizes(documents=size))
+    print(f"\n{size:,} documents: {figures['one_node_ms']:.1f} ms on one node")
+    name = "aggregation on three nodes, % longer"
+    print(judged := verdict("search_scaling", name, figures["overhead_percent"]))
+    known_miss([judged])

@@ -7,6 +7,7 @@ import math
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from itertools import starmap
 from pathlib import Path
 from statistics import median
@@ -76,19 +77,41 @@ def in_turns(
         return [list(starmap(take, filled)) for _ in range(sizes.cells)]
 
 
-def scalability(directory: Path, sizes: Sizes) -> Figures:
+def capacity(sizes: Sizes, nodes: Sequence[NodeProcess], index: str) -> float:
     """The nodes share this machine's cores, so capacity is searches by the busiest node's time."""
+    run = hammer(nodes, index, MIXED, seconds=sizes.seconds, clients=8)
+    return len(run.latencies_s) / max(run.used_s)
 
-    def capacity(nodes: Sequence[NodeProcess], index: str) -> float:
-        run = hammer(nodes, index, MIXED, seconds=sizes.seconds, clients=8)
-        return len(run.latencies_s) / max(run.used_s)
 
-    rows = in_turns(directory, sizes, (1, 2, 4), 4, capacity)
+def scalability(directory: Path, sizes: Sizes) -> Figures:
+    """The gain in capacity from twice the nodes."""
+    rows = in_turns(directory, sizes, (1, 2, 4), 4, partial(capacity, sizes))
     return {
         "one_node_per_cpu_s": median(one for one, _, _ in rows),
         "two_nodes_to_one": median(two / one for one, two, _ in rows),
         "four_nodes_to_two": median(four / two for _, two, four in rows),
     }
+
+
+def doubling(directory: Path, sizes: Sizes, count: int) -> tuple[float, float]:
+    """Return the gain in capacity from twice `count` nodes: as one cluster, and as two.
+
+    Separate clusters each have all documents and exchange nothing. Their gain therefore shows how
+    much of a miss is due to shared cores, and to fewer clients for each node.
+    """
+    documents = corpus(sizes.documents)
+    with ExitStack() as stack:
+        first, second, joined = clusters = [
+            stack.enter_context(nodes_of(directory / name, size))
+            for name, size in (("first", count), ("second", count), ("joined", 2 * count))
+        ]
+        [index] = {fill(nodes, documents) for nodes in clusters}
+        settle(node.pid for nodes in clusters for node in nodes)
+        rows = [
+            [capacity(sizes, nodes, index) for nodes in (first, joined, [*first, *second])]
+            for _ in range(sizes.cells)
+        ]
+    return median(it / half for half, it, _ in rows), median(it / half for half, _, it in rows)
 
 
 def aggregation_overhead(directory: Path, sizes: Sizes) -> Figures:
