@@ -25,13 +25,8 @@ EDITS = {
     r"(PRIMARY KEY \(\w+\)) INCLUDE \(\w+\)": r"\1",
     r"generate_series\(1, 1000000\)": "generate_series(0, 1000000, 500) UNION SELECT 1",
     r"(table bigt as .*), 10000\)": r"\1, 100)",
-    # With a second row, notices would show the order of a scan, which an update changes in a heap.
-    r"s1_ins_b (s1_b_rc s2_b_rc\s+s1_upd_a_data s1_c)": r"\1",
     # On a busy machine, it would also cancel statements that do not wait.
     "statement_timeout = '10ms'": "statement_timeout = '2s'",
-    # A known difference that cannot be pinned: PhantomDB drops an ended session's temporary tables
-    # after it has released its advisory locks, so this step races with the drop.
-    r"s1_exit\s+s2_check_schema": "s1_exit",
 }
 
 pytestmark = [

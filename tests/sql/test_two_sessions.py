@@ -178,3 +178,23 @@ def test_a_commit_empties_only_the_temporary_parent(sessions):
         "INSERT INTO parent VALUES (2)",
         "SELECT * FROM parent",
     )
+
+
+def test_an_ended_sessions_advisory_lock_outlasts_its_temporary_tables(sessions):
+    own, other = sessions
+    own.run("SELECT pg_advisory_lock(1)", "CREATE TEMP TABLE leftover (k int)")
+    for ending, waiting in zip(own.sessions, other.sessions, strict=True):
+        count = "SELECT count(*) FROM pg_class WHERE relname = 'leftover'"
+        waiting.send(query(f"SET lock_timeout = '4s'; SELECT pg_advisory_lock(1); {count}"))
+        ending.query("SELECT pg_terminate_backend(pg_backend_pid())")
+        assert waiting.answer().values()[-1] == ("0",)
+
+
+@pytest.mark.parametrize("sql", ["UPDATE t SET v = 0", "DROP INDEX by_v", "DROP TABLE t"])
+def test_the_locks_of_indexes_are_listed(sessions, sql):
+    own, other = sessions
+    own.run("CREATE TABLE t (k int PRIMARY KEY, v int)", "CREATE INDEX by_v ON t (v)")
+    own.run("INSERT INTO t VALUES (1, 1)", "BEGIN", sql)
+    other.run("""
+        SELECT relname, mode, granted FROM pg_locks JOIN pg_class ON oid = relation
+        WHERE relnamespace = 'public'::regnamespace ORDER BY 1, 2""")

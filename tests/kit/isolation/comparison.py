@@ -17,7 +17,7 @@ UNSUPPORTED, SERIALIZATION_FAILURE = "0A000", "40001"
 TIMEOUTS = {"55P03", "57014"}
 #: The kind of a difference that no list may excuse.
 UNEXPLAINED = "unexplained"
-WATCHER = re.compile(r"\s*SELECT [^;]*FROM (pg_locks|pg_class)\b")
+WATCHER = re.compile(r"\s*SELECT [^;]*FROM pg_class\b")
 #: A spec ends after this many refused permutations.
 REFUSALS_MAX = 30
 #: Serial orders are tried for up to this many sessions.
@@ -72,6 +72,9 @@ class Comparison:
 
     def _compare(self, steps: dict[int, Step], found: Run, oracle: Runner) -> None:
         wanted = oracle.run(steps)
+        if _only_order_of_notices_differs(found, wanted):
+            # Notices show the order of a scan, which SQL leaves to the storage.
+            wanted = oracle.run(steps, in_key_order=True)
         refusals = {
             re.sub(r"\d{3,}", "N", message)
             for at, message in found.errors.items()
@@ -138,11 +141,21 @@ class Comparison:
         return False
 
 
+def _only_order_of_notices_differs(found: Run, wanted: Run) -> bool:
+    return (
+        (found.results, found.tables, found.waits) == (wanted.results, wanted.tables, wanted.waits)
+        and found.notices != wanted.notices
+        and all(sorted(found.notices[at]) == sorted(wanted.notices[at]) for at in found.notices)
+    )
+
+
 def _only_watchers_differ(steps: dict[int, Step], found: Run, wanted: Run) -> bool:
-    """Say whether all that differs is what the catalogs show of a step that waits in PostgreSQL."""
+    """Say whether all that differs is what `pg_class` shows of a step that PostgreSQL delays."""
     differing = [steps[at].sql for at in steps if found.results[at] != wanted.results[at]]
     return (
-        bool(wanted.waits) and found.tables == wanted.tables and all(map(WATCHER.match, differing))
+        bool(wanted.waits.keys() - found.waits.keys())
+        and found.tables == wanted.tables
+        and all(map(WATCHER.match, differing))
     )
 
 

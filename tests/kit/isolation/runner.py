@@ -28,6 +28,16 @@ TABLES = """
     SELECT oid::regclass::text FROM pg_class
     WHERE relkind = 'r' AND relpersistence <> 't' AND relnamespace = 'public'::regnamespace
         AND relname !~ '_(pid|temp_schema)$'"""
+#: Sorts PostgreSQL's unlocked tables by their primary keys, as PhantomDB's always are.
+CLUSTER = """
+    DO $$ DECLARE command text; BEGIN
+        FOR command IN
+            SELECT format('CLUSTER %s USING %I', indrelid::regclass, relname)
+            FROM pg_index JOIN pg_class ON oid = indexrelid
+            WHERE indisprimary AND relkind = 'i' AND relnamespace = 'public'::regnamespace
+                AND NOT EXISTS (SELECT FROM pg_locks WHERE relation = indrelid)
+        LOOP EXECUTE command; END LOOP;
+    END $$"""
 
 
 class Result(NamedTuple):
@@ -81,8 +91,8 @@ class Runner:
         self._sessions = {name: connect(name) for name in spec.sessions}
         self._pids = {name: str(int.from_bytes(db.key[:4])) for name, db in self._sessions.items()}
 
-    def run(self, steps: dict[int, Step]) -> Run:
-        """Run the setup, these steps and the teardown."""
+    def run(self, steps: dict[int, Step], *, in_key_order: bool = False) -> Run:
+        """Run the setup, these steps and the teardown. `in_key_order` runs `CLUSTER` between."""
         for sql in self._spec.control.setup:
             self._require(self._control, sql)
         for name, script in self._spec.sessions.items():
@@ -90,7 +100,7 @@ class Runner:
                 for sql in script.setup:
                     self._require(self._sessions[name], sql)
 
-        run = self._run_steps(steps)
+        run = self._run_steps(steps, in_key_order=in_key_order)
         for (table,) in self._require(self._control, TABLES):
             run.tables[table] = sorted(
                 self._require(self._control, f"TABLE ONLY {table}"), key=repr
@@ -124,13 +134,15 @@ class Runner:
             raise SetupFailed(answer.sqlstate, answer.error["M"])
         return answer.values()
 
-    def _run_steps(self, steps: dict[int, Step]) -> Run:
+    def _run_steps(self, steps: dict[int, Step], *, in_key_order: bool) -> Run:
         run, left, running = Run(), list(steps), {}
         while left or running:
             busy = {steps[at].session for at in running}
             sent = next((at for at in left if steps[at].session not in busy), None)
             assert sent is not None, f"the sessions {busy} wait for ever"
             left.remove(sent)
+            if in_key_order:
+                self._require(self._control, CLUSTER)
             db = self._sessions[steps[sent].session]
             running = {sent: self._pool.submit(self._query, db, steps[sent].sql), **running}
             self._settle({future: steps[at] for at, future in running.items()})
@@ -166,7 +178,9 @@ class Runner:
             call += " || pg_safe_snapshot_blocking_pids({0})"
         [arrays] = self._require(self._control, f"SELECT {', '.join(map(call.format, pids))}")
         # Like PostgreSQL's own runner, this ignores prepared transactions, whose pid is 0.
-        sessions = (set(re.findall(r"\d+", it)) - {"0"} for it in arrays)
+        # A terminated session releases its locks without a further step.
+        ended = {self._pids[name] for name, db in self._sessions.items() if db in self._terminated}
+        sessions = (set(re.findall(r"\d+", it)) - {"0"} - ended for it in arrays)
         return dict(zip(pids, sessions, strict=True))
 
 

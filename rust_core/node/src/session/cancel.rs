@@ -99,7 +99,10 @@ impl Sessions {
     pub fn next_deadline(&self) -> Option<Nanos> {
         let deadline = self.deadlines.first().map(|(deadline, _)| *deadline);
         let wakes = self.wakes.first().map(|(at, _)| *at);
-        deadline.into_iter().chain(wakes).chain(self.metrics.slow.wakes_at()).min()
+        [deadline, wakes, self.metrics.slow.wakes_at(), self.temporary.wakes_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Starts the idle timeout of a session that waits for its client: the idle-in-transaction timeout
@@ -137,6 +140,7 @@ impl Sessions {
 
     pub(super) fn pass_deadlines(&mut self, services: &mut TxnServices<'_>) {
         self.metrics.slow.pass(services.now);
+        self.temporary.release_locks(services);
         self.wake(services);
         while let Some((deadline, id)) = self.deadlines.first().copied() {
             if deadline > services.now {

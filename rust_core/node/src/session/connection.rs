@@ -122,6 +122,7 @@ impl Sessions {
         self.stop(services, id);
         if let Some(mut session) = self.live.remove(id) {
             session.roll_back(services, &self.catalog);
+            self.temporary.adopt_locks(&mut session, services.now);
             session.leave_locks(services);
             let pending_login = session.pending_login.as_ref().and_then(PendingLogin::waits_until);
             for end in session.idle_until.into_iter().chain(pending_login) {

@@ -6,18 +6,33 @@
 //!   the session is terminated before it can run anything else.
 //! - The control plane drops orphaned temporary schemas
 //!   (`phantomdb/control/cluster/orphaned_schemas.py`).
+//! - As in PostgreSQL, an ended session keeps its advisory locks until then, so the next holder finds no leftovers.
 
 use minicbor::Encoder;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Severity, sqlstate};
+use phantom_base::{Error, Nanos, Severity, sqlstate};
+use phantom_replication::entry::TxnId;
 use phantom_txn::catalog::Catalog;
+use phantom_txn::gateway::Input;
 use phantom_types::{TEMPORARY, is_temporary};
 
 use super::decisions::WRITES;
 use super::directory::Directory;
 use super::signals::pid_of;
 use super::state::Session;
-use super::{SessionId, Sessions};
+use super::{SessionId, Sessions, TxnServices};
+
+/// The limit on the time for which advisory locks outlast their session. The drop may wait for one of their waiters.
+const LINGERING_MAX_NS: Nanos = 5_000_000_000;
+/// The interval at which such locks look for their schema.
+const LOOK_AGAIN_NS: Nanos = 5_000_000;
+
+/// The advisory locks of an ended session whose temporary schema still exists.
+struct LingeringLocks {
+    owner: TxnId,
+    schema: String,
+    until: Nanos,
+}
 
 /// The owner of a temporary schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,13 +65,24 @@ pub struct TemporarySchemas {
     incarnation: u32,
     /// Whether a session has ended that may have left an orphaned temporary schema.
     has_orphans: bool,
+    lingering: Vec<LingeringLocks>,
+    /// The time of the next `release_locks`, while any linger.
+    pub(super) wakes_at: Option<Nanos>,
     directory: Arc<Directory>,
     catalog: Catalog,
 }
 
 impl TemporarySchemas {
     pub(super) fn new(node: u32, directory: Arc<Directory>, catalog: Catalog) -> Self {
-        Self { node, incarnation: 0, has_orphans: false, directory, catalog }
+        Self {
+            node,
+            incarnation: 0,
+            has_orphans: false,
+            lingering: Vec::new(),
+            wakes_at: None,
+            directory,
+            catalog,
+        }
     }
 
     /// Sets the node's incarnation: the count of its starts.
@@ -67,6 +93,36 @@ impl TemporarySchemas {
     /// The schema in which a session makes temporary tables.
     pub(super) fn schema_of(&self, session: SessionId) -> String {
         Owner { node: self.node, incarnation: self.incarnation, session }.schema()
+    }
+
+    /// Takes over the advisory locks of a closing session, if it may have a temporary schema.
+    pub(super) fn adopt_locks(&mut self, session: &mut Session, now: Nanos) {
+        let Some(held) = session.held().filter(|_| session.pg.settings().uses_temporary()) else {
+            return;
+        };
+        session.locks = None;
+        let schema = self.schema_of(session.id);
+        self.lingering.push(LingeringLocks {
+            owner: held.txn,
+            schema,
+            until: now + LINGERING_MAX_NS,
+        });
+        self.wakes_at = Some(now);
+    }
+
+    /// Releases the adopted locks whose schemas are gone, or whose time is over.
+    pub(super) fn release_locks(&mut self, services: &mut TxnServices<'_>) {
+        let now = services.now;
+        if self.wakes_at.is_none_or(|at| at > now) {
+            return;
+        }
+        let catalog = self.catalog.snapshot();
+        for locks in
+            self.lingering.extract_if(.., |it| it.until <= now || !catalog.has_schema(&it.schema))
+        {
+            services.send(Input::End(locks.owner));
+        }
+        self.wakes_at = (!self.lingering.is_empty()).then_some(now + LOOK_AGAIN_NS);
     }
 
     pub(super) fn on_session_closed(&mut self, session: &Session) {

@@ -52,7 +52,7 @@ impl Binder<'_> {
                 self.with_truncate_triggers(*body)
             }
         };
-        // The step of a VACUUM has checked ownership instead.
+        // The step of a VACUUM or a DROP INDEX has checked ownership instead.
         if let (Body::Lock(lock), None) = (&body, self.step_kind()) {
             needs = lock.needs();
         }

@@ -6,13 +6,14 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Severity, sqlstate};
+use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::system::LOCKS;
+use phantom_query::catalog::system::{LOCKS, numbers};
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_sql::statement::internal_requests::AdvisoryKey;
 use phantom_sql::statement::{Fact, Planned};
 use phantom_system::{self as system, LockedBy, ShownLock};
-use phantom_txn::catalog::number_key;
+use phantom_txn::catalog::{name_key, number_key};
 use phantom_txn::leader::work::Shown;
 use phantom_types::{EvalContext, SignalTargets, VolatileState};
 
@@ -88,9 +89,7 @@ impl Sessions {
             .and_then(|internal_requests| internal_requests.shown.as_deref())
             .unwrap_or_default();
         if planned.tables.iter().any(|table| table.oid == LOCKS) {
-            let applied = self.catalog.snapshot();
-            let shown: Vec<_> =
-                locks.iter().filter_map(|lock| shown_lock(&applied, lock)).collect();
+            let shown = shown_locks(&self.catalog.snapshot(), locks);
             names = names.with_rows(LOCKS, system::locks(&shown)?);
         }
         if planned.tables.iter().any(|table| table.oid == system::ACTIVITY) {
@@ -204,10 +203,42 @@ pub(in crate::session) fn reads_sessions(planned: &Planned) -> bool {
     views.any(|view| planned.tables.iter().any(|table| table.oid == view))
 }
 
-/// Converts a lock to its `pg_locks` form. Returns `None` if its object no longer exists.
+/// The rows of `pg_locks` for a leader's locks. Two kinds of lock protect an index, and are listed for it: a shared
+/// lock on its table keeps it from being changed, and a transaction that drops or renames it locks its name.
+fn shown_locks(catalog: &CatalogSnapshot, locks: &[(Vec<u8>, u64)]) -> Vec<ShownLock> {
+    let mut shown = Vec::new();
+    let mut indexes_by_name = Map::new();
+    for lock in locks {
+        let Some(row) = shown_lock(catalog, lock) else { continue };
+        if let LockedBy::Relation(oid) = row.on
+            && let Some(table) = catalog.table_by_oid(oid)
+        {
+            let is_shared = row.is_held && Shown::from(lock.1).mode <= Mode::Share;
+            // A primary key has no name to lock, so its table's stands in.
+            let primary =
+                (!table.primary_key.is_empty()).then(|| (numbers::index_of(oid), &table.name));
+            for (index, name) in
+                primary.into_iter().chain(table.indexes.iter().map(|it| (it.oid, &it.name)))
+            {
+                shown.extend(
+                    is_shared.then_some(ShownLock { on: LockedBy::Relation(index), ..row }),
+                );
+                indexes_by_name
+                    .insert(RelationId::NAMES.key(&name_key(&table.schema, name)), index);
+            }
+        }
+        shown.push(row);
+    }
+
+    shown.extend(locks.iter().filter_map(|(key, number)| {
+        shown_on(LockedBy::Relation(*indexes_by_name.get(key)?), RELATION_MODES, *number)
+    }));
+    shown
+}
+
+/// Converts a lock to its `pg_locks` form. Returns `None` for a name, and if its object no longer exists.
 fn shown_lock(catalog: &CatalogSnapshot, (key, number): &(Vec<u8>, u64)) -> Option<ShownLock> {
-    let Shown { pid, mode, is_held } = Shown::from(*number);
-    let (relation, columns) = RelationId::parse(key)?;
+    let (relation, columns) = RelationId::parse(key).filter(|(of, _)| *of != RelationId::NAMES)?;
     let (on, modes) = if relation == RelationId::ADVISORY {
         let (class, rest) = columns.split_first_chunk()?;
         let (object, rest) = rest.split_first_chunk()?;
@@ -225,6 +256,12 @@ fn shown_lock(catalog: &CatalogSnapshot, (key, number): &(Vec<u8>, u64)) -> Opti
         };
         (LockedBy::Row(catalog.tables().find(is_its)?.oid), ROW_MODES)
     };
+    shown_on(on, modes, *number)
+}
+
+/// The row for a holder or a waiter, which `number` encodes.
+fn shown_on(on: LockedBy, modes: [&'static str; 4], number: u64) -> Option<ShownLock> {
+    let Shown { pid, mode, is_held } = Shown::from(number);
     let mode = modes.get(mode as usize).copied()?;
     Some(ShownLock { on, pid: Some(pid).filter(|pid| *pid > 0), mode, is_held })
 }

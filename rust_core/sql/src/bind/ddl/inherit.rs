@@ -185,7 +185,12 @@ impl Family<'_> {
                 quoted(it.name_like(self.table, name)?)
             )))
         });
-        steps.collect()
+        let mut steps: Vec<Step> = steps.collect();
+        if !steps.is_empty() {
+            // As in PostgreSQL, all partitions are locked before any of their indexes.
+            steps.insert(0, Step::of(format!("LOCK TABLE {}", name_of(self.table))));
+        }
+        steps
     }
 
     fn trigger(&self, change: &TriggerChange, node: &Node) -> Result<Vec<Step>> {

@@ -34,7 +34,7 @@ pub struct ShownLock {
 pub enum LockedBy {
     /// An advisory lock's key, and its database unless it holds in all.
     Advisory(AdvisoryKey, Option<u32>),
-    /// A table.
+    /// A table or an index.
     Relation(u32),
     /// A row of a table.
     Row(u32),

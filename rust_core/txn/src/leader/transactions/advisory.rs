@@ -100,7 +100,7 @@ impl Transactions {
         active.chain(self.open.values().map(|it| (it.owner, it.pid))).collect()
     }
 
-    /// Lists all advisory and schema locks, and the row locks that have waiters.
+    /// Lists all advisory locks, the locks on schema keys and names, and the row locks that have waiters.
     pub(in crate::leader) fn shown_locks(
         &self,
         requests: &Requests,
@@ -110,7 +110,8 @@ impl Transactions {
         let pids = self.pids(requests);
         let is_wanted = |key: &[u8]| {
             let relation = RelationId::parse(key).map(|(relation, _)| relation);
-            relation.is_some_and(|it| it == RelationId::ADVISORY || it == schemas)
+            relation
+                .is_some_and(|it| [RelationId::ADVISORY, RelationId::NAMES, schemas].contains(&it))
         };
         let shown = admissions.shown(is_wanted).into_iter().take(SHOWN_MAX);
         let shown = shown.map(|(key, owner, mode, is_held)| {
