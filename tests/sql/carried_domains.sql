@@ -25,6 +25,8 @@ SELECT kind(size), kind(id), kind(size + 1), kind('1'), kind(size::int), upper(l
 
 SELECT kind(size), upper(label), kind(max(size)) FROM (TABLE goods) g GROUP BY size, label ORDER BY size
 
+SELECT kind((array_agg(size))[1]) FROM goods, (SELECT array_agg(1)) other
+
 CREATE FUNCTION describe() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.note := upper(NEW.label) || kind(NEW.size); RETURN NEW; END'
 
 CREATE TRIGGER describe BEFORE UPDATE ON goods FOR EACH ROW EXECUTE FUNCTION describe()

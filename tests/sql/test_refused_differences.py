@@ -106,7 +106,17 @@ def test_a_routine_that_asks_for_types_changes_no_other(database):
         assert db.execute(padded).fetchall() == [(None, "given")]
         beside = "SELECT array_agg(v), type_of(min(k)), type_of(ARRAY[v, 1]) FROM t GROUP BY v"
         assert db.execute(beside).fetchall() == [([1], "integer", "integer[]")]
-        db.execute("CREATE TABLE copied AS SELECT ARRAY[v], lag(v) OVER () FROM t; ROLLBACK")
+        db.execute("CREATE TABLE copied AS SELECT lag(v) OVER () FROM t; ROLLBACK")
+
+
+@pytest.mark.parametrize("value", ["ARRAY[{}]", "ARRAY(SELECT {})", "array_agg({})"])
+def test_a_column_that_would_be_an_array_of_a_domain(database, value):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute("CREATE DOMAIN free AS int")
+        db.execute(f"CREATE TABLE of_base AS SELECT {value.format('v')}::int[] FROM t")
+        db.execute(f"CREATE TABLE of_free AS SELECT {value.format('v::free')} FROM t")
+        with pytest.raises(FeatureNotSupported, match="an array of domain small"):
+            db.execute(f"CREATE TABLE of_small AS SELECT {value.format('v')} FROM t")
 
 
 def test_a_stored_call_that_would_round_to_its_domain(database):
@@ -135,7 +145,7 @@ def test_a_stored_call_that_would_round_to_its_domain(database):
             "WITH RECURSIVE r AS (TABLE t UNION SELECT p.* FROM r,"
             " json_populate_record(NULL::t, '{{}}') p) SELECT DISTINCT kind(v{}) FROM r"
         ),
-        "SELECT kind((array_agg(v))[1]{}) FROM t, (SELECT array_agg(1)) other",
+        "SELECT kind((array_agg(v) || 1)[1]{}) FROM t",
     ],
 )
 def test_an_overload_that_depends_on_a_lost_domain(database, query):

@@ -3,8 +3,8 @@
 use phantom_base::sync::Arc;
 use phantom_statements::routine::program::{Op, Over, Query, Sql, Target};
 use phantom_statements::routine::staged::Firing;
-use phantom_statements::routine::{Loaded, Usage};
-use phantom_types::always_quoted;
+use phantom_statements::routine::{Loaded, Shape, Usage};
+use phantom_types::{TypeId, always_quoted, format};
 
 /// A text of a routine.
 #[derive(Debug)]
@@ -16,6 +16,8 @@ pub struct Operand {
     pub usage: Usage,
     /// The number of rows that suffice.
     pub rows_max: usize,
+    /// See `Environment::target`.
+    pub target: Option<(TypeId, i32)>,
 }
 
 /// The row limit of a statement that opens a cursor.
@@ -90,12 +92,25 @@ fn element_text(target: &Target, value: &Sql, loaded: &Loaded) -> String {
     format!("{}[{}\n] = ({}\n)", always_quoted(name), subscripts.join("\n]["), value.text)
 }
 
+/// The type and modifier of an assignment's target, if it holds dates, times or intervals.
+fn temporal_type(target: &Target, loaded: &Loaded) -> Option<(TypeId, i32)> {
+    let (ty, typmod) = match (loaded.declared[target.slot].as_ref()?, &target.field) {
+        (Shape::Scalar(ty, typmod), None) => (*ty, *typmod),
+        (Shape::Row(fields), Some(name)) => {
+            fields.iter().find(|it| it.name == *name).map(|it| (it.ty, it.typmod))?
+        }
+        _ => return None,
+    };
+    let names_objects = ty.element().unwrap_or(ty).is_registered();
+    (format::depends_on_session(ty) && !ty.has_rows() && !names_objects).then_some((ty, typmod))
+}
+
 impl Code {
     pub fn new(loaded: Arc<Loaded>) -> Self {
         let mut count = 0;
         let mut operand = |text: &str, scope, usage, rows_max| {
             count += 1;
-            Operand { number: count - 1, text: text.into(), scope, usage, rows_max }
+            Operand { number: count - 1, text: text.into(), scope, usage, rows_max, target: None }
         };
         let mut operands = Vec::with_capacity(loaded.program.code.len());
         for op in loaded.program.code.iter().map(|it| &it.op) {
@@ -103,6 +118,13 @@ impl Code {
                 (Op::Assign { target, value }, _) if !target.subscripts.is_empty() => {
                     let usage = Usage::Element(target.slot, target.field.clone());
                     vec![operand(&element_text(target, value, &loaded), value.scope, usage, 1)]
+                }
+                (Op::Assign { target, value }, _) => {
+                    let target = temporal_type(target, &loaded);
+                    vec![Operand {
+                        target,
+                        ..operand(&value.text, value.scope, Usage::Expression, 2)
+                    }]
                 }
                 (_, Some((Query::Static { sql }, rows_max))) => {
                     let usage = match op {

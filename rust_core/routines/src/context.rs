@@ -3,10 +3,11 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
 use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::catalog::Routine;
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_statements::routine::staged::{Firing, Watched};
 use phantom_statements::routine::{Binding, Callee, Fields, Shape};
-use phantom_statements::statement::{Body, Prepared};
+use phantom_statements::statement::{Body, LiteralReading, Prepared};
 use phantom_types::{Datum, EvalContext, Meter, RowEvent, TypeId};
 
 use crate::code::Code;
@@ -46,6 +47,8 @@ pub struct Cache {
     /// By the key of the callee, and the number of the text in it.
     pub(crate) plans: Map<(Stamp, u128, usize), Arc<Plan>>,
     pub(crate) casts: Map<(TypeId, TypeId, i32), Arc<Expr>>,
+    /// The readings of literals in PL/pgSQL, by callee and text. They outlast the plans, until the routine changes.
+    readings: Map<(u128, usize), (Arc<Routine>, Arc<LiteralReading>)>,
     /// The large casts of the running instruction.
     pub(crate) large_casts: Vec<Arc<LargeCast>>,
 }
@@ -55,12 +58,42 @@ impl Cache {
     fn tidy(&mut self, catalog_version: u64) {
         if self.catalog_version != catalog_version {
             let large_casts = std::mem::take(&mut self.large_casts);
-            *self = Self { catalog_version, large_casts, ..Self::default() };
+            let readings = std::mem::take(&mut self.readings);
+            *self = Self { catalog_version, readings, large_casts, ..Self::default() };
         }
         if self.routines.len().max(self.plans.len()) > ENTRIES_MAX {
             self.routines.clear();
             self.plans.clear();
         }
+        if self.readings.len() > ENTRIES_MAX {
+            self.readings.clear();
+        }
+    }
+
+    /// The session's reading of the literals in a routine's text with this number.
+    pub(crate) fn reading(&self, callee: &Callee, number: usize) -> Option<&Arc<LiteralReading>> {
+        let (routine, reading) = self.readings.get(&(callee.key, number))?;
+        (callee.routine() == Some(routine)).then_some(reading)
+    }
+
+    /// Keeps the plan of a text for later calls.
+    pub(crate) fn keep_plan(&mut self, code: &Code, number: usize, plan: &Arc<Plan>) {
+        let callee = &code.loaded.callee;
+        match (&plan.statement.literals, callee.routine().filter(|_| !code.loaded.is_sql)) {
+            // A DO block and a body in SQL read `'now'` again in each call.
+            (Some(_), None) if plan.statement.is_single_use => return,
+            (Some(new), Some(routine)) => {
+                let old = self
+                    .readings
+                    .insert((callee.key, number), (Arc::clone(routine), Arc::clone(new)));
+                if old.is_some_and(|(_, old)| !Arc::ptr_eq(&old, new)) {
+                    // The plans for other settings have the former values.
+                    self.plans.retain(|(_, key, at), _| (*key, *at) != (callee.key, number));
+                }
+            }
+            _ => {}
+        }
+        self.plans.insert((plan.stamp, callee.key, number), Arc::clone(plan));
     }
 }
 

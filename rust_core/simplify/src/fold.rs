@@ -160,6 +160,11 @@ impl Folder<'_> {
             }
             ExprKind::Pure(..) => self.pure(expr),
             ExprKind::CastByText(_) => self.cast(expr),
+            // The label has only removed a domain, and would keep an index's expression from matching.
+            ExprKind::Relabel(of) if is_column_of(of, expr.ty, expr.typmod) => {
+                expr.kind = of.kind.clone();
+                Ok(())
+            }
             ExprKind::Relabel(of)
             | ExprKind::Collate(_, of)
             | ExprKind::Not(of)
@@ -382,6 +387,10 @@ fn without_unknown(expr: &mut Expr) {
             _ => {}
         }
     }
+}
+
+fn is_column_of(expr: &Expr, ty: TypeId, typmod: i32) -> bool {
+    matches!(expr.kind, ExprKind::Column { .. }) && (expr.ty, expr.typmod) == (ty, typmod)
 }
 
 fn is_constant(expr: &Expr) -> bool {

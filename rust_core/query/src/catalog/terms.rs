@@ -38,6 +38,8 @@ pub enum Term {
     VectorIndex,
     /// The routine has a polymorphic parameter, or an input of a domain.
     TakesDomains,
+    /// The type is a domain.
+    Domain,
 }
 
 impl Term {
@@ -109,6 +111,9 @@ fn terms_of(object: &Object) -> Vec<Term> {
     {
         terms.push(Term::TakesDomains);
     }
+    terms.extend(
+        matches!(object, Object::UserType(it) if it.ty().is_domain()).then_some(Term::Domain),
+    );
     if let Some(table) = object.table() {
         terms.push(Term::DefaultsFrom(default_of(table.oid, 0)));
         terms.extend((table.distribution != Distribution::Local).then_some(Term::NotLocal));

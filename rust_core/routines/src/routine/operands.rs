@@ -138,9 +138,7 @@ impl Operands {
                 }
                 (Waiting::Binding(stamp), Reply::Bound(Bound::Statement(statement))) => {
                     let plan = new_plan(statement, stamp, assumed(code, operand, variables), cx)?;
-                    cx.cache
-                        .plans
-                        .insert((stamp, code.loaded.callee.key, operand.number), Arc::clone(&plan));
+                    cx.cache.keep_plan(code, operand.number, &plan);
                     self.plans[operand.number] = Some(plan);
                 }
                 _ => {
@@ -155,20 +153,9 @@ impl Operands {
         {
             let cached = cx.cache.plans.get(&(cx.stamp, code.loaded.callee.key, operand.number));
             let Some(plan) = cached.filter(|plan| fits(plan, variables, cx)) else {
-                let (loaded, shapes) = (&code.loaded, variables.shapes());
-                let (names, conflict) =
-                    (loaded.program.visible(operand.scope), loaded.program.conflict);
-                let environment = Environment {
-                    names,
-                    shapes,
-                    domains: loaded.domains.clone(),
-                    using_domains: Vec::new(),
-                    positional: loaded.positional,
-                    conflict,
-                    tables: Vec::new(),
-                    is_stored: loaded.callee.is_stored(),
-                    is_cursor: operand.rows_max == OPEN,
-                };
+                let literals = cx.cache.reading(&code.loaded.callee, operand.number).cloned();
+                let environment =
+                    Environment { literals, ..environment_of(code, operand, variables) };
                 return Err(self.bind(&operand.text, operand.usage.clone(), environment, cx));
             };
             self.plans[operand.number] = Some(Arc::clone(plan));
@@ -327,6 +314,22 @@ impl Operands {
             self.answer = Some(answer);
             self.script.as_mut().and_then(VecDeque::pop_front);
         }
+    }
+}
+
+/// The variables that an operand's text can read, and the use of its value.
+fn environment_of(code: &Code, operand: &Operand, variables: &Variables) -> Environment {
+    let loaded = &code.loaded;
+    Environment {
+        names: loaded.program.visible(operand.scope),
+        shapes: variables.shapes(),
+        domains: loaded.domains.clone(),
+        positional: loaded.positional,
+        conflict: loaded.program.conflict,
+        is_stored: loaded.callee.is_stored(),
+        is_cursor: operand.rows_max == OPEN,
+        target: operand.target,
+        ..Environment::default()
     }
 }
 

@@ -419,7 +419,10 @@ impl Variables {
 
     /// Whether a subscript of a polymorphic argument, an array of this domain, can give a value.
     fn is_given_element(&self, value: &Datum, domain: &Expr) -> bool {
-        let arrays = self.given.iter().filter(|(slot, _)| !self.loaded.domains.contains_key(slot));
+        let arrays = self
+            .given
+            .iter()
+            .filter(|(slot, _)| self.loaded.domains.get(slot).is_none_or(|it| it.ty != domain.ty));
         self.loaded.is_polymorphic_domain(domain) && arrays.map(|(_, it)| it).any(|given| {
 value.is_null() || matches!(given, Datum::Array(array) if (0..array.len()).any(|at| array.elements().datum(at) == *value))
 })

@@ -2,10 +2,14 @@
 //!
 //! A statement that is bound again keeps its earlier reading. But PostgreSQL parses a body in SQL for each
 //! execution if it has a subquery, or else for each plan, and it plans a statement with parameters repeatedly.
+//! PL/pgSQL keeps the reading of the first execution in a session, which only the interpreter knows.
 
 use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
 use phantom_query::catalog::Language;
-use phantom_types::{EvalContext, TypeId, format};
+use phantom_types::{
+    DateOrder, Datum, EvalContext, IntervalOutput, SessionFormat, TimeZone, TypeId, format,
+};
 
 use super::{Binder, Context};
 use crate::statement::LiteralReading;
@@ -19,6 +23,8 @@ pub(super) struct SessionLiterals {
     has_any: bool,
     /// Whether one stands in a routine's body in SQL.
     pub has_inlined: bool,
+    /// Whether a table may store the call whose body is being bound, so that the interpreter cannot take its place.
+    pub is_in_storable_call: bool,
 }
 
 /// Records a literal of a type, and returns the context for reading it.
@@ -43,6 +49,44 @@ pub(super) fn note(binder: &mut Binder<'_>, ty: TypeId) -> EvalContext {
         kept.restore(&mut eval);
     }
     eval
+}
+
+/// Gives up inlining a body in PL/pgSQL if its literal would have another value at another time or in other formats.
+pub(super) fn check_inlined(
+    binder: &Binder<'_>,
+    (ty, typmod): (TypeId, i32),
+    text: &str,
+    (value, reads_clock): &(Datum, bool),
+) -> Result<()> {
+    let mut routines =
+        binder.routines.inlining.iter().filter_map(|it| binder.context.catalog.routine(*it));
+    if binder.literals.is_in_storable_call
+        || ty.is_registered()
+        || routines.all(|it| it.language == Language::Sql)
+    {
+        return Ok(());
+    }
+
+    let samples = [
+        (DateOrder::Mdy, IntervalOutput::Postgres, 0),
+        (DateOrder::Dmy, IntervalOutput::SqlStandard, 3_600),
+        (DateOrder::Ymd, IntervalOutput::Postgres, 0),
+    ];
+    let is_same = |(date_order, interval_output, offset_s)| {
+        let mut eval = binder.context.eval_now();
+        let time_zone = TimeZone::fixed(offset_s);
+        eval.format = Arc::new(SessionFormat {
+            date_order,
+            interval_output,
+            time_zone,
+            ..SessionFormat::clone(&eval.format)
+        });
+        format::read_literal(ty, typmod, text, &eval).is_ok_and(|(other, _)| other == *value)
+    };
+    if *reads_clock || !samples.into_iter().all(is_same) {
+        return Err(Error::unsupported("inlining a literal that depends on the session"));
+    }
+    Ok(())
 }
 
 /// The value of `Prepared::literals`.

@@ -10,6 +10,8 @@ use super::matching::Matching;
 use super::{CallSite, extensions, no_overload, sql_body};
 use crate::bind::expr::array::of_elements;
 use crate::bind::expr::coerce::{Context, casts_without_function};
+use crate::bind::expr::domain_arrays::convert_literals;
+use crate::bind::expr::domains::as_argument;
 use crate::bind::expr::operator::{Unresolved, choose};
 use crate::bind::expr::percentile::is_percentile;
 use crate::bind::expr::polymorphic;
@@ -106,14 +108,16 @@ impl Overload {
     pub fn bind(
         &self,
         binder: &mut Binder<'_>,
-        arguments: Vec<Expr>,
+        mut arguments: Vec<Expr>,
         location: i32,
     ) -> Result<Vec<Expr>> {
         let Signature { args, parameters, ret, .. } = *self.signature;
         let (wanted, _) = polymorphic::resolve((&self.wanted, ret), &self.given)?;
+        convert_literals(binder, self.wanted.iter().copied().zip(&mut arguments))?;
 
         let mut placed = Vec::with_capacity(arguments.len());
-        for ((value, ty), place) in arguments.into_iter().zip(wanted).zip(&self.matching.places) {
+        let arguments = self.wanted.iter().zip(arguments).map(|(ty, it)| as_argument(*ty, it));
+        for ((value, ty), place) in arguments.zip(wanted).zip(&self.matching.places) {
             let value = if ty == TypeId::ANY {
                 any_argument(binder, value, location)?
             } else {

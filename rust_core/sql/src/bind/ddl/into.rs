@@ -12,7 +12,9 @@ use super::table::{self, refuse_absent_options};
 use super::view;
 use crate::bind::access::check_named_tables;
 use crate::bind::ddl::view::materialized;
+use crate::bind::expr::domain_arrays::DomainArray;
 use crate::bind::query::nested::Selected;
+use crate::bind::scope::RangeColumn;
 use crate::bind::temporary::on_commit;
 use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{CreateTable, SchemaChange, Step};
@@ -39,6 +41,31 @@ pub(in crate::bind) fn select_into(
     let into = select.into_clause.as_ref().expect("SELECT has INTO");
     let query = protobuf::SelectStmt { into_clause: None, ..select.clone() };
     table_of_query(binder, &Node::SelectStmt(Box::new(query)), into, false)
+}
+
+/// The table's column for a column of the query. `is_passed_over` means that no table will be created.
+fn stored_column(
+    binder: &mut Binder<'_>,
+    name: &str,
+    column: &RangeColumn,
+    is_passed_over: bool,
+) -> Result<Column> {
+    let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
+    if ty == TypeId::VOID {
+        let message = format!("column \"{name}\" has pseudo-type void");
+        return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
+    if let Some(array) =
+        DomainArray::of(binder.context.catalog, column.domain).filter(|_| !is_passed_over)
+    {
+        return Err(array.column_error(name));
+    }
+    let (mut typmod, domain) = (column.typmod, column.known_domain());
+    if let Some(domain) = domain.and_then(|it| binder.context.catalog.user_type_by_oid(it)) {
+        typmod = domain.base().map_or(typmod, |base| base.typmod);
+        binder.rest_on(domain.ty());
+    }
+    Ok(Column { typmod, collation: column.collation, domain, ..Column::new(name, ty) })
 }
 
 fn table_of_query(
@@ -82,17 +109,7 @@ fn table_of_query(
             let message = format!("column \"{name}\" specified more than once");
             return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
-        let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
-        if ty == TypeId::VOID {
-            let message = format!("column \"{name}\" has pseudo-type void");
-            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
-        }
-        let (mut typmod, domain) = (column.typmod, column.known_domain());
-        if let Some(domain) = domain.and_then(|it| binder.context.catalog.user_type_by_oid(it)) {
-            typmod = domain.base().map_or(typmod, |base| base.typmod);
-            binder.rest_on(domain.ty());
-        }
-        made.push(Column { typmod, collation: column.collation, domain, ..Column::new(name, ty) });
+        made.push(stored_column(binder, name, column, is_passed_over)?);
     }
 
     // A later step fills the table with INSERT.

@@ -6,6 +6,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Aggregate, Expr, ExprKind, Phase, Rows, SortKey};
 use phantom_types::{NO_TYPMOD, TypeId};
 
+use super::domain_arrays::DomainArray;
 use super::location_of;
 use crate::bind::calls::builtin::{Overload, aggregates, types_of};
 use crate::bind::calls::{CallSite, value_of};
@@ -94,8 +95,10 @@ impl Binder<'_> {
         aggregate: Aggregate,
         location: i32,
     ) -> Result<Expr> {
-        let domain = super::domains::of_aggregate(self, "array_agg", &aggregate.arguments)
-            .filter(|_| aggregates("array_agg").any(|it| it.oid == aggregate.procedure));
+        let domain = ["array_agg", "min", "max"].into_iter().find_map(|name| {
+            super::domains::of_aggregate(self, name, &aggregate.arguments)
+                .filter(|_| aggregates(name).any(|it| it.oid == aggregate.procedure))
+        });
         let ty = aggregate.ty;
         let mut operands =
             aggregate.arguments.iter().chain(&aggregate.keys).chain(&aggregate.filter);
@@ -109,6 +112,9 @@ impl Binder<'_> {
             self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, location, "too many aggregates")
         })?;
         let value = Expr { kind: ExprKind::AggregateRef(at), ty, typmod: NO_TYPMOD };
+        if let Some(array) = DomainArray::in_statement(self, domain).filter(|it| it.ty == ty) {
+            return Ok(array.marked(self, value));
+        }
         self.array_aggregates.extend(ty.is_array().then(|| (value.clone(), domain)));
         Ok(value)
     }

@@ -10,6 +10,8 @@ use phantom_query::bound::{Expr, ExprKind};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::coerce::{Context, can_coerce};
+use super::domain_arrays::DomainArray;
+use super::domains::domain_of;
 use super::{is_null_test, not};
 use crate::bind::{Binder, inner, words};
 
@@ -96,7 +98,10 @@ impl Binder<'_> {
     ) -> Option<TypeId> {
         let all: Vec<(&Expr, i32)> =
             std::iter::once(needle).chain(values).map(|value| (value, -1)).collect();
-        if all.len() <= 2 {
+        // Beside an array of a domain, each comparison converts its literal.
+        if all.len() <= 2
+            || DomainArray::of(self.context.catalog, domain_of(self, needle)).is_some()
+        {
             return None;
         }
         let common = self.common_type(&all, "IN").ok()?;

@@ -14,6 +14,7 @@ use phantom_types::catalog::{
 };
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
+use super::domain_arrays::{DomainArray, is_polymorphic_array, may_make_array};
 use crate::bind::Binder;
 use crate::bind::routines::load::program_of;
 use crate::bind::stored::constants::is_stored;
@@ -21,14 +22,16 @@ use crate::bind::stored::{checks, domain_rules, generation};
 use crate::routine::{Callee, Environment, Shape, Source};
 use crate::schema::StepKind;
 
-/// Whether a statement may call `pg_typeof` or a routine that takes domains. Its subqueries are bound before
-/// that call, and must track domains already.
+/// Whether a statement may call `pg_typeof`, or meet a domain that decides a call or a conversion. Its subqueries are
+/// bound before that, and must track domains already.
 pub(in crate::bind) fn is_type_observed(text: &str, catalog: &CatalogSnapshot) -> bool {
-    may_ask_for_type(text) || catalog.find(Term::TakesDomains).next().is_some()
+    may_ask_for_type(text)
+        || may_make_array(text, catalog)
+        || catalog.find(Term::TakesDomains).next().is_some()
 }
 
 /// Whether a parameter takes the type of its argument even if that is a domain.
-fn takes_domain(declared: TypeId) -> bool {
+pub(super) fn takes_domain(declared: TypeId) -> bool {
     matches!(declared, TypeId::ANYELEMENT | TypeId::ANYNONARRAY | TypeId::ANYCOMPATIBLE)
 }
 
@@ -42,7 +45,7 @@ pub(in crate::bind) fn is_known(domain: u32) -> bool {
 }
 
 /// The domain that an argument gives to the family of its polymorphic parameter.
-fn given_domain(binder: &Binder<'_>, declared: TypeId, value: &Expr) -> Option<u32> {
+pub(super) fn given_domain(binder: &Binder<'_>, declared: TypeId, value: &Expr) -> Option<u32> {
     let domain = domain_of(binder, value)?;
     if takes_domain(declared) || domain == LOST {
         return Some(domain);
@@ -92,6 +95,18 @@ pub(in crate::bind) fn without_domain(binder: &Binder<'_>, value: Expr) -> Expr 
     Expr { ty: value.ty, typmod: value.typmod, kind: ExprKind::Relabel(Box::new(value)) }
 }
 
+/// Undoes `without_domain` for a column that is passed to a built-in function, if the declared type removes the domain
+/// anyway. `lower(name::text)` then equals `lower(name)`, as in GROUP BY.
+pub(in crate::bind) fn as_argument(declared: TypeId, value: Expr) -> Expr {
+    let is_same_column = |of: &Expr| {
+        matches!(of.kind, ExprKind::Column { .. }) && (of.ty, of.typmod) == (value.ty, value.typmod)
+    };
+    match value.kind {
+        ExprKind::Relabel(of) if !declared.is_pseudo() && is_same_column(&of) => *of,
+        _ => value,
+    }
+}
+
 /// Gives a call that the executor runs the domain of its routine's result, instead of that of its body.
 pub(in crate::bind) fn as_result(
     binder: &mut Binder<'_>,
@@ -130,6 +145,7 @@ pub(in crate::bind) fn of_aggregate(
     match name {
         "array_agg" if is_known(domain) && arguments[0].ty.is_array() => Some(LOST),
         "array_agg" => Some(domain | LOST),
+        "min" | "max" if !is_known(domain) && arguments[0].ty.is_array() => Some(domain),
         // The third argument is the default, and the second an offset.
         "lag" | "lead" => common_domain(binder, arguments.iter().step_by(2)),
         "first_value" | "last_value" | "nth_value" => Some(domain),
@@ -196,6 +212,12 @@ fn may_convert(routine: &Routine) -> bool {
         })
 }
 
+/// Whether a routine takes or returns an array that may have a domain.
+fn has_polymorphic_array(routine: &Routine) -> bool {
+    let mut declared = routine.parameters.iter().map(|it| it.declared).chain([routine.result]);
+    declared.any(|it| is_polymorphic_array(TypeId(it.oid())))
+}
+
 /// Whether a routine may call one that converts values to the domains of its arguments.
 fn reaches_conversion(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
     reaches(catalog, routine, |it| it.is_polymorphic() && may_convert(it))
@@ -204,12 +226,14 @@ fn reaches_conversion(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
 /// Whether the domains of NEW and OLD may matter to a trigger's function. Only the interpreter knows them.
 pub(in crate::bind) fn matter_to_trigger(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
     may_ask_for_type(&routine.source)
+        || may_make_array(&routine.source, catalog)
+            && catalog.find(Term::Domain).any(|it| rounds(catalog, it))
         || reaches_conversion(catalog, routine)
         || reaches(catalog, routine, |it| may_choose_overload(catalog, it))
 }
 
 /// Whether a cast to a domain can change a value, and not only refuse it.
-fn rounds(catalog: &CatalogSnapshot, domain: u32) -> bool {
+pub(super) fn rounds(catalog: &CatalogSnapshot, domain: u32) -> bool {
     let base = catalog.user_type_by_oid(domain).and_then(|it| it.base());
     base.is_some_and(|it| it.typmod != NO_TYPMOD && it.ty != TypeId::VARCHAR)
 }
@@ -228,7 +252,15 @@ pub(in crate::bind) fn parameter_domains(
     }
     let is_asked = reaches(catalog, routine, Routine::asks_for_type);
     let converts = reaches_conversion(catalog, routine);
-    if !is_asked && !converts && !reaches(catalog, routine, |it| may_choose_overload(catalog, it)) {
+    let has_array = (has_polymorphic_array(routine) || may_make_array(&routine.source, catalog))
+        && polymorphic.clone().any(|it| {
+            DomainArray::of(catalog, given_domain(binder, it.1, it.2).map(|it| it | LOST)).is_some()
+        });
+    if !is_asked
+        && !converts
+        && !has_array
+        && !reaches(catalog, routine, |it| may_choose_overload(catalog, it))
+    {
         return Ok(domains);
     }
 
@@ -254,7 +286,8 @@ pub(in crate::bind) fn parameter_domains(
     if binder.is_kept() {
         let is_new_column =
             binder.level.no_aggregates_in == Some(generation::CLAUSE) && !is_stored(binder);
-        let is_rounded = converts && domains.values().any(|it| rounds(catalog, *it));
+        let is_rounded = (converts || is_polymorphic_array(TypeId(routine.result.oid())))
+            && domains.values().any(|it| rounds(catalog, *it));
         if is_new_column && (is_rounded || is_asked && !domains.is_empty()) {
             let reason = if is_rounded { "with a precision" } else { "that pg_typeof would name" };
             let what = format!(
@@ -271,22 +304,37 @@ pub(in crate::bind) fn parameter_domains(
 }
 
 /// Whether two declared types take the same domain from a call's arguments.
-fn is_same_family(a: TypeId, b: TypeId) -> bool {
+pub(super) fn is_same_family(a: TypeId, b: TypeId) -> bool {
     let is_compatible = |ty| matches!(ty, TypeId::ANYCOMPATIBLE | TypeId::ANYCOMPATIBLEARRAY);
     is_polymorphic(a) && is_polymorphic(b) && is_compatible(a) == is_compatible(b)
 }
 
 /// A type of a routine's declaration, or the domain that a call gives it.
 pub(in crate::bind) fn resolved(callee: &Callee, declared: Declared) -> Declared {
-    let Some(routine) = callee.routine().filter(|_| takes_domain(TypeId(declared.oid()))) else {
-        return declared;
-    };
+    let domain = family_domain(callee, declared).filter(|_| takes_domain(TypeId(declared.oid())));
+    domain.map_or(declared, Declared::Domain)
+}
+
+/// The array of a domain that a call makes of a type of its routine's declaration.
+pub(in crate::bind) fn resolved_array<'c>(
+    catalog: &'c CatalogSnapshot,
+    callee: &Callee,
+    declared: Declared,
+) -> Option<DomainArray<'c>> {
+    let domain =
+        family_domain(callee, declared).filter(|_| is_polymorphic_array(TypeId(declared.oid())));
+    DomainArray::of(catalog, domain.map(|it| it | LOST))
+}
+
+/// The domain that a call gives to the family of a polymorphic type.
+fn family_domain(callee: &Callee, declared: Declared) -> Option<u32> {
+    let routine = callee.routine()?;
     let type_at = |place: usize| TypeId(routine.parameters[place].declared.oid());
     let found = callee
         .domains
         .iter()
         .find(|(place, _)| is_same_family(type_at(**place), TypeId(declared.oid())));
-    found.map_or(declared, |(_, domain)| Declared::Domain(*domain))
+    found.map(|(_, domain)| *domain)
 }
 
 /// Records the domains of the parameters that stand for a routine's variables.
@@ -405,7 +453,7 @@ pub(in crate::bind) fn result_domain(
         Declared::Row(table) => {
             catalog.table_by_oid(table)?.column(callee.columns.get(at)?.attnum)?.domain
         }
-        _ => None,
+        declared => resolved_array(catalog, callee, declared).map(DomainArray::tracked),
     }
 }
 

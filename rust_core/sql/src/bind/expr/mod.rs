@@ -7,6 +7,7 @@ pub(super) mod coerce;
 pub(super) mod collation;
 mod comparison;
 pub(super) mod composites;
+pub(super) mod domain_arrays;
 pub(super) mod domains;
 pub(super) mod fields;
 mod function;
@@ -377,7 +378,7 @@ impl Binder<'_> {
             let location = inner(when.result.as_deref()).map_or(when.location, location_of);
             values.push((self.child(when.result.as_deref())?, location));
         }
-        let otherwise = match inner(case.defresult.as_deref()) {
+        let mut otherwise = match inner(case.defresult.as_deref()) {
             None => Expr::constant(Datum::Null, TypeId::UNKNOWN),
             Some(node) => self.expr(node)?,
         };
@@ -385,6 +386,9 @@ impl Binder<'_> {
         let mut shapes: Vec<(&Expr, i32)> = vec![(&otherwise, case.location)];
         shapes.extend(values.iter().map(|(value, location)| (value, *location)));
         let ty = self.common_type(&shapes, "CASE")?;
+        let alternatives =
+            [&mut otherwise].into_iter().chain(values.iter_mut().map(|it| &mut it.0));
+        domain_arrays::convert_alternatives(self, ty, alternatives)?;
         let otherwise = self.coerce(otherwise, ty, NO_TYPMOD, Context::Implicit, case.location)?;
         let mut whens = Vec::with_capacity(values.len());
         for (condition, (value, _)) in conditions.into_iter().zip(values) {
@@ -416,6 +420,7 @@ impl Binder<'_> {
         }
         let shapes: Vec<(&Expr, i32)> = bound.iter().zip(locations).collect();
         let ty = self.common_type(&shapes, context)?;
+        domain_arrays::convert_alternatives(self, ty, &mut bound)?;
         let mut of = Vec::with_capacity(bound.len());
         for value in bound {
             of.push(self.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?);

@@ -7,6 +7,7 @@ use phantom_types::functions::extensions::PG_TRGM_MARKER;
 use phantom_types::{NO_TYPMOD, TypeId, catalog};
 
 use super::coerce::{Context, can_coerce};
+use super::domains::as_argument;
 use super::polymorphic::{fits, resolve};
 use crate::bind::{Binder, unsupported};
 
@@ -122,6 +123,13 @@ impl Binder<'_> {
         let left_type = row.left.expect("binary operators have a left operand");
         let resolved = resolve((&[left_type, row.right], row.ret), &[left.ty, right.ty]);
         let (wanted, ty) = self.at(location, resolved)?;
+        let mut operands = [left, right];
+        super::domain_arrays::convert_literals(
+            self,
+            [left_type, row.right].into_iter().zip(&mut operands),
+        )?;
+        let [left, right] = operands;
+        let (left, right) = (as_argument(left_type, left), as_argument(row.right, right));
         let [left_type, right_type] = wanted[..] else { unreachable!("the operator is binary") };
         let left = self.coerce(left, left_type, NO_TYPMOD, Context::Implicit, location)?;
         let right = self.coerce(right, right_type, NO_TYPMOD, Context::Implicit, location)?;

@@ -59,6 +59,7 @@ impl Binder<'_> {
             if let Some(domain) = domain_of(self, value).filter(|it| is_known(*it)) {
                 *default = as_domain(self, Some(default.clone()), domain)?;
             }
+            super::domain_arrays::convert_alternatives(self, value.ty, [value, default])?;
         }
         let (procedure, arguments, ty) = self.window_function(name, arguments, call)?;
         let window = self.window(over)?;

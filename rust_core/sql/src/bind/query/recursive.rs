@@ -125,6 +125,7 @@ impl Binder<'_> {
             return Ok((self.arranged(select, arm.selected, true)?, None));
         }
         self.refuse_arrangement(select)?;
+        let (query, right) = self.recursive_sides(&common.ctename, &shown, (left, right))?;
 
         // A value that lacks its column's domain can reach any column in a later round.
         let is_violated = shown.iter().zip(&right.selected.columns).any(|(first, next)| {
@@ -134,7 +135,6 @@ impl Binder<'_> {
             column.domain = shared_domain(column.domain, next.domain)
                 .map(|it| if is_violated { LOST } else { it });
         }
-        let (query, right) = self.recursive_sides(&common.ctename, &shown, (left, right))?;
         let recursion = Recursion { all: select.all, query: right.selected.query };
         Ok((Selected { query: query.selected.query, columns: shown }, Some(recursion)))
     }

@@ -10,6 +10,7 @@ use phantom_types::{NO_TYPMOD, TypeId};
 use super::nested::Selected;
 use crate::bind::dml::insert::queries_of;
 use crate::bind::expr::coerce::Context;
+use crate::bind::expr::domain_arrays::{DomainArray, convert_alternatives};
 use crate::bind::expr::domains::common_domain;
 use crate::bind::expr::domains::shared_domain;
 use crate::bind::expr::location_of;
@@ -103,8 +104,11 @@ impl Binder<'_> {
             let (of_left, of_right) = (shape(left), shape(right));
             let ty =
                 self.common_type(&[(&of_left.0, of_left.1), (&of_right.0, of_right.1)], name)?;
-            self.coerce_column(left, at, ty)?;
-            self.coerce_column(right, at, ty)?;
+            let first = if of_left.0.ty == ty { &*left } else { &*right };
+            let array = DomainArray::in_statement(self, first.selected.columns[at].domain)
+                .filter(|it| it.ty == ty);
+            self.coerce_column(left, at, ty, array)?;
+            self.coerce_column(right, at, ty, array)?;
         }
 
         // A domain, modifier or collation survives only if both sides share it.
@@ -153,9 +157,16 @@ impl Binder<'_> {
     }
 
     /// Coerces one column of a side to a type.
-    fn coerce_column(&mut self, arm: &mut Arm, at: usize, ty: TypeId) -> Result<()> {
+    fn coerce_column(
+        &mut self,
+        arm: &mut Arm,
+        at: usize,
+        ty: TypeId,
+        array: Option<DomainArray<'_>>,
+    ) -> Result<()> {
         let column = arm.selected.columns.get_mut(at).expect("the column is in range");
-        if column.ty == ty {
+        let array = array.filter(|it| column.domain != Some(it.tracked()));
+        if column.ty == ty && array.is_none() {
             return Ok(());
         }
         let query = &arm.selected.query;
@@ -170,9 +181,13 @@ impl Binder<'_> {
         let target = arm.selected.query.targets.get_mut(at).expect("a target for each column");
         let value = std::mem::replace(&mut target.expr, Expr::null(ty));
         let location = arm.locations.get(at).copied().unwrap_or(-1);
-        target.expr = self.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?;
+        target.expr = match array {
+            Some(array) => array.cast(self, value, true)?,
+            None => self.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?,
+        };
         let column = arm.selected.columns.get_mut(at).expect("the column exists");
         (column.ty, column.typmod) = (ty, target.expr.typmod);
+        column.domain = array.map(DomainArray::tracked).or(column.domain);
         Ok(())
     }
 
@@ -206,7 +221,8 @@ impl Binder<'_> {
             let of_column: Vec<(&Expr, i32)> =
                 rows.iter().filter_map(|row| row.get(at)).map(|(value, at)| (value, *at)).collect();
             let ty = self.common_type(&of_column, "VALUES")?;
-            let domain = common_domain(self, of_column.iter().map(|(value, _)| *value));
+            convert_alternatives(self, ty, rows.iter_mut().map(|row| &mut row[at].0))?;
+            let domain = common_domain(self, rows.iter().map(|row| &row[at].0));
             let mut typmod = None;
             for row in &mut rows {
                 let (value, location) = row.get_mut(at).expect("rows are equally long");

@@ -4,11 +4,12 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, TypeName};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
-use phantom_query::bound::Expr;
+use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::{Declared, Language, Mode, Routine, Table};
 use phantom_types::TypeId;
 
 use crate::bind::access::check_usage;
+use crate::bind::expr::domain_arrays::may_make_array;
 use crate::bind::expr::domains;
 use crate::bind::names::qualified;
 use crate::bind::stored::{domain_rules, parsed};
@@ -87,6 +88,8 @@ impl Binder<'_> {
         if let Some(routine) = routine {
             super::bound_names::check(routine, self.context.catalog)?;
         }
+        self.tracks_domains |=
+            routine.is_some_and(|it| may_make_array(&it.source, self.context.catalog));
         let is_sql = routine.is_some_and(|it| it.language == Language::Sql);
         let (program, name) = match (&callee.code, routine) {
             (_, Some(it)) if is_sql => (program_of_sql(it, callee)?, it.name.clone()),
@@ -147,6 +150,12 @@ impl Binder<'_> {
         for (at, declared) in types.enumerate() {
             if let Declared::Domain(oid) = domains::resolved(callee, declared) {
                 casts.insert(at, domain_rules::parameter_as_domain(self, oid)?);
+            } else if let Some(array) =
+                domains::resolved_array(self.context.catalog, callee, declared)
+            {
+                // A NULL may come from an argument, to which an outer join has added it.
+                let value = Expr { kind: ExprKind::Param(0), ..Expr::null(array.ty) };
+                casts.insert(at, array.cast(self, value, false)?);
             }
         }
         Ok(casts)

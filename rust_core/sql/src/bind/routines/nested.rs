@@ -79,6 +79,8 @@ fn bind_text(
     if environment.is_stored {
         binder.origin = Origin::Stored;
     }
+    binder.literals.kept =
+        environment.literals.clone().filter(|it| it.is_current(context.catalog, context.settings));
     binder.routines.cursor = environment.is_cursor.then_some(CursorLocks::AtStart);
     let takes_variables = matches!(
         node,
@@ -93,7 +95,8 @@ fn bind_text(
     );
     let sources = if takes_variables { binder.see_variables(environment)? } else { Vec::new() };
     track_variables(&mut binder, environment, &sources);
-    let ((mut body, columns), yields_row) = binder.nested_statement(node, usage)?;
+    let ((mut body, columns), yields_row) =
+        binder.nested_statement(node, usage, environment.target)?;
     let mut used = Vec::new();
     if let Statement::Query(query) = &mut body {
         if *usage == Usage::FirstRow && !query.is_write() && query.has_locks() {
@@ -205,7 +208,12 @@ impl Binder<'_> {
     }
 
     /// Binds a statement of a routine. Also returns whether it is an expression whose value is a row.
-    fn nested_statement(&mut self, node: &Node, usage: &Usage) -> Result<(BoundStatement, bool)> {
+    fn nested_statement(
+        &mut self,
+        node: &Node,
+        usage: &Usage,
+        target: Option<(TypeId, i32)>,
+    ) -> Result<(BoundStatement, bool)> {
         let value = match (node, usage) {
             (Node::UpdateStmt(update), Usage::Element(slot, field)) => {
                 let value = self.assigned_element(update, *slot, field.as_deref())?;
@@ -218,6 +226,14 @@ impl Binder<'_> {
             (Node::SelectStmt(select), _) => only_value(select),
             _ => None,
         };
+
+        // An assigned literal is read now, and not by a cast in each execution.
+        if let (Some(literal @ Node::AConst(_)), Some((ty, typmod))) = (value, target)
+            && let literal @ Expr { ty: TypeId::UNKNOWN, .. } = self.expr(literal)?
+        {
+            let value = self.assigned_value(literal, ty, typmod)?;
+            return Ok((self.select_values(vec![(String::new(), value)], None)?, false));
+        }
 
         // A row expression selects its fields, or no row if it is NULL.
         let is_expression = *usage == Usage::Expression;

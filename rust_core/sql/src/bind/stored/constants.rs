@@ -15,6 +15,7 @@ use phantom_types::{Datum, EvalContext, KEPT_ROUTINES, NO_TYPMOD, SessionFormat,
 use super::defaults::{SELECT, text_of};
 use super::parsed;
 use crate::bind::access::is_step;
+use crate::bind::expr::domain_arrays::may_make_array;
 use crate::bind::expr::location_of;
 use crate::bind::routines::bound_names;
 use crate::bind::view::tokens::Editor;
@@ -50,6 +51,7 @@ pub(in crate::bind) fn bind_stored<'a, T>(
     bind: impl FnOnce(&mut Binder<'a>, &Node) -> Result<T>,
 ) -> Result<T> {
     let node = parsed(text)?;
+    binder.tracks_domains |= may_make_array(text, binder.context.catalog);
     let around = std::mem::replace(&mut binder.origin, Origin::Stored);
     let bound = bind(binder, &node);
     binder.origin = around;
@@ -106,6 +108,9 @@ pub(in crate::bind) fn read_literal(
         format::read_text(ty, typmod, text, &eval)?;
     }
     let read = format::read_literal(ty, typmod, text, &eval)?;
+    if depends {
+        literals::check_inlined(binder, (ty, typmod), text, &read)?;
+    }
     bound_names::note_constant(binder, &read.0);
     if depends && let Origin::Definition(literals) = &mut binder.origin {
         literals.entry(location).or_default().push((ty, read.0.clone()));

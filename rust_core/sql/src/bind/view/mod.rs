@@ -171,7 +171,8 @@ pub(super) fn expand(
     let rights = Right::Select as u16;
     let place = binder.seen.views.len();
     binder.seen.views.push(Need { of: table.oid, rights, any: false, by, is_named: true });
-    binder.tracks_domains |= phantom_query::catalog::may_ask_for_type(&view.text);
+    binder.tracks_domains |=
+        super::expr::domains::is_type_observed(&view.text, binder.context.catalog);
     let mut statements = parse::parse(&view.text)?.into_iter();
     let query = statements.next().expect("CREATE VIEW has written a query");
     let common = std::mem::take(&mut binder.common);

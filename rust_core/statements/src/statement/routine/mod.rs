@@ -229,6 +229,10 @@ pub struct Environment {
     pub is_stored: bool,
     /// Whether the text is the query of a cursor or a loop.
     pub is_cursor: bool,
+    /// The session's earlier reading of the text's literals.
+    pub literals: Option<Arc<super::LiteralReading>>,
+    /// The type and modifier of the variable to which the text is assigned, if its literals depend on the session.
+    pub target: Option<(TypeId, i32)>,
 }
 
 /// The origin of a nested statement's parameter.

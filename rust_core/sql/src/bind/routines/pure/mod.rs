@@ -120,6 +120,8 @@ fn in_own_binder<T>(
             .ok()?;
     (inner.routines.inlining, inner.routines.inlined) =
         (binder.routines.inlining.clone(), binder.routines.inlined + 1);
+    inner.literals.is_in_storable_call =
+        binder.literals.is_in_storable_call || zone.is_some() || binder.is_kept();
     let call = bind(&mut inner);
     binder.routines.inlined = inner.routines.inlined;
     let call = call
