@@ -7,6 +7,8 @@
 //! - `literals` replaces literals with parameters, so that similar texts share a plan.
 //! - `thread` lets SQL workers parse, to print views.
 //! - `words` names the kinds of syntax node, for errors.
+//! - `unsupported` lists the built-in names that PostgreSQL has and PhantomDB lacks, for errors too.
+//! - `split` finds the statements of a text, and `editor` changes a text token by token.
 //! - `ffi` calls the grammar and keeps the position of an error.
 //! - Parsing and everything that walks the tree (binding, dropping it) belong on a thread with
 //!   `STACK_BYTES` of stack: the parse pool. The pool is fixed, for each thread that ever parses
@@ -15,11 +17,14 @@
 //! Parsing is pure: the same text gives the same tree on every node.
 
 mod chunk;
+pub mod editor;
 mod ffi;
 mod guard;
 mod literals;
+mod split;
 mod thread;
 mod tokens;
+pub mod unsupported;
 mod values;
 pub mod words;
 
@@ -30,6 +35,7 @@ pub use literals::Shape;
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
 
+pub use split::{Piece, Splitter, split};
 pub use thread::on_parser_thread;
 pub use values::is_alone;
 

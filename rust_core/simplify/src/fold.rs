@@ -160,14 +160,8 @@ impl Folder<'_> {
             }
             ExprKind::Pure(..) => self.pure(expr),
             ExprKind::CastByText(_) => self.cast(expr),
-            // The label has only removed a domain, and would keep an index's expression from matching.
-            ExprKind::Relabel(of) if is_column_of(of, expr.ty, expr.typmod) => {
-                expr.kind = of.kind.clone();
-                Ok(())
-            }
-            ExprKind::Relabel(of)
-            | ExprKind::Collate(_, of)
-            | ExprKind::Not(of)
+ExprKind::Relabel(_) => self.relabel(expr),
+ExprKind::Collate(_, of)| ExprKind::Not(of)
             | ExprKind::Is(_, of) => {
                 self.fold(of)?;
                 if is_constant(of) { self.evaluate(expr) } else { Ok(()) }
@@ -222,6 +216,19 @@ impl Folder<'_> {
         };
         expr.kind = value.kind;
         self.fold(expr)
+    }
+
+    fn relabel(&self, expr: &mut Expr) -> Result<()> {
+        let ExprKind::Relabel(of) = &mut expr.kind else { return Ok(()) };
+        if matches!(of.kind, ExprKind::Column { .. })
+            && (of.ty, of.typmod) == (expr.ty, expr.typmod)
+        {
+            // The label has only removed a domain, and would keep an index's expression from matching.
+            expr.kind = of.kind.clone();
+            return Ok(());
+        }
+        self.fold(of)?;
+        if is_constant(of) { self.evaluate(expr) } else { Ok(()) }
     }
 
     fn cast(&self, expr: &mut Expr) -> Result<()> {
@@ -387,10 +394,6 @@ fn without_unknown(expr: &mut Expr) {
             _ => {}
         }
     }
-}
-
-fn is_column_of(expr: &Expr, ty: TypeId, typmod: i32) -> bool {
-    matches!(expr.kind, ExprKind::Column { .. }) && (expr.ty, expr.typmod) == (ty, typmod)
 }
 
 fn is_constant(expr: &Expr) -> bool {

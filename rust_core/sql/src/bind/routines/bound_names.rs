@@ -13,7 +13,7 @@ use crate::bind::Binder;
 use crate::bind::scope::{Item, RangeColumn, Scope};
 use crate::bind::stored::constants::Origin;
 use crate::bind::view::row_labels::field_types;
-use crate::bind::view::tokens::Editor;
+use crate::parse::editor::Editor;
 
 /// The comment for the statement of a routine that has been bound.
 pub(in crate::bind) fn comment(

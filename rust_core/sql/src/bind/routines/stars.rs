@@ -6,7 +6,7 @@ use phantom_types::always_quoted;
 
 use super::bound_names::is_recording;
 use crate::bind::Binder;
-use crate::bind::view::tokens::{CLAUSES, Editor};
+use crate::parse::editor::{CLAUSES, Editor};
 
 /// The columns of each `*`, `t.*` and `(value).*` in a select list, by the location of its target.
 pub(in crate::bind) type Stars = Map<i32, Vec<StarColumn>>;

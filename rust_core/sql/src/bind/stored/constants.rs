@@ -18,8 +18,8 @@ use crate::bind::access::is_step;
 use crate::bind::expr::domain_arrays::may_make_array;
 use crate::bind::expr::location_of;
 use crate::bind::routines::bound_names;
-use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, inner, literals};
+use crate::parse::editor::Editor;
 
 /// The values of the literals that depend on the session, by byte offset. BETWEEN and IN can bind one literal
 /// as several types.

@@ -8,7 +8,6 @@ pub(super) mod layers;
 mod notes;
 mod print;
 pub(super) mod row_labels;
-pub(super) mod tokens;
 pub(super) mod written;
 
 use pg_query::protobuf;

@@ -13,9 +13,9 @@ use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_types::{Array, Column, Datum, SessionFormat, TypeId, always_quoted, format, quoted};
 
 use super::notes::{Literal, Notes, Reference, Source};
-use super::tokens::Editor;
 use crate::bind::{inner, strings_of};
 use crate::parse;
+use crate::parse::editor::Editor;
 
 /// The current names of a table in FROM.
 struct Renamed {

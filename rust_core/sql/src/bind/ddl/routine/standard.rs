@@ -12,9 +12,9 @@ use crate::bind::cursor::text_of;
 use crate::bind::expr::domains::track_variables;
 use crate::bind::routines::{bound_names, stars};
 use crate::bind::stored::constants::{Literals, bind_definition, write_literals};
-use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, Context};
 use crate::parse;
+use crate::parse::editor::Editor;
 use crate::routine::program::Conflict;
 use crate::routine::{Environment, Shape};
 

@@ -15,10 +15,10 @@ use crate::bind::access::check_named_tables;
 use crate::bind::query::nested::Selected;
 use crate::bind::stored::constants::{Literals, bind_definition, write_literals};
 use crate::bind::view::layers::allow_check_option;
-use crate::bind::view::tokens::Editor;
 use crate::bind::view::{columns_of, expand};
 use crate::bind::{Binder, inner, string_of};
 use crate::parse;
+use crate::parse::editor::Editor;
 use crate::schema::{CreateView, SchemaChange};
 use crate::statement::Body;
 

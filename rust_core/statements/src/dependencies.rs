@@ -11,7 +11,7 @@ use crate::statement::Prepared;
 /// The dependencies of a statement, besides the tables that it reads and writes.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
-pub(super) struct Dependencies {
+pub struct Dependencies {
     /// True if the plan must not be cached, for example because a literal such as 'now' was bound.
     pub is_single_use: bool,
     /// True if the statement reads a per-session value, such as the role or the current schema.

@@ -4,8 +4,6 @@ use pg_query::protobuf::node::Node;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 
-use crate::parse;
-
 /// One of several statements of a text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
@@ -38,18 +36,18 @@ impl Splitter {
     /// # Errors
     /// Syntax errors.
     pub fn step(&mut self) -> Result<bool> {
-        let end = parse::chunk_end(&self.text, self.start);
+        let end = crate::chunk_end(&self.text, self.start);
         let start = std::mem::replace(&mut self.start, end);
         let text = self.text.clone();
         let chunk = text.get(start..end).unwrap_or_default();
-        if start == 0 && end == text.len() && parse::is_alone(chunk) {
+        if start == 0 && end == text.len() && crate::is_alone(chunk) {
             // A single long statement is parsed only once, when it is bound.
             let piece = chunk.trim_end().trim_end_matches(';').to_owned();
             self.pieces.push(Piece { text: piece, offset: 0, is_write: true });
             return Ok(false);
         }
         let before = self.characters_before(start);
-        let statements = parse::parse(chunk).map_err(|error| match error.position {
+        let statements = crate::parse(chunk).map_err(|error| match error.position {
             0 => error,
             position => error.with_position(position.saturating_add(before)),
         })?;

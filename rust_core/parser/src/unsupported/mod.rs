@@ -22,41 +22,41 @@ const INTERNAL: TypeId = TypeId(2281);
 const SERIALS: &[&str] = &["bigserial", "serial", "serial2", "serial4", "serial8", "smallserial"];
 
 /// The signatures of the infix operators with this name.
-pub(super) fn infix(name: &str) -> Vec<Vec<TypeId>> {
+pub fn infix(name: &str) -> Vec<Vec<TypeId>> {
     let named = postgres::OPERATORS.iter().filter(|row| row.name == name);
     named.filter_map(|row| Some(vec![row.left?, row.right])).collect()
 }
 
 /// The signatures of the prefix operators with this name.
-pub(super) fn prefix(name: &str) -> Vec<Vec<TypeId>> {
+pub fn prefix(name: &str) -> Vec<Vec<TypeId>> {
     let named = postgres::OPERATORS.iter().filter(|row| row.left.is_none() && row.name == name);
     named.map(|row| vec![row.right]).collect()
 }
 
 /// The callable functions and aggregates with this name.
-pub(super) fn overloads(name: &str) -> impl Iterator<Item = &'static Signature> {
+pub fn overloads(name: &str) -> impl Iterator<Item = &'static Signature> {
     postgres_overloads(name).iter().filter(|row| !row.args.contains(&INTERNAL))
 }
 
 /// The supported signatures, followed by those of `all` that are unsupported.
-pub(super) fn beside(mut ours: Vec<Vec<TypeId>>, all: Vec<Vec<TypeId>>) -> Vec<Vec<TypeId>> {
+pub fn beside(mut ours: Vec<Vec<TypeId>>, all: Vec<Vec<TypeId>>) -> Vec<Vec<TypeId>> {
     let foreign: Vec<_> = all.into_iter().filter(|row| !ours.contains(row)).collect();
     ours.extend(foreign);
     ours
 }
 
 /// Whether PostgreSQL 15 has a function of that name.
-pub(super) fn is_foreign_function(name: &str) -> bool {
+pub fn is_foreign_function(name: &str) -> bool {
     !postgres_overloads(name).is_empty()
 }
 
 /// Whether PostgreSQL 15 has a table, a view or a domain of that name in a system schema.
-pub(super) fn is_system_relation(schema: &str, name: &str) -> bool {
+pub fn is_system_relation(schema: &str, name: &str) -> bool {
     RELATIONS.lines().any(|line| line.split_once(' ') == Some((schema, name)))
 }
 
 /// Whether PostgreSQL 15 accepts this as the name of a type or of an array type.
-pub(super) fn is_foreign_type(name: &str) -> bool {
+pub fn is_foreign_type(name: &str) -> bool {
     let element = name.strip_prefix('_').unwrap_or(name);
     postgres::TYPES.iter().any(|row| row.name == element) || SERIALS.contains(&element)
 }
@@ -67,7 +67,7 @@ fn absent(ty: TypeId) -> Option<&'static TypeRow> {
 }
 
 /// Whether `from` casts implicitly to the unsupported type `ty`; `None` if `ty` is supported.
-pub(super) fn takes(ty: TypeId, from: TypeId) -> Option<bool> {
+pub fn takes(ty: TypeId, from: TypeId) -> Option<bool> {
     absent(ty)?;
     let mut casts = postgres::CASTS.iter().filter(|row| row.target == ty && row.source == from);
     Some(from == TypeId::UNKNOWN || casts.any(|row| row.context == CastContext::Implicit))
@@ -75,7 +75,7 @@ pub(super) fn takes(ty: TypeId, from: TypeId) -> Option<bool> {
 
 /// The category of a supported or unsupported type, and whether it is that category's preferred
 /// type.
-pub(super) fn category(ty: TypeId) -> (char, bool) {
+pub fn category(ty: TypeId) -> (char, bool) {
     match absent(ty) {
         Some(row) => (row.category, row.is_preferred),
         None => (ty.category().letter(), ty.is_preferred()),
@@ -83,17 +83,17 @@ pub(super) fn category(ty: TypeId) -> (char, bool) {
 }
 
 /// The name in messages of an unsupported type.
-pub(super) fn type_of_oid(oid: u32) -> Option<&'static str> {
+pub fn type_of_oid(oid: u32) -> Option<&'static str> {
     absent(TypeId(oid)).map(|row| row.sql_name)
 }
 
 /// The name in messages of a supported or unsupported type.
-pub(super) fn shown(ty: TypeId) -> &'static str {
+pub fn shown(ty: TypeId) -> &'static str {
     type_of_oid(ty.0).unwrap_or_else(|| ty.sql_name())
 }
 
 /// The name in messages for a name in `pg_type`.
-pub(super) fn shown_name(name: &str) -> &str {
+pub fn shown_name(name: &str) -> &str {
     let row = postgres::TYPES.iter().find(|row| row.name == name);
     row.and_then(|row| type_of_oid(row.ty.0)).unwrap_or(name)
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use phantom_base::{Error, Map, Result};
 
 /// The keywords that can follow a select list.
-pub(in crate::bind) const CLAUSES: [&str; 15] = [
+pub const CLAUSES: [&str; 15] = [
     "FROM",
     "WHERE",
     "GROUP",
@@ -27,7 +27,7 @@ pub(in crate::bind) const CLAUSES: [&str; 15] = [
 const INSIDE_AFTER: [&str; 3] = ["DISTINCT", "WITHIN", "COLLATION"];
 
 /// A text, and the changes that are to be made to it.
-pub(in crate::bind) struct Editor<'t> {
+pub struct Editor<'t> {
     text: &'t str,
     tokens: Vec<Range<usize>>,
     /// New texts, by the first byte that they replace and the byte after the last.
@@ -35,6 +35,10 @@ pub(in crate::bind) struct Editor<'t> {
 }
 
 impl<'t> Editor<'t> {
+    /// Splits a text into tokens.
+    ///
+    /// # Errors
+    /// If the scanner refuses the text.
     pub fn new(text: &'t str) -> Result<Self> {
         let scanned = pg_query::scan_tokens(text);
         let scanned =
@@ -57,10 +61,12 @@ impl<'t> Editor<'t> {
         }
     }
 
+    /// The number of tokens.
     pub fn token_count(&self) -> usize {
         self.tokens.len()
     }
 
+    /// Whether a token has this text.
     pub fn has_word(&self, word: &str) -> bool {
         (0..self.tokens.len()).any(|token| self.word(token) == word)
     }
