@@ -40,6 +40,8 @@ pub enum Term {
     VectorIndex,
     /// The routine has a polymorphic parameter, or an input of a domain.
     TakesDomains,
+    /// The type is a domain.
+    Domain,
 }
 
 impl Term {
@@ -114,6 +116,9 @@ fn terms_of(object: &Object) -> Vec<Term> {
     {
         terms.push(Term::TakesDomains);
     }
+    terms.extend(
+        matches!(object, Object::UserType(it) if it.ty().is_domain()).then_some(Term::Domain),
+    );
     if let Some(table) = object.table() {
         terms.push(Term::DefaultsFrom(default_of(table.oid, 0)));
         if !table.is_local() {
