@@ -225,6 +225,15 @@ def test_a_child_that_leaves_its_reference_parent_waits_for_locks_on_it(database
         assert finish() == [("",)]
 
 
+def test_the_table_locks_of_a_home_are_listed_once(db):
+    db.execute(f"SET citus.enable_schema_based_sharding = on; CREATE SCHEMA shop; {SHOP}")
+    modes = "SELECT mode FROM pg_locks WHERE relation = 'shop.orders'::regclass"
+    for statement, mode in ("DELETE FROM", "RowExclusiveLock"), ("LOCK", "AccessExclusiveLock"):
+        with db.transaction():
+            db.execute(f"{statement} shop.orders")
+            assert result(db, modes) == [(mode,)]
+
+
 def test_only_its_owner_moves_a_schema(db):
     with db.transaction(force_rollback=True):
         db.execute("CREATE SCHEMA shop; CREATE ROLE lodger; SET LOCAL ROLE lodger")

@@ -53,8 +53,6 @@ impl RelationId {
     pub const NAMES: Self = Self { set: FIRST_SET, number: 5 };
     /// Lock keys for the timestamps of pending intents; it has no rows.
     pub const INTENTS: Self = Self { set: FIRST_SET, number: 7 };
-    /// Lock keys for clients' advisory locks, which are the same in all groups; it has no rows.
-    pub const ADVISORY: Self = Self { set: FIRST_SET, number: 8 };
     /// Table statistics from ANALYZE, by OID.
     pub const STATISTICS: Self = Self { set: FIRST_SET, number: 10 };
     /// Retention holds, by name.
@@ -70,6 +68,11 @@ impl RelationId {
     /// The positions of a set's sequences, by storage id.
     pub const fn sequences(set: u32) -> Self {
         Self { set, number: 6 }
+    }
+
+    /// Lock keys for clients' advisory locks; it has no rows.
+    pub const fn advisory(set: u32) -> Self {
+        Self { set, number: 8 }
     }
 
     /// Committed transactions, by idempotency key. Rows are empty; the version is the commit time.

@@ -56,7 +56,8 @@ impl Load {
 
     /// Whether a session holds an advisory lock at a leader, and would lose it in a transfer.
     pub fn has_advisory_locks(leader: &GroupLeader) -> bool {
-        !leader.admissions.is_free(&RelationId::ADVISORY.prefix(), &RelationId::ADVISORY.end())
+        let locks = RelationId::advisory(leader.set());
+        !leader.admissions.is_free(&locks.prefix(), &locks.end())
     }
 
     /// A leader's group, term, requests and keys; `None` unless it leads.

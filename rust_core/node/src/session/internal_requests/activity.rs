@@ -5,7 +5,7 @@
 //! another node is forwarded there.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Result, Severity, sqlstate};
+use phantom_base::{Error, Map, Result, Set, Severity, sqlstate};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::system::{LOCKS, numbers};
@@ -208,11 +208,16 @@ pub(in crate::session) fn reads_sessions(planned: &Planned) -> bool {
 fn shown_locks(catalog: &CatalogSnapshot, locks: &[(Vec<u8>, u64)]) -> Vec<ShownLock> {
     let mut shown = Vec::new();
     let mut indexes_by_name = Map::new();
+    let mut listed = Set::new();
     for lock in locks {
         let Some(row) = shown_lock(catalog, lock) else { continue };
         if let LockedBy::Relation(oid) = row.on
             && let Some(table) = catalog.table_by_oid(oid)
         {
+            // A schema change locks a table both in its home and beside its descriptor.
+            if !listed.insert((oid, lock.1)) {
+                continue;
+            }
             let is_shared = row.is_held && Shown::from(lock.1).mode <= Mode::Share;
             // A primary key has no name to lock, so its table's stands in.
             let primary =
@@ -239,7 +244,7 @@ fn shown_locks(catalog: &CatalogSnapshot, locks: &[(Vec<u8>, u64)]) -> Vec<Shown
 /// Converts a lock to its `pg_locks` form. Returns `None` for a name, and if its object no longer exists.
 fn shown_lock(catalog: &CatalogSnapshot, (key, number): &(Vec<u8>, u64)) -> Option<ShownLock> {
     let (relation, columns) = RelationId::parse(key).filter(|(of, _)| *of != RelationId::NAMES)?;
-    let (on, modes) = if relation == RelationId::ADVISORY {
+    let (on, modes) = if relation == RelationId::advisory(relation.set) {
         let (class, rest) = columns.split_first_chunk()?;
         let (object, rest) = rest.split_first_chunk()?;
         let (kind, database) = rest.split_first_chunk()?;
@@ -249,10 +254,15 @@ fn shown_lock(catalog: &CatalogSnapshot, (key, number): &(Vec<u8>, u64)) -> Opti
         (LockedBy::Advisory(AdvisoryKey { class, object, kind }, database), ADVISORY_MODES)
     } else if relation == RelationId::schema(relation.set) {
         let table = catalog.tables().find(|table| number_key(table.oid) == columns)?;
+        // The locks in the shards of a table are not listed.
+        if relation.set != table.colocation && table.home().is_none() {
+            return None;
+        }
         (LockedBy::Relation(table.oid), RELATION_MODES)
     } else {
         let is_its = |table: &&Arc<Table>| {
-            (table.colocation, table.storage_id) == (relation.set, relation.number)
+            (table.home().unwrap_or(table.colocation), table.storage_id)
+                == (relation.set, relation.number)
         };
         (LockedBy::Row(catalog.tables().find(is_its)?.oid), ROW_MODES)
     };

@@ -7,7 +7,7 @@
 use phantom_base::release::ReleaseLevel;
 use phantom_base::{Error, GroupId, Map};
 use phantom_mvcc::Mode;
-use phantom_mvcc::key::RelationId;
+use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_query::catalog::FIRST_DATABASE;
 use phantom_replication::entry::TxnId;
 use phantom_sql::statement::internal_requests::{AdvisoryKey, InternalRequest};
@@ -82,10 +82,10 @@ impl Locks {
 }
 
 /// The key of an advisory lock without its database, which suffices to release it.
-fn short_key(key: AdvisoryKey) -> Vec<u8> {
+fn short_key(group: GroupId, key: AdvisoryKey) -> Vec<u8> {
     let AdvisoryKey { class, object, kind } = key;
     let parts = [&class.to_be_bytes()[..], &object.to_be_bytes(), &kind.to_be_bytes()];
-    RelationId::ADVISORY.key(&parts.concat())
+    RelationId::advisory(set_of_group(group)).key(&parts.concat())
 }
 
 fn mode_of(is_shared: bool) -> Mode {
@@ -114,9 +114,9 @@ impl OwnLocks {
 
     /// Drops the locks taken since a savepoint. Returns their keys for the leader, each with the mode still
     /// held.
-    pub fn go_back(&mut self, savepoint: usize) -> Vec<(Vec<u8>, Option<Mode>)> {
+    pub fn go_back(&mut self, group: GroupId, savepoint: usize) -> Vec<(Vec<u8>, Option<Mode>)> {
         let gone = self.0.split_off(savepoint.min(self.0.len()));
-        gone.into_iter().map(|(key, _)| (short_key(key), self.mode(key))).collect()
+        gone.into_iter().map(|(key, _)| (short_key(group, key), self.mode(key))).collect()
     }
 }
 
@@ -143,7 +143,8 @@ impl Session {
         internal_request: &InternalRequest,
     ) -> Option<Datum> {
         let suffix = self.key_suffix(services);
-        let key_in_database = |key| [&short_key(key)[..], &suffix].concat();
+        let group = catalog.lock_group(self.pg.settings().other_database());
+        let key_in_database = |key| [&short_key(group, key)[..], &suffix].concat();
 
         let ask = match *internal_request {
             InternalRequest::Lock { key, is_shared, waits, .. } => {
@@ -169,7 +170,7 @@ impl Session {
                 let locks = self.locks.as_mut();
                 let Some(locks) = locks else { return Some(internal_request.value(true)) };
                 let all = std::mem::take(&mut locks.taken).into_keys();
-                AdvisoryAsk::Leave(all.map(|key| (short_key(key), None)).collect())
+                AdvisoryAsk::Leave(all.map(|key| (short_key(group, key), None)).collect())
             }
         };
         let is_transactions =

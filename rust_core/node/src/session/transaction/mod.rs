@@ -187,14 +187,14 @@ impl Session {
         for table in std::mem::take(&mut transaction.locked_reads).values() {
             transaction.state.reads.add_table(table);
         }
-        let Some((mut left, from)) = transaction.roll_back_to(savepoint) else { return };
+        let group = catalog.lock_group(self.pg.settings().other_database());
+        let Some((mut left, from)) = transaction.roll_back_to(savepoint, group) else { return };
         services.send(Input::Undo(transaction.id(), from));
         if !left.is_empty() {
             let (txn, suffix) = (transaction.id(), self.key_suffix(services));
             for (key, _) in &mut left {
                 key.extend(&suffix);
             }
-            let group = catalog.lock_group(self.pg.settings().other_database());
             services.send(Input::Leave(group, txn, left));
         }
     }

@@ -307,7 +307,11 @@ impl Transaction {
 
     /// Undoes the writes since a savepoint, which remains set. Returns the advisory locks to release or
     /// downgrade, and the first flow to undo; `None` for a restart point, whose intents the commit abandons.
-    pub(super) fn roll_back_to(&mut self, savepoint: usize) -> Option<(RemainingLocks, FlowId)> {
+    pub(super) fn roll_back_to(
+        &mut self,
+        savepoint: usize,
+        lock_group: GroupId,
+    ) -> Option<(RemainingLocks, FlowId)> {
         let keeps_locks = self.savepoints[savepoint].is_restart_point;
         let (mut has_locked, mut from) = (self.locks.len(), FlowId::MAX);
         for mut undone in self.savepoints.drain(savepoint..).rev() {
@@ -321,7 +325,7 @@ impl Transaction {
                 Arc::make_mut(&mut written.overlay).put_back(key, before);
             }
         }
-        let released = (!keeps_locks).then(|| (self.locks.go_back(has_locked), from));
+        let released = (!keeps_locks).then(|| (self.locks.go_back(lock_group, has_locked), from));
         self.save(from);
         released
     }

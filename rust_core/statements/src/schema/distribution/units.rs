@@ -106,10 +106,11 @@ fn distributes(function: DistributionFunction) -> bool {
 pub(super) fn copying_positions(sequences: &[Arc<Table>]) -> Vec<Step> {
     let hidden = |it: &Arc<Table>| format!("{}.{}", quoted(&it.schema), quoted(&it.hidden_name()));
     let copy = |it: &Arc<Table>| {
+        // A step must return no row.
         Step::of(format!(
-            "SELECT pg_catalog.setval({}, last_value, is_called) FROM {}",
-            it.oid,
-            hidden(it)
+            "SELECT FROM {} WHERE pg_catalog.setval({}, last_value, is_called) IS NULL",
+            hidden(it),
+            it.oid
         ))
     };
     let mut steps: Vec<Step> =

@@ -30,7 +30,8 @@ const NUMBER_BYTES: usize = 10;
 
 /// A lock's key without its database; `None` for the key of a table lock.
 fn in_all_databases(key: &[u8]) -> Option<&[u8]> {
-    let (_, columns) = RelationId::parse(key).filter(|(it, _)| *it == RelationId::ADVISORY)?;
+    let (_, columns) =
+        RelationId::parse(key).filter(|(it, _)| *it == RelationId::advisory(it.set))?;
     Some(&key[..key.len() - columns.len().saturating_sub(NUMBER_BYTES)])
 }
 
@@ -107,12 +108,13 @@ impl Transactions {
         requests: &Requests,
         admissions: &Admissions,
     ) -> Vec<(Vec<u8>, u64)> {
-        let schemas = RelationId::schema(RelationId::ADVISORY.set);
         let pids = self.pids(requests);
         let is_wanted = |key: &[u8]| {
             let relation = RelationId::parse(key).map(|(relation, _)| relation);
-            relation
-                .is_some_and(|it| [RelationId::ADVISORY, RelationId::NAMES, schemas].contains(&it))
+            relation.is_some_and(|it| {
+                [RelationId::advisory(it.set), RelationId::NAMES, RelationId::schema(it.set)]
+                    .contains(&it)
+            })
         };
         let shown = admissions.shown(is_wanted).into_iter().take(SHOWN_MAX);
         let shown = shown.map(|(key, owner, mode, is_held)| {

@@ -151,7 +151,9 @@ fn load(keys: &[&str], version: u32) -> Apply {
 fn advisory(text: &[&str]) -> AdvisoryAsk {
     let has = |word| text.contains(&word);
     let mode = if has("shared") { Mode::Share } else { Mode::Update };
-    let key = text.get(1).map(|key| RelationId::ADVISORY.key(key.as_bytes()));
+    let key = text
+        .get(1)
+        .map(|key| RelationId::advisory(phantom_mvcc::key::FIRST_SET).key(key.as_bytes()));
     match (text.first(), key) {
         (Some(&"LOCK"), Some(key)) => AdvisoryAsk::Take { key, mode, waits: !has("try") },
         (_, key) => {
