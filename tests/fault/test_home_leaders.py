@@ -7,7 +7,7 @@ import pytest
 from kit.cluster import LOOK_S, ROWS_GROUP, leader_of, running_cluster, session, wait_until
 from kit.databases import Database
 from kit.gauges import metric
-from kit.rebalancing import local_groups, wait_moved
+from kit.rebalancing import local_groups, wait_moved, wait_no_strays
 from kit.shims.troubled import Trouble
 from kit.steady import settled
 from kit.waiting import result
@@ -72,8 +72,9 @@ def test_a_home_moves_to_its_clients_once_they_hold_no_advisory_lock(tmp_path):
         tmp_path, nodes=4, command=(*PATIENT, "--balance-after-s", "3")
     ) as cluster:
         create(cluster.nodes[0], "shop")
+        wait_no_strays(cluster.nodes)
         [home] = view.ask(cluster.nodes[0].admin, LOOK_S).shard_groups
-        [client] = (it for it in cluster.nodes if it.name not in home.voters)
+        [client] = (it for it in cluster.nodes if home.id not in local_groups(it))
         with Database(client.pg.port, "shop").connect() as db:
 
             def has_arrived():

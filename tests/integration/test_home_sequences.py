@@ -72,8 +72,25 @@ def test_a_call_waits_for_a_move(sessions, start, call, value):
 
 def test_a_move_does_not_use_up_a_small_sequence(db):
     db.execute("SELECT nextval('one.s'); ALTER SEQUENCE one.s MAXVALUE 105")
+    db.execute("BEGIN; ALTER SEQUENCE one.s RESTART; SELECT nextval('one.s'); ROLLBACK")
     db.execute(MOVE)
     assert result(db, "SELECT nextval('one.s')") == [(101,)]
+
+
+@pytest.mark.parametrize("name", ["s", "one.s"])
+def test_a_waiting_setval_does_not_block_the_transaction_that_it_waits_for(sessions, name):
+    db, other, observer = sessions
+    db.execute(f"BEGIN; SET statement_timeout = '20s'; ALTER SEQUENCE {name} INCREMENT 2")
+    finish = blocked(other, f"SELECT setval('{name}', 50)", observer=observer)
+    db.execute(f"SELECT nextval('{name}'); SELECT setval('{name}', 9); COMMIT")
+    assert finish() == [(50,)]
+    assert result(db, f"SELECT nextval('{name}')") == [(52,)]
+
+
+@pytest.mark.parametrize("function", ["nextval", "pg_sequence_last_value"])
+def test_an_unknown_oid_is_refused(db, function):
+    assert result(db, f"SELECT {function}(999999999)") == "42P01"
+    assert result(db, f"SELECT {function}(n) FROM generate_series(0, 1) n") == "42P01"
 
 
 def test_a_home_with_only_a_sequence_stays_in_use(db):

@@ -99,6 +99,20 @@ def test_statements_in_a_home_cost_the_requests_of_local_tables(quiet_node):
     assert costs(has_home=True) == [requests, 0]
 
 
+def test_a_large_transaction_in_a_home_costs_the_requests_of_local_tables(quiet_node):
+    def requests(*, has_home):
+        with fresh_database(quiet_node.pg.port, has_home=has_home) as it, it.connect() as db:
+            db.execute("CREATE TABLE t (id serial PRIMARY KEY, v text)")
+            before = metric(quiet_node, "phantomdb_leader_requests_total")
+            with db.transaction():
+                for _ in range(50):
+                    db.execute("INSERT INTO t (v) VALUES (repeat('x', 100000))")
+            assert result(db, "SELECT max(id), sum(length(v)) FROM t") == [(50, 5_000_000)]
+            return metric(quiet_node, "phantomdb_leader_requests_total") - before
+
+    assert requests(has_home=True) <= requests(has_home=False) + 5
+
+
 @pytest.mark.parametrize("padding", [0, 400_000], ids=["by steps", "online"])
 def test_a_schema_moves_into_a_home_and_out_again(db, padding):
     db.execute(f"CREATE SCHEMA shop; {SHOP}; UPDATE shop.log SET note = repeat('x', {padding})")

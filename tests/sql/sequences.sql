@@ -278,6 +278,14 @@ SELECT setval('watched', nextval('watched') + 10)
 
 SELECT nextval('watched')
 
+SELECT nextval('watched') FROM generate_series(1, 100) OFFSET 99
+
+SELECT g, nextval('watched') FROM generate_series(1, 100) g OFFSET 5 LIMIT 2
+
+SELECT g, nextval('watched') FROM generate_series(1, 100) g ORDER BY g DESC OFFSET 5 LIMIT 2
+
+SELECT nextval('watched')
+
 DROP SEQUENCE watched
 
 DROP TABLE unwatched

@@ -202,9 +202,12 @@ impl Builder<'_> {
         let limit = self.row_count(query.limit.as_ref(), Clause::Limit)?;
         let is_ordered = !query.sort.is_empty();
         let bound = limit.map(|limit| limit.saturating_add(offset));
-        // OFFSET passes over rows once they are locked.
-        let locks_offset = self.takes_locks(exported) && offset > 0 && limit != Some(0);
-        let (skipped, limit) = if locks_offset { (0, bound) } else { (offset, limit) };
+        // OFFSET passes over rows once they are locked, and once their targets have had their effects.
+        let has_effects = || query.targets.iter().any(|it| it.expr.draws());
+        let skips_late = offset > 0
+            && limit != Some(0)
+            && (self.takes_locks(exported) || !is_ordered && has_effects());
+        let (skipped, limit) = if skips_late { (0, bound) } else { (offset, limit) };
         let limit = limit.map(|it| {
             if self.takes_locks(exported) { lock::with_replacements(self, it) } else { it }
         });
@@ -269,7 +272,7 @@ impl Builder<'_> {
         if self.takes_locks(exported) {
             operator = self.locking(operator, query.targets.len() + exported.len(), bound)?;
         }
-        if locks_offset {
+        if skips_late {
             operator = Box::new(Limit::new(operator, offset, None, Vec::new()));
         }
         Ok(self.counted(Role::Locks, operator))

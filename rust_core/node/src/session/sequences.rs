@@ -1,8 +1,8 @@
 //! `setval`: new sequence positions are written after the statement has run and before its client gets
 //! the result. As with `nextval`, the write is not part of any transaction.
 //!
-//! The write needs a shared lock on each sequence's schema key, or a move or a restart could leave it behind. An open
-//! transaction takes those locks first, since it may hold them already, and so that its deadlocks are found.
+//! The write needs a shared lock on each sequence's schema key, or a move or a restart could leave it behind. The
+//! session's transaction takes those locks first, since it may hold them already, and so that its deadlocks are found.
 
 use phantom_base::release::ReleaseLevel;
 use phantom_base::{Error, GroupId, Map, Result, mutant, sqlstate};
@@ -91,10 +91,13 @@ fn send(sessions: &mut Sessions, services: &mut TxnServices<'_>, id: SessionId, 
     let level = ReleaseLevel::of(services.leaders.common_features());
     let needs_locks =
         level >= ReleaseLevel(1) && !setting.is_locked && !mutant!("setval_passes_a_move");
-    let transaction = session.transaction.as_ref().filter(|_| needs_locks).map(|it| Transaction {
-        level: Level::ReadCommitted,
-        read_ts: None,
-        ..it.state().clone()
+    let transaction = needs_locks.then(|| {
+        session.begin_implicit_transaction(services);
+        Transaction {
+            level: Level::ReadCommitted,
+            read_ts: None,
+            ..session.transaction(services).state().clone()
+        }
     });
 
     let groups = match puts(&sessions.catalogs.of(session), &setting, level) {
@@ -102,12 +105,7 @@ fn send(sessions: &mut Sessions, services: &mut TxnServices<'_>, id: SessionId, 
         Err(error) => return sessions.fail_running(services, id, error),
     };
     let requests = groups.into_iter().map(|(group, Puts { locks, positions })| {
-        let puts = match transaction {
-            Some(_) => locks,
-            None if needs_locks => [locks, positions].concat(),
-            None => positions,
-        };
-        (group, Work::WriteRows(puts))
+        (group, Work::WriteRows(if needs_locks { locks } else { positions }))
     });
     let requests = requests.collect();
 

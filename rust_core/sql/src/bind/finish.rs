@@ -41,6 +41,7 @@ impl Binder<'_> {
                 partitions::resolve_table_oids(&mut self, &mut query)?;
                 let body;
                 (body, plan_error) = self.query_body(*query)?;
+                body.check_sequences(context.catalog)?;
                 // Inlined triggers may call functions.
                 needs.extend(self.seen.routines.iter().copied().map(needs::Need::execute));
                 self.seen.others.retain(|it| !needs.contains(it));

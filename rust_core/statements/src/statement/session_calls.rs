@@ -8,7 +8,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, Query};
-use phantom_query::catalog::{LAST_VALUE, NEXTVAL, SETVAL};
+use phantom_query::catalog::{CatalogSnapshot, LAST_VALUE, NEXTVAL, SETVAL};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::catalog::{EXPORT_SNAPSHOT, IMPORT_SNAPSHOT, SET_LIMIT};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
@@ -167,6 +167,23 @@ struct CallResolver<'a> {
     failed: Option<Error>,
     /// Whether an unknown setting fails the statement even without rows. PostgreSQL reads those of WHERE while planning.
     is_in_filter: bool,
+}
+
+impl Body {
+    /// Checks that the sequences exist which a query names by their OIDs. Its plan would otherwise never be current.
+    ///
+    /// # Errors
+    /// `42P01`.
+    pub fn check_sequences(&self, catalog: &CatalogSnapshot) -> Result<()> {
+        let Self::Query(planned) = self else { return Ok(()) };
+        match planned.sequences.iter().find(|(oid, _)| catalog.table_by_oid(*oid).is_none()) {
+            Some((oid, _)) => Err(Error::new(
+                sqlstate::UNDEFINED_TABLE,
+                format!("could not open relation with OID {oid}"),
+            )),
+            None => Ok(()),
+        }
+    }
 }
 
 impl Prepared {

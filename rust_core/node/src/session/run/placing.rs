@@ -96,9 +96,12 @@ impl Session {
         }
 
         // A shard's leader takes only small statements that need no state from another group.
+        let home = only_home(&planned.tables).map(group_of_set);
         let scans_references = || planned.scanned_references().next().is_some();
         let is_simple = transaction.is_none_or(|it| {
-            let is_small = it.state().size_bytes() <= services.spans.intents_from_bytes() / 2;
+            // A leader that has all of the transaction's writes can tell when they must become intents.
+            let is_small = it.state().size_bytes() <= services.spans.intents_from_bytes() / 2
+                || it.state().groups.keys().all(|group| Some(*group) == home);
             let has_written = it.state().groups.get(&GroupId::ROWS).is_some_and(Written::has_rows);
             // Only locks protect the parents that a shard has read, and a rollback to a savepoint frees those.
             let may_unlock = it.state().level == Level::Serializable && it.has_savepoint();
@@ -111,7 +114,7 @@ impl Session {
                 && changed_tables(planned, it.state(), snapshot).is_empty()
         });
         let is_small = query.call.size_bytes() <= PINNED_BYTES_MAX;
-        let is_parallel = running.plan.is_some() && only_home(&planned.tables).is_some();
+        let is_parallel = running.plan.is_some() && home.is_some();
         if running.spans || !is_small || !is_simple || is_old || is_parallel {
             return None;
         }

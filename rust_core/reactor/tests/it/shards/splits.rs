@@ -31,7 +31,7 @@ impl Splitter {
     pub fn step(&mut self, cluster: &mut Cluster) {
         let text = |it: &mut Cluster| isolate(1 + it.random.below(TENANTS.into()).cast_signed());
         if self.visitor.step(cluster, text).is_some_and(|it| it.error.is_none()) {
-            mark!("a_shard_is_split_under_faults");
+            mark!("a_shard_is_split_beside_clients");
             self.has_split = true;
         }
     }
@@ -130,9 +130,9 @@ fn a_crash_at_any_change_of_a_disk_during_a_split_loses_and_doubles_no_row() {
 fn workloads_show_no_anomaly_across_splits_and_moves() {
     let (seeds, total) =
         seeds::run_all(env!("CARGO_PKG_NAME"), "across_splits", SEEDS, scenario::run_with_splits);
-    let splits = marks::count("a_shard_is_split_under_faults");
+    let splits = marks::count("a_shard_is_split_beside_clients");
     let moves = marks::count("a_schema_moves_under_faults");
     let tickets = marks::count("a_ticket_is_sold");
     println!("{} {total:?}\n{splits} splits, {moves} moves, {tickets} tickets", scenario::KINDS);
-    assert!(splits.min(moves) >= seeds / 5 && tickets >= seeds, "too little happened");
+    assert!(splits.min(moves) >= seeds / 2 && tickets >= seeds, "too little happened");
 }

@@ -35,8 +35,9 @@ const COORDINATOR_WAITS_MAX: Nanos = 3_000 * MS;
 const STALL_MAX: Nanos = 3_000 * MS;
 /// Faults are this many times rarer with shards, or hardly any transaction would find all of its leaders.
 const SHARDED_RARITY: u64 = 4;
-/// How long a run waits for its first split.
-const SPLIT_TICKS_MAX: u64 = 6_000;
+/// How long a run waits for its first split under faults, and then without them.
+const SPLIT_TICKS_MAX: u64 = 1_500;
+const LULL_STEPS_MAX: u64 = 10_000;
 
 struct Run {
     cluster: Cluster,
@@ -132,6 +133,23 @@ impl Run {
         }
         if let Some(shop) = &mut self.shop {
             shop.step(&mut self.cluster);
+        }
+    }
+
+    /// Runs until a shard is split, if any is to be. Faults fail most attempts, so a lull follows them.
+    fn until_split(&mut self) {
+        for _ in 0..SPLIT_TICKS_MAX {
+            if self.splitter.as_ref().is_none_or(|it| it.has_split) {
+                return;
+            }
+            self.tick();
+        }
+        trouble::end(&mut self.cluster);
+        for step in 0..LULL_STEPS_MAX {
+            let Some(splitter) = self.splitter.as_mut().filter(|it| !it.has_split) else { return };
+            splitter.step(&mut self.cluster);
+            self.workload.step(&mut self.cluster, &mut self.judges, step % 100 == 0);
+            self.cluster.steps(1);
         }
     }
 
@@ -239,12 +257,7 @@ fn play(mut run: Run) -> (u64, Counts) {
     let ticks = (600 + run.cluster.random.below(900)) * if run.cluster.shards > 0 { 4 } else { 1 };
     // A split takes long, and work must also follow it.
     let ticks = if run.splitter.is_some() { ticks / 4 } else { ticks };
-    for _ in 0..SPLIT_TICKS_MAX {
-        if run.splitter.as_ref().is_none_or(|it| it.has_split) {
-            break;
-        }
-        run.tick();
-    }
+    run.until_split();
     (0..ticks).for_each(|_| run.tick());
     run.heal();
     let by_lease: u64 =

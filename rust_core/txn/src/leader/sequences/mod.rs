@@ -73,9 +73,10 @@ impl Sequences {
     pub fn see(&mut self, table: &Table) {
         let now = (table.storage_id, table.version);
         // A move reads the position through a hidden sequence, while its lock keeps all others from drawing.
-        if let Some(moved) =
-            table.moved_oid().and_then(|oid| self.held.get(&oid)).filter(|it| it.of.0 == now.0)
-        {
+        let of_moved = |oid| {
+            self.held.get(&oid).filter(|it| it.of.0 == now.0).or_else(|| self.elsewhere.get(&now.0))
+        };
+        if let Some(moved) = table.moved_oid().and_then(of_moved) {
             let values =
                 SequenceValues { sequence: table.oid, left: 0, end: None, ..moved.values.clone() };
             self.held.insert(table.oid, Held { values, of: now, ..*moved });
@@ -88,7 +89,6 @@ impl Sequences {
         }
         if !self.held.contains_key(&table.oid)
             && let Some(held) = self.elsewhere.remove(&now.0)
-            && held.values.sequence == table.oid
         {
             self.held.insert(table.oid, held);
         }

@@ -467,11 +467,6 @@ impl GroupLeader {
                 self.active[request].steps_job().storage = None;
                 self.steps_done(context, request, finished);
             }
-            Err(error)
-                if has_used_up_values(&error) && self.active[request].steps_job().pin.is_some() =>
-            {
-                self.fail(context, request, leaves_its_shard());
-            }
             Err(error) if has_used_up_values(&error) => {
                 self.active[request].steps_job().values_factor *= 2;
                 self.draw_values(context, request);
