@@ -241,7 +241,9 @@ def test_a_child_that_leaves_its_reference_parent_waits_for_locks_on_it(database
 
 def test_the_table_locks_of_a_home_are_listed_once(db):
     db.execute(f"SET citus.enable_schema_based_sharding = on; CREATE SCHEMA shop; {SHOP}")
-    modes = "SELECT mode FROM pg_locks WHERE relation = 'shop.orders'::regclass"
+    modes = """
+        SELECT mode FROM pg_locks JOIN pg_database d ON d.oid = database
+        WHERE relation = 'shop.orders'::regclass AND datname = current_database()"""
     for statement, mode in ("DELETE FROM", "RowExclusiveLock"), ("LOCK", "AccessExclusiveLock"):
         with db.transaction():
             db.execute(f"{statement} shop.orders")

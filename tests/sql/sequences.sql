@@ -286,6 +286,22 @@ SELECT g, nextval('watched') FROM generate_series(1, 100) g ORDER BY g DESC OFFS
 
 SELECT nextval('watched')
 
+SELECT (SELECT nextval('watched') + g - g) FROM generate_series(1, 10) g OFFSET 8
+
+SELECT setval('watched', g), 1 / (3 - g) FROM generate_series(1, 5) g
+
+SELECT nextval('watched')
+
+BEGIN
+
+DECLARE setting CURSOR FOR SELECT setval('watched', 500)
+
+FETCH 1 FROM setting
+
+COMMIT
+
+SELECT nextval('watched')
+
 DROP SEQUENCE watched
 
 DROP TABLE unwatched

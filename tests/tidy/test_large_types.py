@@ -10,7 +10,7 @@ METHODS_MAX = 160
 #: The largest types. Lower a figure when its type shrinks, and never raise it.
 LARGEST = {
     "sql::Binder": 375,
-    "node::Sessions": 140,
+    "node::Sessions": 139,
     "txn::GroupLeader": 147,
     "wire::PgSession": 149,
 }

@@ -203,10 +203,9 @@ impl Builder<'_> {
         let is_ordered = !query.sort.is_empty();
         let bound = limit.map(|limit| limit.saturating_add(offset));
         // OFFSET passes over rows once they are locked, and once their targets have had their effects.
-        let has_effects = || query.targets.iter().any(|it| it.expr.draws());
         let skips_late = offset > 0
             && limit != Some(0)
-            && (self.takes_locks(exported) || !is_ordered && has_effects());
+            && (self.takes_locks(exported) || !is_ordered && query.draws());
         let (skipped, limit) = if skips_late { (0, bound) } else { (offset, limit) };
         let limit = limit.map(|it| {
             if self.takes_locks(exported) { lock::with_replacements(self, it) } else { it }

@@ -270,6 +270,17 @@ pub struct Output {
 }
 
 impl Running {
+    /// Whether its rows must wait for its effects. A client that closes the portal after one row would lose those.
+    pub fn holds_rows_back(&self) -> bool {
+        match self.stage {
+            Stage::Submitted => {
+                self.query().is_some_and(|it| it.reports_effects || !it.sequences.is_empty())
+            }
+            Stage::SettingSequences(_) | Stage::FindingSequences(_) => true,
+            _ => false,
+        }
+    }
+
     /// Creates the state of a statement. Its number is assigned when it starts.
     pub fn new(statement: Option<Arc<Prepared>>, parameters: Arc<[Datum]>, is_part: bool) -> Self {
         Self {

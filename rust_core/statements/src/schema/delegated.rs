@@ -49,6 +49,8 @@ pub struct Reindex {
     pub formulas: Map<(u32, String), IndexFormulas>,
     /// CONCURRENTLY.
     pub is_concurrent: bool,
+    /// The command's name, if it names a partitioned table or index. It then cannot run in a transaction block.
+    pub of_partitioned: Option<&'static str>,
 }
 
 impl SchemaChange {

@@ -223,6 +223,7 @@ pub struct LockingCursor {
 
 /// A query that is ready to run or send, with its dependencies and any point plan.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct Planned {
     /// The query.
     pub query: Arc<Query>,
@@ -240,6 +241,8 @@ pub struct Planned {
     pub hash: u128,
     /// The sequences that it draws values from, each with its number of calls.
     pub sequences: Vec<(u32, u32)>,
+    /// Whether it has calls whose effects reach the session only when it ends (`SessionUse::Reported`).
+    pub reports_effects: bool,
     /// The state that it reads besides its tables.
     pub asks: StateReads,
     /// Whether the session must perform requests before it runs.
@@ -305,7 +308,8 @@ impl Planned {
         let mut calls = Calls::default();
         calls.count(&query);
         calls.has_internal_requests |= tables.iter().any(|table| table.oid == LOCKS);
-        let Calls { sequences, asks, has_internal_requests, signals_sessions } = calls;
+        let Calls { sequences, reports_effects, asks, has_internal_requests, signals_sessions } =
+            calls;
         let has_application_sql = query.has_application_sql();
         let additions = query.additions();
         Self {
@@ -318,6 +322,7 @@ impl Planned {
             encoded,
             hash,
             sequences,
+            reports_effects,
             asks,
             has_internal_requests,
             signals_sessions,
@@ -434,6 +439,7 @@ fn calls_any(query: &Query, functions: &[u32]) -> bool {
 #[derive(Default)]
 struct Calls {
     sequences: Vec<(u32, u32)>,
+    reports_effects: bool,
     asks: StateReads,
     has_internal_requests: bool,
     signals_sessions: bool,
@@ -453,6 +459,7 @@ impl Calls {
     }
 
     fn note(&mut self, expr: &Expr) {
+        self.reports_effects |= SessionUse::of(expr) == Some(SessionUse::Reported);
         self.asks.session |= is_asked(expr);
         self.asks.position |= session_calls::is_position(expr);
         self.asks.catalog |= matches!(&expr.kind, ExprKind::Call(oid, _) if asks_catalog(*oid));

@@ -595,7 +595,10 @@ pub fn owes_unique_check(session: &PgSession, index: u32) -> bool {
 /// The name of a change that no rollback can undo, and that must therefore run alone.
 pub(super) fn lone_command(statement: &Prepared) -> Option<String> {
     if let Body::Schema(change) = &statement.body {
-        return change.forbids_transaction_block().then(|| change.command_name());
+        return change
+            .forbids_transaction_block()
+            .then(|| change.command_name())
+            .or_else(|| Some(change.reindex()?.of_partitioned?.to_owned()));
     }
     let call = statement.cluster_call.as_ref()?;
     call.function.name.ends_with(" SUBSCRIPTION").then(|| call.function.shown())

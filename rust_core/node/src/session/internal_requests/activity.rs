@@ -228,15 +228,18 @@ fn shown_locks(catalog: &CatalogSnapshot, locks: &[(Vec<u8>, u64)]) -> Vec<Shown
                 shown.extend(
                     is_shared.then_some(ShownLock { on: LockedBy::Relation(index), ..row }),
                 );
-                indexes_by_name
-                    .insert(RelationId::NAMES.key(&name_key(&table.schema, name)), index);
+                indexes_by_name.insert(
+                    RelationId::NAMES.key(&name_key(&table.schema, name)),
+                    (index, row.database),
+                );
             }
         }
         shown.push(row);
     }
 
     shown.extend(locks.iter().filter_map(|(key, number)| {
-        shown_on(LockedBy::Relation(*indexes_by_name.get(key)?), RELATION_MODES, *number)
+        let (index, database) = *indexes_by_name.get(key)?;
+        shown_on(LockedBy::Relation(index), database, RELATION_MODES, *number)
     }));
     shown
 }
@@ -244,34 +247,40 @@ fn shown_locks(catalog: &CatalogSnapshot, locks: &[(Vec<u8>, u64)]) -> Vec<Shown
 /// Converts a lock to its `pg_locks` form. Returns `None` for a name, and if its object no longer exists.
 fn shown_lock(catalog: &CatalogSnapshot, (key, number): &(Vec<u8>, u64)) -> Option<ShownLock> {
     let (relation, columns) = RelationId::parse(key).filter(|(of, _)| *of != RelationId::NAMES)?;
-    let (on, modes) = if relation == RelationId::advisory(relation.set) {
+    let (on, database, modes) = if relation == RelationId::advisory(relation.set) {
         let (class, rest) = columns.split_first_chunk()?;
         let (object, rest) = rest.split_first_chunk()?;
         let (kind, database) = rest.split_first_chunk()?;
         let (class, object) = (u32::from_be_bytes(*class), u32::from_be_bytes(*object));
         let kind = u16::from_be_bytes(*kind);
         let database = database.try_into().ok().map(u32::from_be_bytes);
-        (LockedBy::Advisory(AdvisoryKey { class, object, kind }, database), ADVISORY_MODES)
+        (LockedBy::Advisory(AdvisoryKey { class, object, kind }), database, ADVISORY_MODES)
     } else if relation == RelationId::schema(relation.set) {
         let table = catalog.tables().find(|table| number_key(table.oid) == columns)?;
         // The locks in the shards of a table are not listed.
         if relation.set != table.colocation && table.home().is_none() {
             return None;
         }
-        (LockedBy::Relation(table.oid), RELATION_MODES)
+        (LockedBy::Relation(table.oid), Some(catalog.database_of(table)), RELATION_MODES)
     } else {
         let is_its = |table: &&Arc<Table>| {
             (table.home().unwrap_or(table.colocation), table.storage_id)
                 == (relation.set, relation.number)
         };
-        (LockedBy::Row(catalog.tables().find(is_its)?.oid), ROW_MODES)
+        let table = catalog.tables().find(is_its)?;
+        (LockedBy::Row(table.oid), Some(catalog.database_of(table)), ROW_MODES)
     };
-    shown_on(on, modes, *number)
+    shown_on(on, database, modes, *number)
 }
 
 /// The row for a holder or a waiter, which `number` encodes.
-fn shown_on(on: LockedBy, modes: [&'static str; 4], number: u64) -> Option<ShownLock> {
+fn shown_on(
+    on: LockedBy,
+    database: Option<u32>,
+    modes: [&'static str; 4],
+    number: u64,
+) -> Option<ShownLock> {
     let Shown { pid, mode, is_held } = Shown::from(number);
     let mode = modes.get(mode as usize).copied()?;
-    Some(ShownLock { on, pid: Some(pid).filter(|pid| *pid > 0), mode, is_held })
+    Some(ShownLock { on, database, pid: Some(pid).filter(|pid| *pid > 0), mode, is_held })
 }

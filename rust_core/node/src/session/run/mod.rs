@@ -592,11 +592,13 @@ fn begin_chosen(
         None => session.check_needs(&mut sessions.catalogs, &plan.needs),
     };
     let allowed = allowed.and_then(|()| {
-        if is_current {
-            replication::check_identities(session, &mut sessions.catalogs, plan)
-        } else {
-            Ok(())
+        if !is_current {
+            return Ok(());
         }
+        if plan.asks_settings() {
+            runs.body.check_sequences(&sessions.catalogs.of(session))?;
+        }
+        replication::check_identities(session, &mut sessions.catalogs, plan)
     });
     if let Err(error) = allowed {
         if rebound > 0 {

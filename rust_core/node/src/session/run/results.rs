@@ -183,6 +183,19 @@ impl Sessions {
         else {
             return;
         };
+        if !running.sets.is_empty() && matches!(running.stage, Stage::Ended(Outcome::Done { .. })) {
+            return sequences::begin(self, services, id);
+        }
+        if running.holds_rows_back() {
+            for rows in running.output.batches.iter_mut().filter(|it| it.credit > 0) {
+                services.send(Input::Taken(
+                    Owner::Session(id, running.number),
+                    std::mem::take(&mut rows.credit),
+                ));
+            }
+            return;
+        }
+
         if let Some(Delivery { batch, credit, memory, encoded }) =
             running.output.batches.pop_front()
         {
@@ -205,11 +218,6 @@ impl Sessions {
             }
             session.timing.wait(services.now, None);
             pauses::park(session, request, local);
-        } else if !running.sets.is_empty()
-            && matches!(running.stage, Stage::Ended(Outcome::Done { .. }))
-        {
-            sequences::begin(self, services, id);
-            return;
         } else if matches!(running.stage, Stage::Ended(_))
             && let Stage::Ended(end) = running.stage.take()
         {

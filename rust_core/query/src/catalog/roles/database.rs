@@ -17,7 +17,7 @@ use crate::catalog::descriptor::{counted, skip};
 use crate::catalog::distribution::read_home;
 use crate::catalog::namespace::CATALOG_SET;
 use crate::catalog::object::{DATABASE, Object};
-use crate::catalog::{CatalogSnapshot, Publication};
+use crate::catalog::{CatalogSnapshot, Publication, Table};
 
 /// The OID of the database that every cluster has.
 pub const FIRST_DATABASE: u32 = 5;
@@ -245,6 +245,15 @@ impl Database {
 /// A stored schema name without its database suffix.
 pub fn schema_shown(name: &str) -> &str {
     name.split(PLACE_MARK).next().unwrap_or_default()
+}
+
+impl CatalogSnapshot {
+    /// The OID of a table's database, in the catalog of all databases.
+    pub fn database_of(&self, table: &Table) -> u32 {
+        let marked =
+            table.schema.split_once(PLACE_MARK).and_then(|(_, number)| number.parse().ok());
+        marked.or_else(|| self.namespace(&table.schema)?.database).unwrap_or(FIRST_DATABASE)
+    }
 }
 
 impl Object {

@@ -25,6 +25,8 @@ pub(super) fn bind(binder: &mut Binder<'_>, statement: &protobuf::ReindexStmt) -
         statement.relation.as_ref().filter(|_| statement.kind() == Kind::ReindexObjectIndex);
 
     let tables = tables_of(binder, statement)?;
+    let command = if only_index.is_some() { "REINDEX INDEX" } else { "REINDEX TABLE" };
+    bound.of_partitioned = tables.first().filter(|it| it.partitioning.is_some()).map(|_| command);
     let mut names: Map<u32, &str> = Map::new();
     for table in &tables {
         // A partition's index corresponds to that of its parent, which comes before it.

@@ -22,6 +22,8 @@ pub const ACTIVITY: u32 = 12_222;
 pub struct ShownLock {
     /// The locked object.
     pub on: LockedBy,
+    /// The OID of its database, unless it holds in all.
+    pub database: Option<u32>,
     /// The pid of its session, if it has one.
     pub pid: Option<u32>,
     /// The lock mode.
@@ -32,8 +34,8 @@ pub struct ShownLock {
 
 /// A lockable object.
 pub enum LockedBy {
-    /// An advisory lock's key, and its database unless it holds in all.
-    Advisory(AdvisoryKey, Option<u32>),
+    /// An advisory lock's key.
+    Advisory(AdvisoryKey),
     /// A table or an index.
     Relation(u32),
     /// A row of a table.
@@ -49,12 +51,12 @@ pub fn locks(locks: &[ShownLock]) -> Result<EncodedRows> {
     for lock in locks {
         let mut row = vec![
             ("pid", lock.pid.and_then(|pid| i32::try_from(pid).ok()).into()),
+            ("database", lock.database.into()),
             ("mode", lock.mode.into()),
             ("granted", lock.is_held.into()),
         ];
         match lock.on {
-            LockedBy::Advisory(AdvisoryKey { class, object, kind }, database) => row.extend([
-                ("database", database.into()),
+            LockedBy::Advisory(AdvisoryKey { class, object, kind }) => row.extend([
                 ("locktype", "advisory".into()),
                 ("classid", class.into()),
                 ("objid", object.into()),

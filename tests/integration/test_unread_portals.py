@@ -1,0 +1,30 @@
+"""A client that reads one row and closes its portal, like asyncpg's `fetchval`, loses no effect."""
+
+import pytest
+from kit.databases import fresh_database
+from kit.waiting import result
+
+
+@pytest.fixture
+def database(node):
+    with fresh_database(node.pg.port) as created:
+        with created.connect() as db:
+            db.execute("CREATE SEQUENCE s; CREATE TABLE t AS SELECT generate_series(1, 50000) id")
+        yield created
+
+
+@pytest.mark.parametrize("call", ["setval('s', 50000)", "setval('s', max(id)) FROM t"])
+def test_a_sequence_is_set(database, call):
+    assert database.by_asyncpg(lambda db: db.fetchval(f"SELECT {call}")) == 50_000
+    with database.connect() as db:
+        assert result(db, "SELECT nextval('s')") == [(50_001,)]
+
+
+@pytest.mark.parametrize(
+    "query", ["pg_notify('c', min(id)::text)", "pg_notify('c', '1'), repeat('x', 100) || id"]
+)
+def test_a_notification_is_sent(database, query):
+    with database.connect() as listener:
+        listener.execute("LISTEN c")
+        database.by_asyncpg(lambda db: db.fetchval(f"SELECT {query} FROM t"))
+        assert [it.payload for it in listener.notifies(timeout=20, stop_after=1)] == ["1"]
