@@ -288,7 +288,7 @@ SELECT nextval('watched')
 
 SELECT (SELECT nextval('watched') + g - g) FROM generate_series(1, 10) g OFFSET 8
 
-SELECT setval('watched', g), 1 / (3 - g) FROM generate_series(1, 5) g
+SELECT setval('watched', g + 40), 1 / (1 - g) FROM generate_series(1, 5) g
 
 SELECT nextval('watched')
 

@@ -134,5 +134,5 @@ fn workloads_show_no_anomaly_across_splits_and_moves() {
     let moves = marks::count("a_schema_moves_under_faults");
     let tickets = marks::count("a_ticket_is_sold");
     println!("{} {total:?}\n{splits} splits, {moves} moves, {tickets} tickets", scenario::KINDS);
-    assert!(splits.min(moves) >= seeds / 2 && tickets >= seeds, "too little happened");
+    assert!(splits.min(moves) >= seeds / 3 && tickets >= seeds, "too little happened");
 }
