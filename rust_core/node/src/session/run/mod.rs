@@ -41,7 +41,7 @@ use phantom_txn::leader::work::{Call, Query, Work};
 use phantom_txn::leader::{has_left_its_shard, is_stale_schema};
 use phantom_txn::span::Request;
 use phantom_types::{Datum, EvalContext, Meter};
-use phantom_wire::pg::Outcome;
+use phantom_wire::pg::{Outcome, note_retry};
 
 use super::catalogs::SessionCatalogs;
 use super::census::Census;
@@ -473,8 +473,8 @@ impl Sessions {
     /// Runs a query over all shards if `error` reports that it has left those that it was confined to.
     /// Returns whether the error was handled.
     fn span_for(&mut self, services: &mut TxnServices<'_>, id: SessionId, error: &Error) -> bool {
-        let running = self.live.running_mut(id);
-        let running = running.expect("a statement is running");
+        let session = &mut self.live[id];
+        let running = session.running.as_mut().expect("a statement is running");
         if !has_left_its_shard(error)
             || running.spans
             || running.has_effects
@@ -484,6 +484,9 @@ impl Sessions {
         }
         phantom_base::mark!("a_pinned_statement_has_left_its_shard");
         (running.stage, running.spans) = (Stage::Local, true);
+        if let Some(statement) = running.statement.as_ref().filter(|_| running.is_part) {
+            note_retry(&mut session.pg, statement);
+        }
         match running.cancelled.take() {
             Some(why) => self.fail_running(services, id, why),
             None => self.start_flow(services, id, self.catalog.group(), false),
@@ -543,6 +546,9 @@ impl Sessions {
         if let Some(error) = statement.plan_error.clone() {
             self.fail_running(services, id, error);
             return;
+        }
+        if again.is_part {
+            note_retry(&mut session.pg, &statement);
         }
         self.begin(services, id, PendingStatement { statement, ..again });
     }

@@ -12,6 +12,7 @@ use phantom_sql::schema::foreign_keys::{due, due_triggers};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Discard, Planned, Prepared, Utility};
 
+use super::super::PgSession;
 use super::super::transaction::Transaction;
 
 /// Whether a write changes no existing row.
@@ -71,6 +72,12 @@ fn endangered_keys(settings: &Settings, statement: &Prepared) -> Vec<(u32, bool)
         found.extend((checks.duplicates || checks.children).then_some((index.oid, false)));
     }
     found
+}
+
+/// Records the deferred keys of a transaction's statement that runs again. Its first attempt may have had other keys, or
+/// may have begun outside a transaction, where nothing is deferred.
+pub fn note_retry(session: &mut PgSession, statement: &Prepared) {
+    session.transaction.note_due(&session.settings, statement);
 }
 
 impl Transaction {

@@ -18,6 +18,7 @@ use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared};
 use phantom_types::{Batch, Datum, TypeId, is_temporary};
 
+pub use self::due::note_retry;
 use super::activity::Activity;
 use super::message::{Outcome, Request};
 use super::session::PgSession;
