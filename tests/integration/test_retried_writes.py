@@ -2,7 +2,7 @@
 
 import pytest
 from kit.spread import distribute
-from kit.waiting import blocked, connections, result
+from kit.waiting import blocked, connections
 
 KEY = "ALTER TABLE children ADD FOREIGN KEY (parent) REFERENCES parents INITIALLY DEFERRED"
 
