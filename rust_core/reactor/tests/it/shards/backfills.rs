@@ -208,3 +208,20 @@ fn an_online_build_starts_again_if_its_snapshot_is_collected_while_its_gateway_p
     assert!(marks::count("a_lone_schema_change_starts_again") > 0);
     assert_eq!(bank.run(&mut builder, &bank.add(1, 1)).as_deref(), Some("23505"));
 }
+
+#[test]
+fn an_online_change_starts_again_if_it_reads_rows_with_an_added_column() {
+    for build in [BUILD, "CREATE UNIQUE INDEX CONCURRENTLY accounts_v ON accounts (v)"] {
+        let mut bank = open();
+        bank.session(GATEWAY, &bank.add(0, 1));
+        let write = format!("ALTER TABLE accounts ADD COLUMN c int8; {}", bank.add(1, 2));
+        let (mut builder, mut writer) = build_beside(&mut bank, build, &write);
+        let pauses = || marks::count("an_online_change_gives_way_to_writers");
+        let before = pauses();
+        bank.cluster.calm_until("the build pauses", |_| (pauses() > before).then_some(()));
+
+        assert_eq!(bank.run(&mut writer, "COMMIT"), None);
+        assert_eq!(bank.answer(&mut builder).error, None);
+        assert_eq!(with_balance(&mut bank, 2, (101, 102)), bank.ids);
+    }
+}

@@ -9,7 +9,8 @@
 //! ```
 //!
 //! - Before its lock, an online job holds nothing that another session could wait for. If a table
-//!   changes meanwhile, the lock step notices that, and the statement starts again.
+//!   changes meanwhile, the lock step notices that, and the statement starts again. Rows with added columns
+//!   do not decode, so the job reports an unreadable row only once that step has found the tables unchanged.
 //! - The last snapshot is taken under the lock, so it has every write. The commit fails if a leader
 //!   has lost that lock.
 //!
@@ -67,6 +68,8 @@ enum Step {
     CatchUp(usize),
     /// Decides between another round of catching up and the lock.
     Judge,
+    /// Waits for the other answers of a step that has met an unreadable row.
+    Drain,
     Lock,
 }
 
@@ -97,6 +100,8 @@ pub struct Backfill {
     rows: u64,
     /// The intents and the first grant of each group.
     kept: Map<GroupId, UncommittedResult>,
+    /// The error of a row that did not decode before the lock.
+    unreadable: Option<Error>,
     first_flow: FlowId,
     is_cancelled: Arc<AtomicBool>,
 }
@@ -135,6 +140,7 @@ impl Backfill {
             rounds: 0,
             rows: 0,
             kept: Map::new(),
+            unreadable: None,
             first_flow: 0,
             is_cancelled: Arc::default(),
         }
@@ -170,6 +176,7 @@ impl Backfill {
                     self.judge();
                     false
                 }
+                Step::Drain => flows.is_waiting(),
                 Step::Lock => {
                     self.switch.start(flows);
                     true
@@ -187,7 +194,7 @@ impl Backfill {
     /// Reports a step that has begun to the session.
     fn report(&self, step: Step, flows: &mut Flows<'_, '_>) {
         let (phase, fill) = match step {
-            Step::Bind(_) | Step::Stamp | Step::Judge => return,
+            Step::Bind(_) | Step::Stamp | Step::Judge | Step::Drain => return,
             Step::Copy(fill) => (FillPhase::Copying, fill),
             Step::Build(fill) => (FillPhase::Building, fill),
             Step::CatchUp(fill) => (FillPhase::CatchingUp, fill),
@@ -314,11 +321,12 @@ impl Backfill {
     ) -> Result<()> {
         match (self.steps.front().copied(), event) {
             (Some(Step::Lock), event) => return self.on_lock_answer(group, event, flows),
+            (Some(Step::Drain), FlowEvent::Failed(_) | FlowEvent::Shard(_)) => {}
             // A leader has restarted, or has not heard of the pin in time. Unlike a feed, the job can start again.
             (_, FlowEvent::Failed(error)) if error.sqlstate == sqlstate::SNAPSHOT_TOO_OLD => {
                 return Err(snapshot_too_old());
             }
-            (_, FlowEvent::Failed(error)) => return Err(error),
+            (_, FlowEvent::Failed(error)) => return self.on_error(error, flows),
             (Some(Step::Stamp), FlowEvent::Shard(ShardReply::Newest(_, at))) => {
                 self.window.1 = self.window.1.max(at);
                 if !flows.is_waiting() {
@@ -346,6 +354,20 @@ impl Backfill {
         Ok(())
     }
 
+    /// Returns the error of a read, unless a concurrent schema change may be its cause.
+    fn on_error(&mut self, error: Error, flows: &mut Flows<'_, '_>) -> Result<()> {
+        let is_before_lock = self.steps.back() == Some(&Step::Judge);
+        if error.sqlstate != sqlstate::DATA_CORRUPTED || !is_before_lock {
+            return Err(error);
+        }
+        self.unreadable = Some(error);
+        self.pass = None;
+        self.outbox = Outbox::default();
+        self.steps = [Step::Drain, Step::Lock].into();
+        self.begin_step(flows);
+        Ok(())
+    }
+
     fn on_lock_answer(
         &mut self,
         group: GroupId,
@@ -355,6 +377,9 @@ impl Backfill {
         match self.switch.answered(group, event, flows)? {
             Switching::Waiting => {}
             Switching::Locked(kept) => {
+                if let Some(error) = self.unreadable.take() {
+                    return Err(error);
+                }
                 for (group, kept) in kept {
                     self.keep(group, kept, flows);
                 }
@@ -365,7 +390,11 @@ impl Backfill {
             }
             Switching::GaveWay(until) => {
                 self.rounds = 0;
-                self.steps.push_back(Step::Judge);
+                self.steps.push_back(if self.unreadable.is_some() {
+                    Step::Lock
+                } else {
+                    Step::Judge
+                });
                 flows.wait(Wait::Until(until));
             }
         }
@@ -417,7 +446,8 @@ impl Backfill {
         match (worked, self.steps.front()) {
             (TaskOutput::Bound(bound), Some(Step::Bind(fill))) => self.fills[*fill] = bound?,
             (TaskOutput::Bound(_), _) => unreachable!("a step waits for its worker"),
-            (TaskOutput::Passed(pass, requests), _) => {
+            (TaskOutput::Passed(_, Err(error)), _) => return self.on_error(error, flows),
+            (TaskOutput::Passed(pass, Ok(requests)), _) => {
                 let rows = pass.rows();
                 flows.notify(FlowEvent::Progress(RowCounts {
                     group: 0,
@@ -425,7 +455,7 @@ impl Backfill {
                     written: rows,
                 }));
                 self.pass = Some(pass);
-                for (group, request) in requests? {
+                for (group, request) in requests {
                     self.outbox.push(group, request);
                 }
             }
