@@ -197,10 +197,17 @@ impl Run {
         trouble::end(&mut self.cluster);
         let Self { cluster, workload, judges, .. } = self;
         cluster.hosts.iter_mut().for_each(|node| node.sql_waits_until = 0);
-        cluster.calm_until("all statements end", |cluster| {
-            workload.step(cluster, judges, false);
-            workload.is_idle().then_some(())
-        });
+        // Clients may queue for the same rows, and each needs seconds in a run that logs all rows in pieces.
+        loop {
+            let before = workload.busy_clients().max(1);
+            let left = cluster.calm_until("a further client finishes", |cluster| {
+                workload.step(cluster, judges, false);
+                Some(workload.busy_clients()).filter(|left| *left < before)
+            });
+            if left == 0 {
+                break;
+            }
+        }
         // Statements of disconnected clients may still take effect, and the nodes agree only after
         // that.
         let settled = cluster.now() + LINKS_ARE_EMPTY_NS;

@@ -137,13 +137,14 @@ impl Workload {
         }
     }
 
-    /// Whether no client waits for an answer, or has a block to end.
-    pub fn is_idle(&self) -> bool {
-        self.workers.iter().all(|worker| match &worker.doing {
-            Doing::Away => true,
-            Doing::Idle(client) => !client.is_in_block(),
-            Doing::Greeting(_) | Doing::Statement(..) => false,
-        })
+    /// The number of clients that wait for an answer, or have a block to end.
+    pub fn busy_clients(&self) -> usize {
+        let is_busy = |worker: &&Worker| match &worker.doing {
+            Doing::Away => false,
+            Doing::Idle(client) => client.is_in_block(),
+            Doing::Greeting(_) | Doing::Statement(..) => true,
+        };
+        self.workers.iter().filter(is_busy).count()
     }
 }
 
