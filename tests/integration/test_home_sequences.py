@@ -97,3 +97,24 @@ def test_a_home_with_only_a_sequence_stays_in_use(db):
     db.execute("SELECT nextval('one.s'); ALTER SEQUENCE one.s RENAME TO left_behind")
     db.execute("ALTER SEQUENCE one.left_behind SET SCHEMA public; DROP SCHEMA one")
     assert result(db, "SELECT nextval('left_behind')") == [(101,)]
+
+
+def test_an_owner_needs_no_privileges_to_move_or_rewrite_its_relations(db):
+    with db.transaction(force_rollback=True):
+        db.execute("""
+            CREATE ROLE ascetic;
+            CREATE SCHEMA cell AUTHORIZATION ascetic;
+            SET LOCAL ROLE ascetic;
+            CREATE TABLE cell.t (id serial PRIMARY KEY, n int);
+            INSERT INTO cell.t (n) VALUES (7);
+            REVOKE ALL ON cell.t, cell.t_id_seq FROM ascetic""")
+        db.execute("SELECT citus_schema_distribute('cell')")
+        db.execute("ALTER TABLE cell.t ALTER n TYPE text, ADD CHECK (id > 0)")
+        for refused in (
+            "TABLE cell.t",
+            "ALTER TABLE cell.t ADD m int DEFAULT nextval('cell.t_id_seq')",
+        ):
+            with db.transaction(force_rollback=True):
+                assert result(db, refused) == "42501"
+        db.execute("RESET ROLE")
+        assert result(db, "SELECT n, nextval('cell.t_id_seq') FROM cell.t") == [("7", 2)]

@@ -41,10 +41,8 @@ impl Lookups {
 
 /// Records a relation in FROM, or the target of a write.
 pub(super) fn note_relation(binder: &mut Binder<'_>, oid: u32) {
-    let is_maintenance =
-        is_step(binder) && binder.exemptions.as_ref().is_some_and(|it| it.kind.covers_all_rows());
     // The names in a view are checked for its owner when it is read.
-    let is_named = !binder.views.is_empty() || !(is_stored(binder) || is_maintenance);
+    let is_named = !binder.views.is_empty() || !(is_stored(binder) || is_maintenance(binder));
     binder.lookups.note(oid, is_named);
 }
 
@@ -99,6 +97,22 @@ pub(super) fn may_use(binder: &Binder<'_>, schema: &str) -> bool {
 /// Whether the text is that of a step, whose names were checked with its schema change.
 pub(super) fn is_step(binder: &Binder<'_>) -> bool {
     binder.exemptions.is_some() && !binder.routines.has_variables()
+}
+
+/// Whether a step may do without a privilege. An owner who has revoked its own can still move and rewrite a relation.
+/// Only the user's expressions draw from sequences, so that is never waived.
+pub(super) fn is_waived(binder: &Binder<'_>, need: &Need) -> bool {
+    let catalog = binder.context.catalog;
+    is_maintenance(binder)
+        && need.by.is_none()
+        && *need != Need::draw(need.of)
+        && catalog
+            .table_by_oid(need.of)
+            .is_some_and(|it| catalog.acts_for(role(binder), it.access.owner))
+}
+
+fn is_maintenance(binder: &Binder<'_>) -> bool {
+    is_step(binder) && binder.exemptions.as_ref().is_some_and(|it| it.kind.covers_all_rows())
 }
 
 /// Checks USAGE on the schema of a qualified name.

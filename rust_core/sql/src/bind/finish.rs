@@ -46,6 +46,7 @@ impl Binder<'_> {
                 needs.extend(self.seen.routines.iter().copied().map(needs::Need::execute));
                 self.seen.others.retain(|it| !needs.contains(it));
                 needs.append(&mut self.seen.others);
+                needs.retain(|it| !access::is_waived(&self, it));
                 body
             }
             Bound::Other(body) => {
