@@ -292,6 +292,14 @@ SELECT setval('watched', g + 40), 1 / (1 - g) FROM generate_series(1, 5) g
 
 SELECT nextval('watched')
 
+SELECT 1 / (setval('watched', 70) - 70)
+
+SELECT nextval('watched')
+
+SELECT setval('watched', 80), 1 / (random() * 0)::int
+
+SELECT nextval('watched')
+
 BEGIN
 
 DECLARE setting CURSOR FOR SELECT setval('watched', 500)
