@@ -15,6 +15,7 @@ from dataclasses import replace
 from phantomdb.base.errors import LimitExceeded
 from phantomdb.control.catalog.distribution.tables import ShardRequest
 from phantomdb.control.catalog.keys import FIRST_SHARD_SET
+from phantomdb.control.sharding.placement import COPIES
 
 #: The most shard groups of a cluster.
 SHARDS_MAX = 1_024
@@ -24,6 +25,11 @@ HOMES_MAX = 64
 
 class TooManyShards(LimitExceeded):
     """The new shard groups would exceed the cluster's limit."""
+
+
+def favours_homes(members: int) -> bool:
+    """Whether databases should have homes, because some nodes would then be free of each."""
+    return members > COPIES
 
 
 def join_split(request: ShardRequest, unfit: Collection[int]) -> ShardRequest:

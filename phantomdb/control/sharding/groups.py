@@ -79,6 +79,9 @@ class ShardGroups:
         """Give a schema change the sets that it needs, if any. Raises as `place` does."""
         if isinstance(change, SplitShard):
             return replace(change, first_set=await self._place_children(change))
+        is_small = not colocation.favours_homes(len(self._node.members))
+        if isinstance(change, WithHome) and change.is_optional and is_small:
+            return change.creation
         if isinstance(change, Distribute | WithHome) and isinstance(change.target, ShardRequest):
             request = change.target
             if request.joinable:

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.oids import FIRST_USER_OID
-from phantomdb.control.sharding.placement import COPIES
+from phantomdb.control.sharding.colocation import favours_homes
 from phantomdb.control.sharding.planner import Rules
 from phantomdb.control.sharding.rebalancing import display
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -36,7 +36,7 @@ async def _plan(call: Call) -> Response:
 async def _databases_without_homes(survey: Survey) -> list[str]:
     """Return the databases that all nodes store, although fewer would do."""
     node = survey.node
-    if len(node.members) <= COPIES:
+    if not favours_homes(len(node.members)):
         return []
     homed = {oid for oid, _, _ in await node.shard_sizes()}
     # The plan matters most during a failure, when the catalog may have no leader.

@@ -61,10 +61,6 @@ impl gateway::Leaders for Replication {
         self.routes().of(group).map_or_else(|| Self::voters(self, group), |it| it.voters.clone())
     }
 
-    fn member_count(&self) -> usize {
-        self.nodes().count()
-    }
-
     fn unreachable(&self) -> Vec<String> {
         let is_silent = |it: &NodeId| *it != self.node() && !Self::hears(self, *it, SILENCE_NS);
         self.nodes().filter(is_silent).map(|it| self.name_of(it).to_owned()).collect()

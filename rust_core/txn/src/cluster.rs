@@ -160,10 +160,6 @@ impl Leaders for ClusterView {
         self.0.groups.get(&group).map(|it| it.voters.clone()).unwrap_or_default()
     }
 
-    fn member_count(&self) -> usize {
-        self.nodes().len()
-    }
-
     fn unreachable(&self) -> Vec<String> {
         self.0.unreachable.clone()
     }

@@ -16,6 +16,8 @@ class WithHome:
     creation: Change
     target: ShardRequest
     first_set: int | None = None
+    #: Whether the user has left the choice of having a home to the cluster.
+    is_optional: bool = False
 
     @property
     def oids_needed(self) -> int:

@@ -287,10 +287,6 @@ pub trait Leaders {
     fn is_readable(&self, _group: GroupId) -> bool {
         true
     }
-    /// The number of the cluster's nodes.
-    fn member_count(&self) -> usize {
-        1
-    }
     /// Whether the cluster has shards.
     fn has_shards(&self) -> bool {
         false

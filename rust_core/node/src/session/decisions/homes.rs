@@ -10,7 +10,6 @@ use phantom_query::catalog::{
 use phantom_sql::schema::{NamespaceChange, SchemaChange, with_home};
 use phantom_sql::statement::Body;
 use phantom_txn::catalog::{OwnObjects, name_key};
-use phantom_txn::gateway::Leaders;
 use phantom_txn::leader::work::{Expected, RowPut};
 use phantom_types::{Addition, is_temporary};
 
@@ -18,9 +17,6 @@ use super::rows::put;
 use crate::session::TxnServices;
 use crate::session::catalogs::SessionCatalogs;
 use crate::session::state::Session;
-
-/// The default number of copies of a home.
-const COPIES: usize = 3;
 
 /// Adds the request for a home to the message of the running change, if the session's settings call for one.
 pub fn request(
@@ -30,30 +26,25 @@ pub fn request(
     catalogs: &SessionCatalogs,
 ) -> Vec<u8> {
     let settings = session.pg.settings();
-    let is_wanted =
-        match session.running.as_ref().and_then(|it| it.statement.as_ref()).map(|it| &it.body) {
-            Some(Body::Schema(SchemaChange::Namespace(NamespaceChange::Create {
-                name, ..
-            }))) => settings.has_schema_homes() && name != "public",
-            Some(Body::Schema(SchemaChange::Delegated(it))) => {
-                it.tag == "CREATE DATABASE"
-                    && settings
-                        .database_homes()
-                        .unwrap_or_else(|| has_spare_nodes(services.leaders))
-            }
-            _ => false,
-        };
-    if is_wanted {
-        with_home(message, settings.shard_copies(), &catalogs.of_cluster(session))
+    let statement = session.running.as_ref().and_then(|it| it.statement.as_ref());
+    let choice = match statement.map(|it| &it.body) {
+        Some(Body::Schema(SchemaChange::Namespace(NamespaceChange::Create { name, .. }))) => {
+            Some(settings.has_schema_homes() && name != "public")
+        }
+        Some(Body::Schema(SchemaChange::Delegated(it))) if it.tag == "CREATE DATABASE" => {
+            settings.database_homes()
+        }
+        _ => Some(false),
+    };
+    // Python decides what the settings leave open, once all members can read a home.
+    let are_homes_known =
+        || ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1);
+    if choice.unwrap_or_else(are_homes_known) {
+        let is_optional = choice.is_none();
+        with_home(message, settings.shard_copies(), is_optional, &catalogs.of_cluster(session))
     } else {
         message
     }
-}
-
-/// Whether a home would leave some nodes free of a database, and all members can read one.
-fn has_spare_nodes(leaders: &dyn Leaders) -> bool {
-    leaders.member_count() > COPIES
-        && ReleaseLevel::of(leaders.common_features()) >= ReleaseLevel(1)
 }
 
 /// Puts each new table or sequence into the home of its partitioned parent, or else of its schema or database.

@@ -126,16 +126,23 @@ fn colocation_of(table: &Table) -> Option<ColocationMessage> {
 }
 
 /// Wraps the encoded creation of a schema or a database, so that the new object gets a home.
-pub fn with_home(creation: Vec<u8>, copies: u32, cluster: &CatalogSnapshot) -> Vec<u8> {
+pub fn with_home(
+    creation: Vec<u8>,
+    copies: u32,
+    is_optional: bool,
+    cluster: &CatalogSnapshot,
+) -> Vec<u8> {
     #[derive(Serialize)]
     struct Message {
         home: ShardRequest,
         creation: Bytes,
+        is_optional: bool,
     }
 
     encode(&Message {
         home: ShardRequest::new(1, NO_COLUMN, Colocation::Home, copies, cluster),
         creation: Bytes(creation),
+        is_optional,
     })
 }
 
