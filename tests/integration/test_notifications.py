@@ -61,6 +61,15 @@ def test_only_what_commits_is_sent(both: tuple[Connection, Connection], database
     assert received(listener, sender) == ["a", "b", "c"]
 
 
+@pytest.mark.parametrize(("end", "payloads"), [("COMMIT", []), ("ROLLBACK", ["held"])])
+def test_unlisten_discards_what_has_arrived_during_its_transaction(both, end, payloads):
+    listener, sender = both
+    listener.execute("BEGIN")
+    sender.execute("NOTIFY jobs, 'held'")
+    listener.execute(f"UNLISTEN jobs; {end}")
+    assert received(listener, sender) == payloads
+
+
 def test_a_commit_that_fails_sends_nothing(both: tuple[Connection, Connection]) -> None:
     listener, sender = both
     sender.execute(

@@ -140,6 +140,7 @@ impl PgSession {
         }
         (own.queued, own.queued_bytes) = (Set::new(), 0);
         let (was_listening, mut notifications) = (!own.channels.is_empty(), Vec::new());
+        let has_unlisten = own.pending.iter().any(|it| matches!(it, Action::Unlisten(_)));
         for action in std::mem::take(&mut own.pending) {
             match action {
                 Action::Listen(channel) => drop(own.channels.insert(channel)),
@@ -148,6 +149,12 @@ impl PgSession {
                 Action::Notify(notification) => notifications.push(notification),
             }
         }
+        // UNLISTEN also discards the notifications that have arrived during its transaction.
+        if has_unlisten {
+            own.inbox.retain(|(_, it)| own.channels.contains(&it.channel));
+            own.inbox_bytes = own.inbox.iter().map(|(_, it)| it.size_bytes()).sum();
+        }
+
         if own.channels.is_empty() == was_listening {
             self.requests.send(Request::Listening(!was_listening));
         }
