@@ -2,6 +2,7 @@
 
 Other results after another order of waiting, or beside a 40001, need a *witness*: an order of the
 surviving transactions' steps in which PostgreSQL returns the same results and stores the same rows.
+A run with a refused step is compared with one in which that step fails in PostgreSQL too.
 """
 
 import hashlib
@@ -18,8 +19,7 @@ TIMEOUTS = {"55P03", "57014"}
 #: The kind of a difference that no list may excuse.
 UNEXPLAINED = "unexplained"
 WATCHER = re.compile(r"\s*SELECT [^;]*FROM pg_class\b")
-#: A spec ends after this many refused permutations.
-REFUSALS_MAX = 30
+REFUSAL = "DO $$ BEGIN RAISE feature_not_supported; END $$"
 #: Serial orders are tried for up to this many sessions.
 SERIAL_SESSIONS_MAX = 4
 #: The most rows of a result or a table in a report.
@@ -54,8 +54,6 @@ class Comparison:
                     self._refusals.add(message)
                     break
                 self._compare(steps, found, oracle)
-                if self._counts["refused"] == REFUSALS_MAX:
-                    break
 
         entry = dict(sorted(self._counts.items()))
         if self._refusals:
@@ -75,15 +73,18 @@ class Comparison:
         if _only_order_of_notices_differs(found, wanted):
             # Notices show the order of a scan, which SQL leaves to the storage.
             wanted = oracle.run(steps, in_key_order=True)
-        refusals = {
-            re.sub(r"\d{3,}", "N", message)
-            for at, message in found.errors.items()
+        refused = [
+            at
+            for at in found.errors
             if found.results[at].sqlstate == UNSUPPORTED != wanted.results[at].sqlstate
-        }
-        if refusals:
-            kind = "refused"
-            self._refusals |= refusals
-        elif (found.results, found.tables) == (wanted.results, wanted.tables):
+        ]
+        if refused:
+            self._counts["refused"] += 1
+            self._refusals |= {re.sub(r"\d{3,}", "N", found.errors[at]) for at in refused}
+            steps = steps | {at: steps[at]._replace(sql=REFUSAL) for at in refused}
+            wanted = oracle.run(steps)
+
+        if (found.results, found.tables) == (wanted.results, wanted.tables):
             if (found.waits, found.notices) == (wanted.waits, wanted.notices):
                 return
             kind = self._kind_with_equal_results(found, wanted)

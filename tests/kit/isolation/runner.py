@@ -23,6 +23,7 @@ TUNING = re.compile(
     r"SET (deadlock_timeout|force_parallel_mode|min_parallel_\w+_scan_size"
     r"|parallel_leader_participation|vacuum_\w*freeze_min_age) = [^;]*;"
 )
+PREPARED = re.compile(r"\bPREPARE (?!TRANSACTION)(\w+)", re.IGNORECASE)
 #: Some specs keep process IDs or OIDs in a table.
 TABLES = """
     SELECT oid::regclass::text FROM pg_class
@@ -106,10 +107,10 @@ class Runner:
                 self._require(self._control, f"TABLE ONLY {table}"), key=repr
             )
 
-        # A failed transaction skips the spec's own DEALLOCATE.
-        for at in run.errors:
-            if steps[at].sql.strip().upper().startswith("DEALLOCATE"):
-                self._query(self._sessions[steps[at].session], steps[at].sql)
+        # A spec may lack DEALLOCATE, or skip it in a failed transaction.
+        for step in steps.values():
+            for name in PREPARED.findall(step.sql):
+                self._query(self._sessions[step.session], f"DEALLOCATE {name}")
 
         # A spec with one permutation may keep its locks, but its witness is a second run.
         for name in {it.session for it in steps.values() if "pg_advisory_lock" in it.sql}:
