@@ -11,6 +11,7 @@ from kit.cluster import running_cluster, wait_until
 from kit.databases import fresh_database
 from kit.gauges import metric
 from kit.spread import start_shard_groups
+from kit.waiting import blocked, result
 
 ROWS = 20_000
 TABLE = "CREATE TABLE t (k int PRIMARY KEY, v int, name text, tags text[])"
@@ -243,3 +244,17 @@ def test_an_online_change_obeys_lock_timeout_and_refuses_a_transaction_block(dat
             db.execute("CREATE INDEX CONCURRENTLY ON t (v)")
     with pytest.raises(psycopg.errors.ActiveSqlTransaction, match=r"_concurrently\(\) cannot run"):
         db.execute(f"BEGIN; SELECT {MOVES[0]}")
+
+
+def test_a_concurrent_build_ignores_duplicates_that_a_rewrite_has_replaced(cluster, database, db):
+    with database.connect() as writer, database.connect() as observer:
+        writer.execute("BEGIN; UPDATE t SET name = 'same' WHERE k < 3")
+        finish = blocked(db, "CREATE UNIQUE INDEX CONCURRENTLY ON t (name)", observer=observer)
+        writer.execute("ALTER TABLE t ALTER name TYPE int USING k")
+        blockers = f"SELECT pg_blocking_pids({db.info.backend_pid})"
+        wait_until(
+            cluster.nodes[1], "the build pauses", lambda: result(observer, blockers) == [([],)]
+        )
+        writer.execute("COMMIT")
+        finish()
+    assert result(db, "INSERT INTO t (k, name) VALUES (0, 1)") == "23505"

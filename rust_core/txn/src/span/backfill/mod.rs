@@ -9,8 +9,8 @@
 //! ```
 //!
 //! - Before its lock, an online job holds nothing that another session could wait for. If a table
-//!   changes meanwhile, the lock step notices that, and the statement starts again. Rows with added columns
-//!   do not decode, so the job reports an unreadable row only once that step has found the tables unchanged.
+//!   changes meanwhile, the lock step notices that, and the statement starts again. Rows of a newer schema
+//!   may not decode, or may break the old rules. So the job reports a bad row only once that step has found the tables unchanged.
 //! - The last snapshot is taken under the lock, so it has every write. The commit fails if a leader
 //!   has lost that lock.
 //!
@@ -52,6 +52,8 @@ use crate::leader::{run_bytes, snapshot_too_old};
 const CHANGES_FEW: u64 = 1_000;
 /// or after this many rounds, since writers may be as fast as the job.
 const ROUNDS_MAX: u32 = 10;
+/// The class of the errors that an expression raises for a value.
+const DATA_EXCEPTIONS: &str = "22";
 
 /// A step of the job. Those with a number work on the fill at that position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +70,7 @@ enum Step {
     CatchUp(usize),
     /// Decides between another round of catching up and the lock.
     Judge,
-    /// Waits for the other answers of a step that has met an unreadable row.
+    /// Waits for the other answers of a step that has met a bad row.
     Drain,
     Lock,
 }
@@ -100,8 +102,8 @@ pub struct Backfill {
     rows: u64,
     /// The intents and the first grant of each group.
     kept: Map<GroupId, UncommittedResult>,
-    /// The error of a row that did not decode before the lock.
-    unreadable: Option<Error>,
+    /// The error of a row that was read before the lock.
+    row_error: Option<Error>,
     first_flow: FlowId,
     is_cancelled: Arc<AtomicBool>,
 }
@@ -140,7 +142,7 @@ impl Backfill {
             rounds: 0,
             rows: 0,
             kept: Map::new(),
-            unreadable: None,
+            row_error: None,
             first_flow: 0,
             is_cancelled: Arc::default(),
         }
@@ -343,7 +345,7 @@ impl Backfill {
             (Some(Step::CatchUp(fill)), FlowEvent::Uncommitted(kept))
                 if Verdict::of(kept.count) != Verdict::Applied =>
             {
-                return Err(CatchUp::conflict(&self.fills[fill]));
+                return self.on_error(CatchUp::conflict(&self.fills[fill]), flows);
             }
             (_, FlowEvent::Uncommitted(kept)) => self.keep(group, *kept, flows),
             _ => {
@@ -357,10 +359,13 @@ impl Backfill {
     /// Returns the error of a read, unless a concurrent schema change may be its cause.
     fn on_error(&mut self, error: Error, flows: &mut Flows<'_, '_>) -> Result<()> {
         let is_before_lock = self.steps.back() == Some(&Step::Judge);
-        if error.sqlstate != sqlstate::DATA_CORRUPTED || !is_before_lock {
+        let is_of_row = [sqlstate::DATA_CORRUPTED, sqlstate::UNIQUE_VIOLATION]
+            .contains(&error.sqlstate)
+            || error.sqlstate.as_str().starts_with(DATA_EXCEPTIONS);
+        if !(is_of_row && is_before_lock) {
             return Err(error);
         }
-        self.unreadable = Some(error);
+        self.row_error = Some(error);
         self.pass = None;
         self.outbox = Outbox::default();
         self.steps = [Step::Drain, Step::Lock].into();
@@ -377,7 +382,7 @@ impl Backfill {
         match self.switch.answered(group, event, flows)? {
             Switching::Waiting => {}
             Switching::Locked(kept) => {
-                if let Some(error) = self.unreadable.take() {
+                if let Some(error) = self.row_error.take() {
                     return Err(error);
                 }
                 for (group, kept) in kept {
@@ -390,7 +395,7 @@ impl Backfill {
             }
             Switching::GaveWay(until) => {
                 self.rounds = 0;
-                self.steps.push_back(if self.unreadable.is_some() {
+                self.steps.push_back(if self.row_error.is_some() {
                     Step::Lock
                 } else {
                     Step::Judge
