@@ -107,10 +107,16 @@ def test_an_owner_needs_no_privileges_to_move_or_rewrite_its_relations(db):
             SET LOCAL ROLE ascetic;
             CREATE TABLE cell.t (id serial PRIMARY KEY, n int);
             INSERT INTO cell.t (n) VALUES (7);
-            REVOKE ALL ON cell.t, cell.t_id_seq FROM ascetic""")
+            CREATE MATERIALIZED VIEW cell.m AS SELECT 1 AS n;
+            CREATE TABLE cell.p (n int) PARTITION BY LIST (n);
+            CREATE TABLE cell.rest PARTITION OF cell.p DEFAULT;
+            REVOKE ALL ON cell.t, cell.t_id_seq, cell.m, cell.p, cell.rest FROM ascetic""")
         db.execute("SELECT citus_schema_distribute('cell')")
         db.execute("ALTER TABLE cell.t ALTER n TYPE text, ADD CHECK (id > 0)")
+        db.execute("REFRESH MATERIALIZED VIEW cell.m")
+        db.execute("CREATE TABLE cell.two PARTITION OF cell.p FOR VALUES IN (2)")
         for refused in (
+            "ALTER TABLE cell.t ALTER n TYPE int USING pg_sequence_last_value('cell.t_id_seq')",
             "TABLE cell.t",
             "ALTER TABLE cell.t ADD m int DEFAULT nextval('cell.t_id_seq')",
         ):

@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_types::is_temporary;
+use phantom_types::{Right, is_temporary};
 
 use super::Binder;
 use super::stored::constants::is_stored;
@@ -99,16 +99,23 @@ pub(super) fn is_step(binder: &Binder<'_>) -> bool {
     binder.exemptions.is_some() && !binder.routines.has_variables()
 }
 
-/// Whether a step may do without a privilege. An owner who has revoked its own can still move and rewrite a relation.
-/// Only the user's expressions draw from sequences, so that is never waived.
-pub(super) fn is_waived(binder: &Binder<'_>, need: &Need) -> bool {
+/// Removes the privileges that a step does without. An owner who has revoked its own can still move, rewrite and
+/// refresh a relation.
+pub(super) fn waive_for_owner(binder: &Binder<'_>, needs: &mut Vec<Need>) {
+    if !is_step(binder) {
+        return;
+    }
     let catalog = binder.context.catalog;
-    is_maintenance(binder)
-        && need.by.is_none()
-        && *need != Need::draw(need.of)
-        && catalog
-            .table_by_oid(need.of)
-            .is_some_and(|it| catalog.acts_for(role(binder), it.access.owner))
+    let writes = Right::Insert as u16 | Right::Delete as u16;
+    let filled: Set<u32> =
+        needs.iter().filter(|it| it.rights & writes != 0).map(|it| it.of).collect();
+    needs.retain(|need| {
+        let table = catalog.table_by_oid(need.of);
+        let is_owned = table.is_some_and(|it| catalog.acts_for(role(binder), it.access.owner));
+        // Only the user's expressions call the functions of sequences that accept any of several privileges.
+        let is_internal = !need.any && (is_maintenance(binder) || filled.contains(&need.of));
+        !(is_owned && is_internal && need.by.is_none())
+    });
 }
 
 fn is_maintenance(binder: &Binder<'_>) -> bool {

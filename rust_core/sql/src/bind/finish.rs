@@ -46,7 +46,7 @@ impl Binder<'_> {
                 needs.extend(self.seen.routines.iter().copied().map(needs::Need::execute));
                 self.seen.others.retain(|it| !needs.contains(it));
                 needs.append(&mut self.seen.others);
-                needs.retain(|it| !access::is_waived(&self, it));
+                access::waive_for_owner(&self, &mut needs);
                 body
             }
             Bound::Other(body) => {
