@@ -28,3 +28,11 @@ def test_a_notification_is_sent(database, query):
         listener.execute("LISTEN c")
         database.by_asyncpg(lambda db: db.fetchval(f"SELECT {query} FROM t"))
         assert [it.payload for it in listener.notifies(timeout=20, stop_after=1)] == ["1"]
+
+
+def test_rows_that_are_never_fetched_send_no_notification(database):
+    with database.connect() as listener:
+        listener.execute("LISTEN c")
+        for query in "pg_notify('c', id::text) FROM t", "pg_notify('c', 'end')":
+            database.by_asyncpg(lambda db, query=query: db.fetchval(f"SELECT {query}"))
+        assert [it.payload for it in listener.notifies(timeout=20, stop_after=2)] == ["1", "end"]

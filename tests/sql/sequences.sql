@@ -296,6 +296,14 @@ SELECT 1 / (setval('watched', 70) - 70)
 
 SELECT nextval('watched')
 
+SELECT FROM setval('watched', 60) x WHERE 1 / (x - 60) = 1
+
+SELECT nextval('watched')
+
+SELECT setval('watched', 1 / (setval('watched', 75) - 75))
+
+SELECT nextval('watched')
+
 SELECT setval('watched', 80), 1 / (random() * 0)::int
 
 SELECT nextval('watched')

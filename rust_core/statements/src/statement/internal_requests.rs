@@ -274,24 +274,28 @@ pub fn needs_pauses(query: &mut Query) -> bool {
     let mut reads_drawn = false;
     let mut uses_sequence = false;
     let mut sets_sequence = false;
-    // A later row or expression may fail, or may never be fetched. The step that moves a sequence has no columns, and one row.
-    let is_setval = |it: &Expr| matches!(&it.kind, ExprKind::Call(oid, _) if SETVAL.contains(oid));
+    let mut is_setval =
+        |it: &Expr| matches!(&it.kind, ExprKind::Call(oid, _) if SETVAL.contains(oid));
     let is_alone = matches!(query.targets.as_slice(), [only] if is_setval(&only.expr));
-    let has_columns = !query.targets.is_empty();
+    // The step that moves a sequence has no columns, and one row.
+    let is_move = query.targets.is_empty() && query.filter.iter().any(|it| it.any(&mut is_setval));
+    let runs_to_its_end = query.is_write();
     visit_query(query, true, &mut |call, is_certain| {
         let is_draw = matches!(call.kind, ExprKind::Call(NEXTVAL, _));
         draws_repeatedly |= is_draw && !is_certain;
         reads_drawn |= !is_draw && SessionUse::of(call) == Some(SessionUse::Sequence);
         uses_sequence |= SessionUse::of(call) == Some(SessionUse::Sequence);
         let is_set = is_setval(call);
+        // A later row or expression may fail, or may never be fetched.
+        found |= is_set && !(is_certain && is_alone && !sets_sequence || is_move);
         sets_sequence |= is_set;
-        found |= is_set && !(is_certain && is_alone) && has_columns;
         found |= match SessionUse::of(call) {
             Some(SessionUse::Request | SessionUse::SetSetting) => {
                 !is_certain || has_unknown_argument(call)
             }
             Some(SessionUse::Sequence) => has_unknown_argument(call),
-            Some(SessionUse::ReadSetting | SessionUse::Reported) | None => false,
+            Some(SessionUse::Reported) => !(is_certain || is_set || runs_to_its_end),
+            Some(SessionUse::ReadSetting) | None => false,
         };
     });
 
