@@ -101,3 +101,8 @@ def test_homes_are_the_default_and_are_proposed_beyond_three_nodes(tmp_path, nod
         assert run(node, "rebalance", "plan")["databases_without_homes"] == ["with_off"] * (
             nodes > 3
         )
+
+
+def test_a_repeated_option_of_a_new_database_is_refused(sharding_node):
+    with session(sharding_node) as db:
+        assert result(db, "CREATE DATABASE twice OWNER postgres OWNER postgres") == "42601"

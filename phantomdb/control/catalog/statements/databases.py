@@ -7,6 +7,7 @@ from phantomdb.control.catalog.decisions import (
     WARNING,
     Change,
     Decision,
+    InvalidSyntax,
     skipped,
     unsupported,
     updated,
@@ -70,6 +71,8 @@ def _owned(context: Context, name: str) -> Database:
 def create(context: Context, *, dbname: str, options: tuple[DefElem, ...]) -> Change:
     """CREATE DATABASE."""
     owner_name = context.session.role
+    if len({it.defname for it in options}) < len(options):
+        raise InvalidSyntax("conflicting or redundant options")
     for option in options:
         name = option.defname
         word = option.word.lower() if name == "encoding" else option.word
