@@ -86,7 +86,8 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Cluster]
 
 class TestShards:
     @pytest.fixture(scope="class")
-    def setups(self, clusters: list[Cluster]) -> Setups:
+    @classmethod
+    def setups(cls, clusters: list[Cluster]) -> Setups:
         for cluster in clusters:
             start_shard_groups(cluster, SHARDS)
             run(cluster.nodes[0], "rebalance", "stop")

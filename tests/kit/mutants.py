@@ -24,6 +24,11 @@ REPLACEMENTS = {
         "await with_splits(changes, it, start)",
         "it",
     ),
+    "split_fills_a_disk": (
+        "control/sharding/split_policy.py",
+        "min(spare_bytes)",
+        "max(spare_bytes)",
+    ),
     "hot_group_circles": ("control/sharding/relief.py", "moves if is_worth_it else []", "moves"),
     "relief_does_not_wait": ("control/sharding/relief.py", "now - since >= self._after_s", "True"),
     "relief_undoes_an_operators_move": (

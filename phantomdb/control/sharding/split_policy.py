@@ -20,6 +20,8 @@ _NODE_SHARE_MIN = 0.25
 #: The fewest samples of a group, and the least share of them that each child must get.
 _SAMPLES_MIN = 32
 _CHILD_SHARE_MIN = 0.2
+#: The free space that each holder needs, as a multiple of the shard: for its copy and the log.
+_ROOM = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +58,10 @@ class Proposal:
     def size_bytes(self) -> int:
         """The bytes to copy."""
         return self.family.sizes[self.shard]
+
+    def fits(self, spare_bytes: Iterable[int]) -> bool:
+        """Whether the shard's holders, each with so much spare disk, all have room for the copy."""
+        return min(spare_bytes) >= _ROOM * self.size_bytes
 
 
 def families_of(

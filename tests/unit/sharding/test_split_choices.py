@@ -78,3 +78,10 @@ def test_a_shard_that_one_tenant_fills_is_not_halved_again(point, other_bytes, i
 def test_a_hot_shard_is_split_only_where_its_own_samples_divide(oid, bits, points):
     families = families_of([("a", table(1, Sharding(1, 2, 2)))], {})
     assert [it.point for it in hot_shards(families, 3, [oid << 16 | it for it in bits])] == points
+
+
+def test_a_split_needs_twice_its_shard_on_the_disk_of_every_holder():
+    families = families_of([("a", table(1, Sharding(1, 2, 2)))], {(1, 3): 100})
+    [proposal] = large_shards(families, 50)
+    assert proposal.fits([200, 200, 900])
+    assert not proposal.fits([900, 199, 900])

@@ -27,8 +27,6 @@ from phantomdb.core.messages import DiskReport
 CHECK_S = 10.0
 #: The pause before a shard whose split has failed is copied again.
 RETRY_S = 600.0
-#: The free space that each holder needs, as a multiple of the shard: for its copy and the log.
-_ROOM = 2
 _SPLIT = "SELECT pg_catalog.citus_split_shard_by_split_points($1::int8, ARRAY[$2::text])"
 #: The switch keeps trying while a transaction stays open, and writers wait during each attempt.
 _LIMIT_WAITS = "SET lock_timeout = '30s'"
@@ -94,9 +92,9 @@ class Splitter:
 
     def _has_room(self, proposal: Proposal) -> bool:
         hosts, holders = self._survey.hosts(), self._survey.holders(proposal.shard.group)
-        spare_bytes = min(it.free - it.reserve for it in map(self._disk_of, holders))
+        spare_bytes = [it.free - it.reserve for it in map(self._disk_of, holders)]
         are_up = all(it in hosts and hosts[it].is_up for it in holders)
-        return are_up and spare_bytes >= _ROOM * proposal.size_bytes
+        return are_up and proposal.fits(spare_bytes)
 
     async def _split(self, proposal: Proposal) -> None:
         database, table = proposal.family.database, proposal.family.tables[0]

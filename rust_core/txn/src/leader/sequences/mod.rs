@@ -216,7 +216,11 @@ pub(super) fn see_sequences(
     }
     let catalog = shared.catalog.all_seen_by(own)?;
     let set = locks.set();
-    let carried: Map<u32, _> = carried.iter().map(|it| (it.oid, it)).collect();
+    let carried: Map<u32, _> = carried
+        .iter()
+        .filter(|_| !mutant!("home_lacks_uncommitted_sequences"))
+        .map(|it| (it.oid, it))
+        .collect();
     let is_lag_possible = set != FIRST_SET && carried.is_empty();
     for (oid, draws) in sequences {
         // In a home, only the schema key is in the same log as the position.
