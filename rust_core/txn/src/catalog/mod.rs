@@ -20,7 +20,7 @@ mod unnamed;
 
 use std::sync::OnceLock;
 
-use phantom_base::sync::{Arc, AtomicBool, Mutex, Ordering, RwLock};
+use phantom_base::sync::{Arc, AtomicBool, AtomicU64, Mutex, Ordering, RwLock};
 use phantom_base::{GroupId, Map};
 use phantom_lsm::{Engine, Keyspace, OpKind, Ops, Visibility};
 use phantom_mvcc::key::{DATA, FIRST_SET, RelationId, group_of_set, row_of, set_of_group};
@@ -55,6 +55,8 @@ pub type KnownTables = Vec<(u32, Option<Arc<Statistics>>)>;
 #[derive(Clone, Default)]
 pub struct Catalog {
     shown: Arc<RwLock<PublishedCatalog>>,
+    /// The version of `shown`, which each statement reads several times. It is written under that lock.
+    version: Arc<AtomicU64>,
     /// The database from which names are seen, if that is not the first.
     database: Option<u32>,
     /// The descriptor version in each table's schema key, by OID.
@@ -322,7 +324,14 @@ impl Catalog {
     /// The version of the newest snapshot.
     #[inline]
     pub fn version(&self) -> u64 {
-        self.shown.read().all.version()
+        self.version.load(Ordering::Acquire)
+    }
+
+    /// Changes the snapshot, which must get a new version.
+    fn publish(&self, change: impl FnOnce(&mut PublishedCatalog)) {
+        let mut shown = self.shown.write();
+        change(&mut shown);
+        self.version.store(shown.all.version(), Ordering::Release);
     }
 
     /// The descriptor version in a table's schema key in a set, as seen by a transaction with the
@@ -434,14 +443,15 @@ impl Catalog {
         *self.schema.lock() = schema;
         *self.former.lock() = former;
         let loaded = CatalogSnapshot::default().with(version, changes).with_statistics(known);
-        *self.shown.write() = PublishedCatalog { all: Arc::new(loaded), of: Map::new() };
+        self.publish(|shown| *shown = PublishedCatalog { all: Arc::new(loaded), of: Map::new() });
         Ok(())
     }
 
     /// Shows a table's descriptor, as if its row had been applied.
     #[cfg(test)]
     pub fn show(&self, version: u64, oid: u32, table: Option<Table>) {
-        self.shown.write().change(version, &vec![(oid, table.map(Object::from))], &Vec::new());
+        let changes = vec![(oid, table.map(Object::from))];
+        self.publish(|shown| shown.change(version, &changes, &Vec::new()));
     }
 
     /// Sets the version in a table's schema key.
@@ -549,11 +559,12 @@ impl Observer for CatalogWatcher {
             changes.splice(..0, self.catalog.former.lock().changes(&touched, &schema));
         }
         if !(changes.is_empty() && known.is_empty()) {
-            let mut shown = self.catalog.shown.write();
             // Versions follow the log of the catalog's group; the system group's indexes are unrelated.
             let index = if applied.gid == GroupId::SYSTEM { 0 } else { applied.index.0 };
-            let version = index.max(shown.all.version() + 1);
-            shown.change(version, &changes, &known);
+            self.catalog.publish(|shown| {
+                let version = index.max(shown.all.version() + 1);
+                shown.change(version, &changes, &known);
+            });
         }
     }
 }
