@@ -102,6 +102,7 @@ def test_a_home_with_only_a_sequence_stays_in_use(db):
 def test_an_owner_needs_no_privileges_to_move_or_rewrite_its_relations(db):
     with db.transaction(force_rollback=True):
         db.execute("""
+            CREATE TABLE of_another (n int) PARTITION BY LIST (n);
             CREATE ROLE ascetic;
             CREATE SCHEMA cell AUTHORIZATION ascetic;
             SET LOCAL ROLE ascetic;
@@ -116,6 +117,7 @@ def test_an_owner_needs_no_privileges_to_move_or_rewrite_its_relations(db):
         db.execute("REFRESH MATERIALIZED VIEW cell.m")
         db.execute("CREATE TABLE cell.two PARTITION OF cell.p FOR VALUES IN (2)")
         for refused in (
+            "CREATE TABLE cell.taken PARTITION OF of_another DEFAULT",
             "ALTER TABLE cell.t ALTER n TYPE int USING pg_sequence_last_value('cell.t_id_seq')",
             "TABLE cell.t",
             "ALTER TABLE cell.t ADD m int DEFAULT nextval('cell.t_id_seq')",

@@ -304,6 +304,10 @@ SELECT setval('watched', 1 / (setval('watched', 75) - 75))
 
 SELECT nextval('watched')
 
+SELECT FROM generate_series(1, 3) g WHERE setval('watched', g + 10) / (g - 2) = 0
+
+SELECT nextval('watched')
+
 SELECT setval('watched', 80), 1 / (random() * 0)::int
 
 SELECT nextval('watched')

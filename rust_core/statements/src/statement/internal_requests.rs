@@ -267,19 +267,32 @@ pub fn has_unknown_argument(call: &Expr) -> bool {
     call.operands().iter().any(|argument| argument.any(&mut is_unknown_yet))
 }
 
+/// The receiver of a query's rows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RowReader {
+    /// A client or a routine, which may leave rows unread.
+    #[default]
+    Any,
+    /// PERFORM, which reads all rows.
+    Perform,
+    /// A schema change, of which the query is a step.
+    Step,
+}
+
 /// Whether a query has a built-in call with effects that the session cannot make before it runs.
-pub fn needs_pauses(query: &mut Query) -> bool {
+pub fn needs_pauses(query: &mut Query, reader: RowReader) -> bool {
     let mut found = false;
     let mut draws_repeatedly = false;
     let mut reads_drawn = false;
     let mut uses_sequence = false;
     let mut sets_sequence = false;
-    let mut is_setval =
-        |it: &Expr| matches!(&it.kind, ExprKind::Call(oid, _) if SETVAL.contains(oid));
+    let is_setval = |it: &Expr| matches!(&it.kind, ExprKind::Call(oid, _) if SETVAL.contains(oid));
     let is_alone = matches!(query.targets.as_slice(), [only] if is_setval(&only.expr));
     // The step that moves a sequence has no columns, and one row.
-    let is_move = query.targets.is_empty() && query.filter.iter().any(|it| it.any(&mut is_setval));
-    let runs_to_its_end = query.is_write();
+    let is_move = query.targets.is_empty() && reader == RowReader::Step;
+    let runs_to_its_end = query.is_write()
+        || reader == RowReader::Perform && query.limit.is_none()
+        || query.grouping.as_ref().is_some_and(|it| it.keys.is_empty());
     visit_query(query, true, &mut |call, is_certain| {
         let is_draw = matches!(call.kind, ExprKind::Call(NEXTVAL, _));
         draws_repeatedly |= is_draw && !is_certain;

@@ -80,7 +80,6 @@ fn table_definition(
         (&create.partbound, inner(create.inh_relations.first()))
     {
         let parent = trigger::triggered(binder, Some(range))?;
-        crate::bind::access::check_owner(binder, parent.access.owner, "table", &parent.name)?;
         if binder.context.catalog.holder(&table.name.0, &table.name.1).is_none() {
             partition::new_bound(binder, bound, &parent, &table.name.1)?;
         }
@@ -90,7 +89,7 @@ fn table_definition(
     let parents = Parents::add_to(binder, table, inherited)?;
     table_elements(binder, table, &elements)?;
     if create.partbound.is_some() {
-        // Its parent's owner needs no SELECT.
+        // The step that attaches it checks ownership of the parent instead of SELECT.
         table.like.clear();
     }
     parents.complete(table, &elements)?;

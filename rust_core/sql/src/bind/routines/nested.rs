@@ -99,6 +99,9 @@ fn bind_text(
         binder.nested_statement(node, usage, environment.target)?;
     let mut used = Vec::new();
     if let Statement::Query(query) = &mut body {
+        if *usage == Usage::Perform {
+            binder.routines.reader = crate::statement::internal_requests::RowReader::Perform;
+        }
         if *usage == Usage::FirstRow && !query.is_write() && query.has_locks() {
             limit_to_one_row(query);
         }

@@ -14,6 +14,7 @@ use super::inputs::try_operands;
 use super::staged::{CallList, value_part};
 use super::{for_all_nodes, for_all_queries};
 use crate::bind::Binder;
+use crate::bind::access::is_step;
 use crate::bind::dml::insert::queries_of;
 use crate::bind::query::rows::column;
 use crate::bind::rewrite::shared::all_columns;
@@ -21,10 +22,14 @@ use crate::bind::rewrite::{items, substituted, try_inside};
 use crate::routine::staged::Callable;
 use crate::simplify::handed;
 use crate::statement::SessionUse;
-use crate::statement::internal_requests::{has_unknown_argument, needs_pauses};
+use crate::statement::internal_requests::{RowReader, has_unknown_argument, needs_pauses};
+
+fn reader_of(binder: &Binder<'_>) -> RowReader {
+    if is_step(binder) { RowReader::Step } else { binder.routines.reader }
+}
 
 /// Whether a query must pause for a built-in function.
-pub(super) fn has_built_ins(query: &mut Query) -> bool {
+pub(super) fn has_built_ins(binder: &Binder<'_>, query: &mut Query) -> bool {
     let mut uses_session = false;
     let mut has_computed_setting = false;
     for_all_nodes(query, &mut |expr| {
@@ -33,7 +38,7 @@ pub(super) fn has_built_ins(query: &mut Query) -> bool {
         has_computed_setting |=
             usage == Some(SessionUse::ReadSetting) && has_unknown_argument(expr);
     });
-    has_computed_setting || uses_session && needs_pauses(query)
+    has_computed_setting || uses_session && needs_pauses(query, reader_of(binder))
 }
 
 /// Makes calls of the session of those built-in functions that need it. Returns whether one changes a setting.
@@ -51,7 +56,7 @@ pub(super) fn convert_built_ins(
     let has_effects = has_triggers
         || has_volatile_call
         || changes_settings
-        || needs_pauses(query)
+        || needs_pauses(query, reader_of(binder))
         || has_routed_effect(binder, query);
     let mut converter = Converter {
         binder,

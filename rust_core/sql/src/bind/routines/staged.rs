@@ -181,7 +181,7 @@ impl Binder<'_> {
         });
         let has_calls = self.routines.cursor.is_some()
             || !self.routines.callees.is_empty() && query.has_call()
-            || pauses::has_built_ins(&mut query)
+            || pauses::has_built_ins(self, &mut query)
             || pauses::has_routed_effect(self, &mut query);
         if triggers.is_empty() && !has_calls {
             pauses::share_function_rows(self, &mut query);
