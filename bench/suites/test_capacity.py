@@ -9,6 +9,7 @@ control for six nodes is two separate clusters of three, each with half of the l
 clients and databases to check the suite itself; its figures mean nothing.
 """
 
+import math
 import os
 import random
 import statistics
@@ -18,11 +19,11 @@ from dataclasses import replace
 
 import pytest
 from kit.builds import BEFORE
-from kit.cells import rounds
+from kit.cells import SECONDS, rounds
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster
 from kit.rebalancing import run, wait_moved
 from kit.shops import ONE_TENANT, Shop, capacity
-from kit.spread import start_shard_groups, wait_spread
+from kit.spread import start_shard_groups
 from kit.targets import verdict
 
 from phantomdb.tools.processes import COMMAND, Cluster
@@ -39,6 +40,8 @@ ROUNDS = rounds(5)
 EAGER = (*COMMAND, "--network", "shared", "--balance-after-s", "6")
 #: The most runs of a load that homes get for that.
 WARM_UPS_MAX = 20
+#: The time that shards get to be balanced by load.
+BALANCING_S = 24
 #: Each ratio, as its two setups.
 GROWTH = [("six nodes", "three nodes"), ("control", "three nodes"), ("six nodes", "control")]
 
@@ -84,19 +87,31 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Cluster]
         ]
 
 
+def let_load_balance(shops: list[Shop]) -> None:
+    """Run a load long enough for leaders to leave a busy node, and then keep them in place."""
+    for _ in range(math.ceil(BALANCING_S / SECONDS)):
+        capacity(shops, "insert")
+    for shop in shops:
+        keep_in_place(shop)
+
+
+def keep_in_place(shop: Shop) -> None:
+    wait_moved(shop.gateways[0])
+    run(shop.gateways[0], "rebalance", "stop")
+
+
 class TestShards:
     @pytest.fixture(scope="class")
     @classmethod
     def setups(cls, clusters: list[Cluster]) -> Setups:
         for cluster in clusters:
             start_shard_groups(cluster, SHARDS)
-            run(cluster.nodes[0], "rebalance", "stop")
         three, twin, six = (
             Shop(it, "sharded", it.nodes, CLIENTS_PER_NODE).create(shards=SHARDS) for it in clusters
         )
         local = replace(three, database="unsharded").create()
-        for cluster in clusters:
-            wait_spread(cluster)
+        for shops in [three, twin], [six]:
+            let_load_balance(shops)
         return {
             "local": [local],
             "three nodes": [three],
@@ -134,8 +149,7 @@ def let_homes_follow(shops: list[Shop]) -> None:
         if arrived == len(shops):
             break
     print(f"\n{arrived} of {len(shops)} homes are led by the node of their clients")
-    wait_moved(shops[0].gateways[0])
-    run(shops[0].gateways[0], "rebalance", "stop")
+    keep_in_place(shops[0])
 
 
 class TestDatabases:
