@@ -361,8 +361,8 @@ def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
         creation = decode(message["creation"], check_syntax)
         if isinstance(creation, namespaces.CreateSchema) and creation.existing:
             return creation
-        target = call(distribution.ShardRequest, message["home"])
-        return WithHome(creation, target, is_optional=message["is_optional"])
+        home = call(distribution.ShardRequest, message["home"])
+        return WithHome(creation, home, is_optional=message["is_optional"])
     if "tree" in message:
         return statements.interpret(message)
     request = call(Request, message)
