@@ -25,6 +25,7 @@ use crate::bind::{Binder, Bound as Statement, BoundStatement, Context, explain, 
 use crate::parse;
 use crate::routine::{Binding, Bound, Environment, NestedUse, Shape, Source, Usage};
 use crate::statement::Prepared;
+use crate::statement::internal_requests::RowReader;
 
 /// Answers a request of the interpreter.
 ///
@@ -99,9 +100,8 @@ fn bind_text(
         binder.nested_statement(node, usage, environment.target)?;
     let mut used = Vec::new();
     if let Statement::Query(query) = &mut body {
-        if *usage == Usage::Perform {
-            binder.routines.reader = crate::statement::internal_requests::RowReader::Perform;
-        }
+        binder.routines.reader =
+            if *usage == Usage::Perform { RowReader::Perform } else { RowReader::Any };
         if *usage == Usage::FirstRow && !query.is_write() && query.has_locks() {
             limit_to_one_row(query);
         }
