@@ -1,6 +1,5 @@
 //! The real clocks, threads and allocator. No other file of a node may use them directly.
 
-use std::alloc::{GlobalAlloc, Layout};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use mimalloc::MiMalloc;
@@ -9,48 +8,7 @@ use phantom_base::{Clock, Nanos, Spawner};
 /// The allocator for all Rust code, chosen because each statement makes dozens of small,
 /// short-lived allocations. The C parser and Python use the system allocator.
 #[global_allocator]
-static MEMORY: Allocator = Allocator;
-
-/// `MiMalloc`, without its slower path for aligned blocks where any block will do.
-struct Allocator;
-
-/// Every block of mimalloc is aligned to a word.
-const BLOCK_ALIGN: usize = align_of::<usize>();
-
-// SAFETY: all blocks come from mimalloc, which frees and resizes them whichever call has allocated them. The plain call
-// serves only layouts that `BLOCK_ALIGN` satisfies, and all other requirements are the caller's.
-#[allow(unsafe_code, reason = "an allocator; see the SAFETY comments")]
-unsafe impl GlobalAlloc for Allocator {
-    #[inline]
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: see the comment on this `impl`.
-        unsafe {
-            if layout.align() <= BLOCK_ALIGN {
-                libmimalloc_sys::mi_malloc(layout.size()).cast()
-            } else {
-                MiMalloc.alloc(layout)
-            }
-        }
-    }
-
-    #[inline]
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the arguments are passed on unchanged.
-        unsafe { MiMalloc.alloc_zeroed(layout) }
-    }
-
-    #[inline]
-    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        // SAFETY: the arguments are passed on unchanged.
-        unsafe { MiMalloc.dealloc(block, layout) }
-    }
-
-    #[inline]
-    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        // SAFETY: the arguments are passed on unchanged.
-        unsafe { MiMalloc.realloc(block, layout, size) }
-    }
-}
+static MEMORY: MiMalloc = MiMalloc;
 
 /// The system's wall clock and monotonic clock.
 pub struct RealClock {
