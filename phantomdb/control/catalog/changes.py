@@ -44,6 +44,7 @@ from phantomdb.control.catalog.descriptors import (
 )
 from phantomdb.control.catalog.distribution import tables as distribution
 from phantomdb.control.catalog.distribution.homes import WithHome
+from phantomdb.control.catalog.distribution.residents import WithResidents
 from phantomdb.control.catalog.distribution.splits import SplitShard
 from phantomdb.control.catalog.foreign_keys import (
     MANY,
@@ -348,6 +349,8 @@ class Request:
     inherited: tuple[inheritance.Inherited, ...] = ()
     #: Whether it is a step of another change.
     is_step: bool = False
+    #: The home of the schema of its first name, or else of the database.
+    schema_home: int | None = None
 
 
 def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
@@ -384,17 +387,25 @@ def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
         foreign_keys=request.foreign_keys,
         check_syntax=check_syntax,
     )
+    return _extended(change, request, tuple(reached.values()))
+
+
+def _extended(change: Change, request: Request, reached: tuple[Routine, ...]) -> Change:
+    """Extend a change to the routines, children, partitions and homes that it concerns."""
     inheritance.check(change, request.inherited)
     steps = partition_steps(change, request.related)
     keeps_branches = isinstance(change, AlterTable) or bool(request.foreign_keys)
+    creates = isinstance(change, CreateTable | CreateSequence | AlterTable)
 
     alter = change if isinstance(change, AlterTable) else None
     if reached:
-        change = _with_routines(change, request.related, tuple(reached.values()))
+        change = _with_routines(change, request.related, reached)
     if alter:
         change = children.guarded(change, alter, is_step=request.is_step)
     if keeps_branches and any(it.partitioning for it in request.related):
         change = WithBranches(change, request.related)
+    if creates and (request.schema_home or any(it.home for it in request.related)):
+        change = WithResidents(change, request.related, request.schema_home)
     if steps:
         change = WithSteps(change, steps)
     return change if request.new_schema is None else WithSchema(change, request.new_schema)

@@ -481,6 +481,11 @@ class Table:
         return self.distribution if isinstance(self.distribution, Sharding) else None
 
     @property
+    def home(self) -> int | None:
+        """The set of the home that holds the table, if one does."""
+        return self.sharding.first_set if self.sharding and self.sharding.is_home else None
+
+    @property
     def groups(self) -> Sequence[int]:
         """The groups that store its rows."""
         return self.sharding.groups if self.sharding else [self.colocation + 1]

@@ -13,6 +13,7 @@ from typing import Any, Literal
 from phantomdb.base.errors import Notice, NotSupported
 from phantomdb.control.catalog.decisions import WARNING, Decision, updated
 from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
+from phantomdb.control.catalog.distribution.residents import with_marked_parents
 from phantomdb.control.catalog.messages import call
 from phantomdb.control.catalog.roles.descriptor import Database
 from phantomdb.control.catalog.sharding import Reference, Sharding, Splits, shards_of
@@ -106,6 +107,7 @@ class Distribute:
     children: tuple[Table, ...] = ()
     #: The schema or database that gains or loses its home.
     unit: Namespace | Database | None = None
+    related: tuple[Table, ...] = ()
 
     @property
     def oids_needed(self) -> int:
@@ -135,7 +137,7 @@ class Distribute:
         if unit := self.unit:
             home = None if unit.home else self.first_set
             objects |= updated(replace(unit, home=home)).objects
-        return Decision(objects, self._warnings())
+        return with_marked_parents(Decision(objects, self._warnings()), self.related)
 
     def _warnings(self) -> tuple[Notice, ...]:
         if not isinstance(self.target, ShardRequest):
@@ -157,13 +159,16 @@ def distribute(
     moves: tuple[Mapping[str, Any], ...],
     target: ShardRequest | Reference | None,
     existing: tuple[Table, ...],
+    *,
+    related: tuple[Table, ...] = (),
     schema: Namespace | None = None,
     database: Database | None = None,
 ) -> Distribute:
     """Return the change of the first tables of `existing`, each with the fields of its move."""
     pairs = zip(moves, existing, strict=False)
     tables = tuple(call(Redistributed, move, table=table) for move, table in pairs)
-    return Distribute(tables, target, children=existing[len(moves) :], unit=schema or database)
+    children = existing[len(moves) :]
+    return Distribute(tables, target, children=children, unit=schema or database, related=related)
 
 
 def old_rows(table: Table, name: str, oid: int) -> Table:

@@ -1,12 +1,9 @@
-//! Homes: new schemas and databases ask for one, and new tables and sequences inherit it.
+//! Homes: new schemas and databases ask for one, and a move is ordered with new relations.
 
+use phantom_base::mutant;
 use phantom_base::release::ReleaseLevel;
-use phantom_base::sync::Arc;
-use phantom_base::{Set, mutant};
 use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::{
-    CatalogSnapshot, Database, Distribution, FIRST_DATABASE, Object, Table,
-};
+use phantom_query::catalog::{CatalogSnapshot, Database, FIRST_DATABASE, Object};
 use phantom_sql::schema::{NamespaceChange, SchemaChange, with_home};
 use phantom_sql::statement::Body;
 use phantom_txn::catalog::{OwnObjects, name_key};
@@ -44,69 +41,6 @@ pub fn request(
         with_home(message, settings.shard_copies(), is_optional, &catalogs.of_cluster(session))
     } else {
         message
-    }
-}
-
-/// Puts each new table or sequence into the home of its partitioned parent, or else of its schema or database.
-pub(super) fn inherit(catalog: &CatalogSnapshot, objects: &mut OwnObjects) {
-    let changed: Vec<Arc<Table>> =
-        objects.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid)).cloned().collect();
-    for (oid, object) in &mut *objects {
-        let Some(Object::Table(table)) = object else { continue };
-        // The hidden table of a rewrite names rows that exist, and a search index gets shards.
-        let is_new = catalog.table_by_oid(*oid).is_none()
-            && changed.iter().all(|it| it.storage_id != table.storage_id);
-        if !is_new
-            || !matches!(table.kind(), "table" | "sequence")
-            || table.search_mapping.is_some()
-        {
-            continue;
-        }
-        let home =
-            catalog.parent_of(table).map_or_else(|| catalog.home_in(&table.schema), |it| it.home());
-        if let Some(set) = home {
-            table.distribution = Distribution::home(set);
-        }
-    }
-    mark_parents(catalog, objects);
-}
-
-/// Marks the local parents that gain a child in a home. The child's writers then lock proxies in their
-/// own group, and need no commit across groups.
-fn mark_parents(catalog: &CatalogSnapshot, objects: &mut OwnObjects) {
-    let mut parents = Set::new();
-    for child in
-        objects.iter().filter_map(|(_, it)| it.as_ref()?.table()).filter(|it| it.home().is_some())
-    {
-        let former = catalog.table_by_oid(child.oid).filter(|it| it.home().is_some());
-        let known: Set<u32> =
-            former.iter().flat_map(|it| &it.foreign_keys).map(|key| key.parent).collect();
-        parents.extend(
-            child.foreign_keys.iter().map(|key| key.parent).filter(|it| !known.contains(it)),
-        );
-    }
-
-    let may_mark = |it: &Table| {
-        it.distribution == Distribution::Local
-            && !(it.is_in_partition_tree() || it.has_inheritance() || is_temporary(&it.schema))
-    };
-    for parent in
-        parents.into_iter().filter_map(|oid| catalog.table_by_oid(oid)).filter(|it| may_mark(it))
-    {
-        match objects.iter_mut().find(|(oid, _)| *oid == parent.oid) {
-            Some((_, Some(Object::Table(changed)))) if may_mark(changed) => {
-                changed.distribution = Distribution::Proxied;
-            }
-            Some(_) => {}
-            None => {
-                let marked = Table {
-                    version: parent.version + 1,
-                    distribution: Distribution::Proxied,
-                    ..Table::clone(parent)
-                };
-                objects.push((parent.oid, Some(marked.into())));
-            }
-        }
     }
 }
 

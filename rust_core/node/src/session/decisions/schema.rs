@@ -231,14 +231,13 @@ impl Session {
         applied: &Catalog,
         decision: Decision,
     ) -> Result<Option<ChangeStep>> {
-        let Decision { mut objects, notices, steps } = decision;
+        let Decision { objects, notices, steps } = decision;
         let filling = Filling::of(applied, services, self);
         let Some(running) = self.running.as_mut() else { return Ok(None) };
         let body = running.statement.as_ref().map(|statement| &statement.body);
         let empties = matches!(body, Some(Body::Schema(SchemaChange::Truncate(_))));
         let Some(change) = running.procedure.change_mut() else { return Ok(None) };
         let Some((catalog, database)) = change.basis() else { return Ok(None) };
-        super::homes::inherit(&catalog, &mut objects);
 
         // Refuse a change that an open cursor or an older member forbids.
         if let Some(Body::Schema(bound)) = body {

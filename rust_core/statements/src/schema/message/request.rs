@@ -25,6 +25,7 @@ struct Request<'a> {
     target_routines: Vec<u32>,
     inherited: Vec<Inherited<'a>>,
     is_step: bool,
+    schema_home: Option<u32>,
 }
 
 #[derive(Serialize)]
@@ -110,6 +111,7 @@ pub fn encode_request(
             _ => Vec::new(),
         },
         is_step: step.is_some(),
+        schema_home: names.first().and_then(|(schema, _)| catalog.home_in(schema)),
         inherited: guarded.filter_map(|table| inherited(catalog, table)).collect(),
     }))
 }
