@@ -199,12 +199,16 @@ def test_an_empty_home_with_few_copies_gets_a_warning(db, statement):
     assert notices == ['the home of "shop" has only one copy']
 
 
-@pytest.mark.parametrize("moves", [False, True])
-def test_a_local_parent_takes_no_part_in_the_commits_of_a_home(quiet_node, db, moves):
+@pytest.mark.parametrize("moved", ["nothing", "child", "parent"])
+def test_a_local_parent_takes_no_part_in_the_commits_of_a_home(quiet_node, db, moved):
     db.execute("CREATE TABLE plans (id int PRIMARY KEY); INSERT INTO plans VALUES (1), (2)")
-    db.execute(f"SET citus.enable_schema_based_sharding = {not moves}; CREATE SCHEMA shop")
+    if moved == "parent":
+        db.execute("SELECT create_distributed_table('plans', NULL)")
+    db.execute(f"SET citus.enable_schema_based_sharding = {moved != 'child'}; CREATE SCHEMA shop")
     db.execute("CREATE TABLE shop.people (id serial PRIMARY KEY, plan int REFERENCES plans)")
     db.execute("SELECT citus_schema_distribute('shop')")
+    if moved == "parent":
+        db.execute("SELECT undistribute_table('plans')")
 
     before = metric(quiet_node, 'phantomdb_group_commit{group="2"}')
     for _ in range(20):

@@ -31,17 +31,10 @@ class WithResidents:
             # The hidden table of a rewrite has a new OID, but names rows that exist.
             if not isinstance(table, Table) or table.storage_id not in numbers:
                 continue
-            if home := self._home_of(table):
-                objects[table.oid] = replace(table, distribution=Sharding(0, home, 1))
+            # A search index gets shards of its own.
+            if self.schema_home and table.view is None and table.search_mapping is None:
+                objects[table.oid] = replace(table, distribution=Sharding(0, self.schema_home, 1))
         return with_marked_parents(replace(decision, objects=objects), self.related)
-
-    def _home_of(self, table: Table) -> int | None:
-        # A search index gets shards of its own.
-        if table.view is not None or table.search_mapping is not None:
-            return None
-        if table.partition:
-            return next(it.home for it in self.related if it.oid == table.partition[0])
-        return self.schema_home
 
 
 def with_marked_parents(decision: Decision, related: Iterable[Table]) -> Decision:
@@ -52,15 +45,21 @@ def with_marked_parents(decision: Decision, related: Iterable[Table]) -> Decisio
     """
     before = {table.oid: table for table in related}
     parents: set[int] = set()
-    for oid, child in decision.objects.items():
-        if isinstance(child, Table):
-            parents |= _parents_from_home(child) - _parents_from_home(before.get(oid))
+    for oid, table in decision.objects.items():
+        if not isinstance(table, Table):
+            continue
+        parents |= _parents_from_home(table) - _parents_from_home(before.get(oid))
+        if oid in before and before[oid].sharding:
+            # It may become local while its children stay in their homes.
+            children = (decision.objects.get(it, before.get(it)) for it in table.referenced_by)
+            if any(isinstance(it, Table) and it.home for it in children):
+                parents.add(oid)
 
     objects = dict(decision.objects)
     for oid in sorted(parents & before.keys()):
         old = before[oid]
         parent = objects.get(oid, replace(old, version=old.version + 1))
-        if isinstance(parent, Table) and _may_mark(old) and _may_mark(parent):
+        if isinstance(parent, Table) and _may_mark(parent):
             objects[oid] = replace(parent, distribution=Reference(is_implied=True))
     return replace(decision, objects=objects)
 
