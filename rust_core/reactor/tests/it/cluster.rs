@@ -121,6 +121,11 @@ impl DerefMut for Cluster {
 }
 
 impl Cluster {
+    /// Whether nearly all rows of this run count as large.
+    pub fn logs_in_pieces(&self) -> bool {
+        self.plan.seed % 3 == 2
+    }
+
     /// Formed nodes with fresh disks; none runs.
     pub fn new(seed: u64, nodes: u32) -> Self {
         Self::formed(Plan { seed, ..Plan::of(nodes as usize) })
@@ -406,7 +411,7 @@ impl Simulation for Cluster {
             keep_versions_ns: if self.shards == 0 { 200 * MS } else { 1_000 * MS },
             // In some runs nearly all transactions are large, in some a few, in the others none.
             intents_from_bytes: [100, 2 << 20, 100, 4 << 10][(self.plan.seed % 4) as usize],
-            pieces_from_bytes: [4 << 20, 4 << 20, 40][(self.plan.seed % 3) as usize],
+            pieces_from_bytes: if self.logs_in_pieces() { 40 } else { 4 << 20 },
             lazy_ns: self.lazy_ns,
             session_threads: self.plan.session_threads,
         };

@@ -100,7 +100,7 @@ fn run(seed: u64) -> [u64; 1] {
     let settled = cluster.now() + SERVES_WITHIN_NS;
     cluster.calm_until("all statements end", |cluster| {
         workload.step(cluster, judges, false);
-        ((workload.busy_clients() == 0) && cluster.now() > settled).then_some(())
+        (workload.busy_clients() == 0 && cluster.now() > settled).then_some(())
     });
     judges.judge(nodes, |n, text| cluster.ask(n, text));
     [judges.bank.done[0] + judges.lists.done.iter().sum::<u64>()]

@@ -199,7 +199,7 @@ impl Run {
         cluster.hosts.iter_mut().for_each(|node| node.sql_waits_until = 0);
         // Clients may queue for the same rows, and each needs seconds in a run that logs all rows in pieces.
         loop {
-            let before = workload.busy_clients().max(1);
+            let before = if cluster.logs_in_pieces() { workload.busy_clients().max(1) } else { 1 };
             let left = cluster.calm_until("a further client finishes", |cluster| {
                 workload.step(cluster, judges, false);
                 Some(workload.busy_clients()).filter(|left| *left < before)
