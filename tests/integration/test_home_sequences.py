@@ -118,6 +118,7 @@ def test_an_owner_needs_no_privileges_to_move_or_rewrite_its_relations(db):
         db.execute("CREATE TABLE cell.two PARTITION OF cell.p FOR VALUES IN (2)")
         for refused in (
             "CREATE TABLE cell.taken PARTITION OF of_another DEFAULT",
+            "CREATE TABLE cell.taken PARTITION OF of_another FOR VALUES IN ('a')",
             "ALTER TABLE cell.t ALTER n TYPE int USING pg_sequence_last_value('cell.t_id_seq')",
             "TABLE cell.t",
             "ALTER TABLE cell.t ADD m int DEFAULT nextval('cell.t_id_seq')",

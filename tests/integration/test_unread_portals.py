@@ -36,3 +36,21 @@ def test_rows_that_are_never_fetched_send_no_notification(database):
         for query in "pg_notify('c', id::text) FROM t", "pg_notify('c', 'end')":
             database.by_asyncpg(lambda db, query=query: db.fetchval(f"SELECT {query}"))
         assert [it.payload for it in listener.notifies(timeout=20, stop_after=2)] == ["1", "end"]
+
+
+NOTIFYING = "SELECT FROM generate_series(1, 5) g WHERE pg_notify('c', g::text)::text = ''"
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        f"SELECT count(*) FROM ({NOTIFYING} LIMIT 1) x",
+        f"SELECT count(*) FROM (WITH w AS ({NOTIFYING}) TABLE w LIMIT 1) x",
+        f"DO $$BEGIN PERFORM EXISTS ({NOTIFYING}); END$$",
+    ],
+)
+def test_unread_rows_of_a_nested_query_send_no_notification(database, statement):
+    with database.connect() as listener, database.connect() as sender:
+        listener.execute("LISTEN c")
+        sender.execute(f"{statement}; NOTIFY c, 'end'")
+        assert [it.payload for it in listener.notifies(timeout=20, stop_after=2)] == ["1", "end"]

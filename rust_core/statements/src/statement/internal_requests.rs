@@ -290,9 +290,16 @@ pub fn needs_pauses(query: &mut Query, reader: RowReader) -> bool {
     let is_alone = matches!(query.targets.as_slice(), [only] if is_setval(&only.expr));
     // The step that moves a sequence has no columns, and one row.
     let is_move = query.targets.is_empty() && reader == RowReader::Step;
-    let runs_to_its_end = query.is_write()
+    let reads_all_rows = query.is_write()
         || reader == RowReader::Perform && query.limit.is_none()
         || query.grouping.as_ref().is_some_and(|it| it.keys.is_empty());
+    // A limit, EXISTS or a join may leave the rows of a nested query unread.
+    let mut runs_to_its_end = reads_all_rows;
+    query.for_each_query_mut(&mut |inside| {
+        visit_query(inside, false, &mut |call, _| {
+            runs_to_its_end &= SessionUse::of(call) != Some(SessionUse::Reported);
+        });
+    });
     visit_query(query, true, &mut |call, is_certain| {
         let is_draw = matches!(call.kind, ExprKind::Call(NEXTVAL, _));
         draws_repeatedly |= is_draw && !is_certain;

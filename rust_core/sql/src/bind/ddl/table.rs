@@ -81,6 +81,7 @@ fn table_definition(
     {
         let parent = trigger::triggered(binder, Some(range))?;
         if binder.context.catalog.holder(&table.name.0, &table.name.1).is_none() {
+            crate::bind::access::check_owner(binder, parent.access.owner, "table", &parent.name)?;
             partition::new_bound(binder, bound, &parent, &table.name.1)?;
         }
         elements.insert(0, super::like::of_parent(range));
@@ -89,7 +90,7 @@ fn table_definition(
     let parents = Parents::add_to(binder, table, inherited)?;
     table_elements(binder, table, &elements)?;
     if create.partbound.is_some() {
-        // The step that attaches it checks ownership of the parent instead of SELECT.
+        // Its parent's owner needs no SELECT.
         table.like.clear();
     }
     parents.complete(table, &elements)?;
