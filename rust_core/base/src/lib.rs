@@ -14,6 +14,7 @@ pub mod fuzz;
 mod histogram;
 mod hlc;
 mod ids;
+pub mod lexical;
 pub mod marks;
 pub mod mutants;
 pub mod panics;

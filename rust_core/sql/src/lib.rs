@@ -4,10 +4,17 @@
 //!   bound query, and `simplify` flattens subqueries. The result is a `statement`.
 //! - This crate knows nothing of nodes, networks, other shards or clocks.
 
-pub mod bind;
+mod ddl;
+#[cfg(test)]
+mod explain_tests;
+#[cfg(test)]
+mod hostile;
 pub mod operator_classes;
+#[cfg(test)]
+mod tests;
 
 pub use bind::{prepare, split};
+pub use ddl::bind_ddl;
+pub use phantom_binder::bind;
 pub use phantom_parser as parse;
-use phantom_simplify as simplify;
 pub use phantom_statements::{copy, needs, routine, schema, settings, statement};

@@ -39,3 +39,13 @@ pub trait Budget {
     /// Fails unless so much more memory may be used.
     fn afford(&self, bytes: usize) -> Result<()>;
 }
+
+impl Budget for phantom_memory::Meter {
+    fn spend(&self, steps: usize) -> Result<()> {
+        Self::spend(self, steps)
+    }
+
+    fn afford(&self, bytes: usize) -> Result<()> {
+        Self::afford(self, bytes)
+    }
+}

@@ -25,11 +25,9 @@
     reason = "arithmetic on representations is this crate's subject; ranges are checked beside"
 )]
 
-mod account;
 pub mod catalog;
 pub mod codec;
 mod context;
-mod datetime;
 mod float;
 pub mod format;
 pub mod functions;
@@ -38,8 +36,6 @@ mod json;
 pub mod kernel;
 mod keywords;
 mod lexical;
-mod meter;
-pub mod numeric;
 mod oids;
 mod order;
 mod packed;
@@ -48,12 +44,10 @@ pub mod postgres;
 mod quoting;
 mod sequences;
 mod signature;
-mod spill;
 mod type_id;
 pub mod value;
 pub mod vector;
 
-pub use account::{Account, QueryMemory, Share};
 pub use context::catalog_view::{CatalogKey, ColumnFilter, RowRequest};
 pub use context::catalog_view::{
     CatalogView, Definition, ENUM_IN, EncodedRows, KEPT_ROUTINES, KEPT_ZONE, Label, Part, ROLES,
@@ -69,16 +63,17 @@ pub use format::record;
 pub use functions::names::system::size_pretty;
 pub use functions::tables::{partition_hash, partition_span};
 pub use kernel::{Argument, Kernel};
-pub use meter::{Meter, Pace};
 pub use numeric::Numeric;
 pub use packed::vector_elements;
 pub use packed_rows::pack_rows;
+use phantom_datetime as datetime;
+pub use phantom_memory::{Account, Meter, Pace, QueryMemory, Share, SpillFile, SpillFiles};
+pub use phantom_numeric as numeric;
 pub use phantom_text::config::{CONFIGS as TEXT_CONFIGS, Config as TextConfig};
 pub use quoting::{always_quoted, quoted};
 pub use sequences::{
     Notification, RowEvent, SequenceBounds, SequenceValues, SideEffects, has_used_up_values,
 };
-pub use spill::{SpillFile, SpillFiles};
 pub use type_id::{
     Addition, Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, OperatorClass, TypeId,
 };

@@ -59,7 +59,7 @@ pub struct Task {
 impl Task {
     fn context(&self) -> bind::Context<'_> {
         let Self { catalog, settings, role, eval, .. } = self;
-        bind::Context { catalog, settings, role, eval }
+        bind::Context { catalog, settings, role, eval, ddl: phantom_sql::bind_ddl }
     }
 
     fn prepare(&self, text: &str, types: &[u32]) -> Result<Arc<statement::Prepared>, Error> {

@@ -17,8 +17,13 @@ impl Database {
     /// Runs CREATE INDEX, and builds the entries of the existing rows.
     pub(super) fn create_index(&mut self, text: &str) -> Result<()> {
         let (settings, eval) = (Settings::new("ada"), crate::eval());
-        let context =
-            Context { catalog: &self.catalog, settings: &settings, role: "ada", eval: &eval };
+        let context = Context {
+            catalog: &self.catalog,
+            settings: &settings,
+            role: "ada",
+            eval: &eval,
+            ddl: phantom_sql::bind_ddl,
+        };
         let Body::Schema(change) = phantom_sql::prepare(text, &[], context)?.body else {
             panic!("{text}: no change")
         };

@@ -121,8 +121,13 @@ impl Database {
 
     fn bind(&self, text: &str) -> Result<Arc<Planned>> {
         let (settings, eval) = (Settings::new("ada"), eval());
-        let context =
-            Context { catalog: &self.catalog, settings: &settings, role: "ada", eval: &eval };
+        let context = Context {
+            catalog: &self.catalog,
+            settings: &settings,
+            role: "ada",
+            eval: &eval,
+            ddl: phantom_sql::bind_ddl,
+        };
         match phantom_sql::prepare(text, &[], context)?.body {
             Body::Query(planned) => Ok(planned),
             other => panic!("{text}: {other:?}"),

@@ -143,8 +143,13 @@ fn bound(text: &str, version: u32) -> Arc<Planned> {
     let table = table_of(version);
     let catalog = CatalogSnapshot::default().with(1, vec![(table.oid, Some(table))]);
     let (settings, eval) = (Settings::new("postgres"), eval());
-    let context =
-        bind::Context { catalog: &catalog, settings: &settings, role: "postgres", eval: &eval };
+    let context = bind::Context {
+        catalog: &catalog,
+        settings: &settings,
+        role: "postgres",
+        eval: &eval,
+        ddl: phantom_sql::bind_ddl,
+    };
     match bind::prepare(text, &[], context).expect("a statement").body {
         Body::Query(planned) => planned,
         _ => panic!("{text} is not a query"),

@@ -472,10 +472,4 @@ macro_rules! by_row {
     )+ };
 }
 
-impl Default for Numeric {
-    fn default() -> Self {
-        Self::ZERO
-    }
-}
-
 pub(crate) use {binary, by_row, unary};

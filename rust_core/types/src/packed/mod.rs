@@ -16,21 +16,10 @@ pub(crate) mod hstore;
 
 use std::sync::Arc;
 
-use phantom_base::Result;
 use phantom_text::query::Query;
 
 use crate::vector::half;
-use crate::{Datum, Meter, TypeId};
-
-impl phantom_text::Budget for Meter {
-    fn spend(&self, steps: usize) -> Result<()> {
-        Self::spend(self, steps)
-    }
-
-    fn afford(&self, bytes: usize) -> Result<()> {
-        Self::afford(self, bytes)
-    }
-}
+use crate::{Datum, TypeId};
 
 /// The bytes of a packed value.
 pub(crate) fn bytes_of(value: &Datum) -> &[u8] {

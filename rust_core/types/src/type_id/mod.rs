@@ -7,7 +7,6 @@
 mod additions;
 mod arrays;
 mod builtin;
-pub(crate) mod interval;
 mod record;
 
 use std::fmt;
@@ -16,7 +15,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 pub use additions::Addition;
 pub(crate) use builtin::builtin_types;
-use interval::{interval_fields, interval_typmod, pack_interval};
+use phantom_datetime::typmod::{interval_fields, interval_typmod, pack_interval};
 pub use record::OperatorClass;
 use record::Record;
 
@@ -292,7 +291,7 @@ impl TypeId {
             return element.format(typmod) + "[]";
         }
         match self {
-            Self::NUMERIC => match numeric_typmod(typmod) {
+            Self::NUMERIC => match phantom_numeric::unpack_typmod(typmod) {
                 Some((precision, scale)) => format!("numeric({precision},{scale})"),
                 None => "numeric".to_owned(),
             },
@@ -402,16 +401,6 @@ fn pack_length(length: i32, type_name: &str, most: i32) -> Result<i32> {
         return Err(invalid(format!("length for type {type_name} cannot exceed {most}")));
     }
     Ok(length + HEADER)
-}
-
-/// The precision and scale of a `numeric` modifier; `None` if there is no modifier.
-pub(crate) fn numeric_typmod(typmod: i32) -> Option<(i32, i32)> {
-    if typmod < HEADER {
-        return None;
-    }
-    let packed = typmod - HEADER;
-    // The scale is 11 bits with a sign.
-    Some(((packed >> 16) & 0xffff, ((packed & 0x7ff) ^ 1024) - 1024))
 }
 
 /// The length of a `varchar` or `character` modifier; `None` if there is no modifier.

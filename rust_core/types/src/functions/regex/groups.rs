@@ -12,7 +12,7 @@ use regex_automata::util::look::{Look, LookMatcher};
 
 use super::program::{Instruction, Part, Program, Shape};
 use crate::Meter;
-use crate::meter::Pace;
+use phantom_memory::Pace;
 
 /// The cost of visiting a state, in steps of the meter.
 const STATE_STEPS: usize = 5;

@@ -26,7 +26,8 @@ pub fn started() -> PgSession {
 pub fn prepared(session: &PgSession, text: &str) -> Arc<Prepared> {
     let (catalog, eval) = (CatalogSnapshot::default(), session.eval());
     let (settings, role) = (session.settings(), session.role());
-    let context = Context { catalog: &catalog, settings, role, eval: &eval };
+    let context =
+        Context { catalog: &catalog, settings, role, eval: &eval, ddl: phantom_sql::bind_ddl };
     Arc::new(prepare(text, &[], context).expect("it binds"))
 }
 

@@ -1,0 +1,20 @@
+//! Binds SELECT and its clauses.
+
+pub mod citus_calls;
+pub(super) mod cluster_calls;
+mod distinct;
+mod from;
+mod grouping;
+mod grouping_sets;
+pub(super) mod level;
+mod locking;
+pub mod nested;
+mod postponed;
+pub(super) mod recursive;
+pub(super) mod rows;
+mod sample;
+pub(super) mod select;
+mod sequences;
+pub(super) mod set;
+mod shown;
+pub(super) mod with;

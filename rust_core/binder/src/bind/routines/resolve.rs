@@ -1,0 +1,681 @@
+//! Resolves a call of a routine: chooses the overload, and puts the arguments in the order of its parameters.
+
+use pg_query::protobuf::FuncCall;
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Expr, ExprKind, SetCall};
+use phantom_query::catalog::{CatalogSnapshot, Declared, Mode, Parameter, Routine, Volatility};
+use phantom_query::window_functions;
+use phantom_types::{Datum, KEPT_ROUTINES, NO_TYPMOD, TypeId, catalog, is_temporary};
+
+use super::rows::RowValue;
+use crate::bind::access::{check_usage, may_use};
+use crate::bind::calls::matching::Matching;
+use crate::bind::calls::{CallSite, builtin, no_overload, value_of};
+use crate::bind::expr::coerce::Context;
+use crate::bind::expr::domains::result_domain;
+use crate::bind::expr::operator::{Unresolved, choose_with_domains};
+use crate::bind::expr::{domains, location_of, polymorphic};
+use crate::bind::names::qualified;
+use crate::bind::query::rows::{column, set_named};
+use crate::bind::scope::RangeColumn;
+use crate::bind::stored::{checks, constants};
+use crate::bind::{Binder, inner, strings_of};
+use crate::routine::{Callee, Code, Fields, Shape, field, fields_of};
+use crate::statement::ResultColumn;
+
+/// A bound call of a function.
+pub(in crate::bind) enum Resolved {
+    /// It yields one value, with the name of its OUT parameter or an empty one.
+    Value(Expr, String),
+    /// It yields rows, with these columns. A single value has a column without a name.
+    Rows {
+        call: SetCall,
+        columns: Vec<RangeColumn>,
+        is_set: bool,
+        is_row: bool,
+        /// The row that `json_populate_record` or a related function starts from.
+        base: Option<RowValue>,
+    },
+}
+
+/// An argument as it was written.
+struct Argument {
+    value: ArgumentValue,
+    location: i32,
+}
+
+enum ArgumentValue {
+    Value(Expr),
+    Row(RowValue),
+}
+
+/// A routine that can take the arguments of a call.
+struct Candidate {
+    routine: Arc<Routine>,
+    /// The position of each argument's parameter.
+    places: Vec<usize>,
+    /// The type that each argument must have.
+    types: Vec<TypeId>,
+    /// The same, with domains in place of their base types.
+    declared: Vec<TypeId>,
+    /// Whether the last arguments are elements of a variadic parameter.
+    is_expanded: bool,
+}
+
+/// Stands for all row types while overloads are compared. Only rows fit row parameters.
+const ROW: TypeId = TypeId::BOOL;
+
+impl Argument {
+    fn ty(&self) -> TypeId {
+        match &self.value {
+            ArgumentValue::Value(value) => value.ty,
+            ArgumentValue::Row(_) => ROW,
+        }
+    }
+}
+
+/// The parameters that a call supplies. CALL also has an argument for each OUT parameter.
+fn supplied(routine: &Routine) -> impl Iterator<Item = (usize, &Parameter)> {
+    routine
+        .parameters
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| it.mode.is_input() || routine.is_procedure)
+}
+
+/// The type of a parameter or result that is not a row.
+fn scalar_type(declared: Declared, catalog: &CatalogSnapshot) -> Option<TypeId> {
+    match declared.base(catalog) {
+        Declared::Scalar(ty) => Some(ty),
+        Declared::Polymorphic(oid) => Some(TypeId(oid)),
+        Declared::Void => Some(TypeId::VOID),
+        Declared::Domain(_) | Declared::Row(_) | Declared::Record | Declared::Trigger => None,
+    }
+}
+
+impl Candidate {
+    /// Matches arguments with parameters; `None` if they do not fit.
+    fn of(
+        routine: &Arc<Routine>,
+        site: &CallSite<'_>,
+        arguments: &[Argument],
+        catalog: &CatalogSnapshot,
+    ) -> Option<Self> {
+        let parameters: Vec<(usize, &Parameter)> = supplied(routine).collect();
+        let inputs = parameters.iter().map(|(_, it)| catalog::Parameter {
+            name: it.name.as_deref(),
+            default: it.default.as_deref(),
+            is_variadic: it.mode == Mode::Variadic,
+        });
+        let matching = Matching::of(site, arguments.len(), &inputs.collect::<Vec<_>>())?;
+
+        let mut places = Vec::new();
+        let mut types = Vec::new();
+        let mut declared = Vec::new();
+        for (at, argument) in matching.places.iter().zip(arguments) {
+            let (place, parameter) = parameters[*at];
+            let ty = match (scalar_type(parameter.declared, catalog), &argument.value) {
+                (Some(ty), ArgumentValue::Value(_)) => matching.argument_type(*at, ty),
+                (Some(ty), ArgumentValue::Row(_)) if ty.is_composite() => ROW,
+                (None | Some(TypeId::ANYELEMENT), ArgumentValue::Row(_))
+                | (None, ArgumentValue::Value(Expr { kind: ExprKind::Const(Datum::Null), .. })) => {
+                    ROW
+                }
+                _ => return None,
+            };
+            places.push(place);
+            types.push(ty);
+            declared.push(if let Declared::Domain(oid) = parameter.declared {
+                TypeId(oid)
+            } else {
+                ty
+            });
+        }
+        Some(Self {
+            routine: Arc::clone(routine),
+            places,
+            types,
+            declared,
+            is_expanded: matching.expanded.is_some(),
+        })
+    }
+}
+
+/// Refuses to choose an overload by an argument that may have lost its domain.
+fn check_domains_are_known(
+    binder: &Binder<'_>,
+    arguments: &[Argument],
+    candidates: &[Candidate],
+) -> Result<()> {
+    for (at, argument) in arguments.iter().enumerate() {
+        let ArgumentValue::Value(value) = &argument.value else { continue };
+        let may_match =
+            |it: &Candidate| it.declared[at] != it.types[at] && it.types[at] == value.ty;
+        if candidates.iter().any(may_match)
+            && !domains::domain_of(binder, value).is_none_or(domains::is_known)
+        {
+            let error = Error::unsupported("choosing an overload by the domain of this value");
+            return Err(error.with_hint("Cast the value to its domain or its base type."));
+        }
+    }
+    Ok(())
+}
+
+/// The position of the best signature. Those of the candidates are the last ones.
+fn best_overload(
+    binder: &Binder<'_>,
+    arguments: &[Argument],
+    signatures: &[Vec<TypeId>],
+    candidates: &[Candidate],
+) -> Option<usize> {
+    let built_in = signatures.len() - candidates.len();
+    let with_domain = |it: &Argument| match &it.value {
+        ArgumentValue::Value(value) => domains::domain_of(binder, value)
+            .filter(|it| domains::is_known(*it))
+            .map_or(value.ty, TypeId),
+        ArgumentValue::Row(_) => ROW,
+    };
+    let is_exact = |it: &Candidate| {
+        it.declared != it.types && arguments.iter().map(with_domain).eq(it.declared.iter().copied())
+    };
+    if let Some(at) = candidates.iter().position(is_exact) {
+        return Some(built_in + at);
+    }
+
+    // Without an exact match, an argument counts as a value of its base type.
+    let types: Vec<TypeId> = arguments.iter().map(Argument::ty).collect();
+    choose_with_domains(&types, signatures, &|at, place| {
+        at >= built_in && candidates[at - built_in].declared[place].is_domain()
+    })
+}
+
+/// Whether a name is that of a built-in aggregate, window function or set-returning function.
+fn is_special(call: &FuncCall, name: &str) -> bool {
+    set_named(call).is_some_and(|it| !it.properties.is_of_extension)
+        || builtin::aggregates(name).next().is_some()
+        || window_functions::named(name).next().is_some()
+}
+
+/// Whether a call has a meaning without any routine.
+fn is_built_in(call: &FuncCall, name: &str) -> bool {
+    catalog::procedures_named(name).next().is_some()
+        || set_named(call).is_some()
+        || TypeId::from_name(name).is_some()
+        || ["current_schema", "current_schemas", "pg_typeof"].contains(&name)
+}
+
+/// Whether a user has defined a function like one of an extension, which PostgreSQL has only on request.
+fn is_replaced(procedure: &catalog::Signature, routines: &[Arc<Routine>]) -> bool {
+    let types = || procedure.args.iter().map(|ty| ty.0);
+    procedure.properties.is_of_extension
+        && routines.iter().any(|it| it.inputs().map(|it| it.declared.oid()).eq(types()))
+}
+
+/// A call with the types of its arguments, for errors.
+fn shown_call(binder: &Binder<'_>, site: &CallSite<'_>, arguments: &[Argument]) -> String {
+    let type_name = |argument: &Argument| match &argument.value {
+        ArgumentValue::Value(value) => binder.type_name(value.ty),
+        ArgumentValue::Row(_) => "record".to_owned(),
+    };
+    site.shown(arguments.iter().map(type_name).collect())
+}
+
+/// The error for a procedure that is called as a function, or the reverse.
+fn wrong_kind(
+    binder: &Binder<'_>,
+    site: &CallSite<'_>,
+    arguments: &[Argument],
+    is_procedure: bool,
+) -> Error {
+    let (what, hint) = if is_procedure {
+        ("is a procedure", "To call a procedure, use CALL.")
+    } else {
+        ("is not a procedure", "To call a function, use SELECT.")
+    };
+    let message = format!("{} {what}", shown_call(binder, site, arguments));
+    binder.error(sqlstate::WRONG_OBJECT_TYPE, site.location, message).with_hint(hint)
+}
+
+impl Binder<'_> {
+    /// The routines that a call's name can mean, in the order of the search path.
+    pub fn routines_named(&self, call: &FuncCall) -> Result<Vec<Arc<Routine>>> {
+        let catalog = self.context.catalog;
+        if !catalog.has_routines() {
+            return Ok(Vec::new());
+        }
+        let mut words = strings_of(&call.funcname);
+        if let [KEPT_ROUTINES, _, _] = words[..] {
+            // In a view, the name follows the OID, because it also names columns and FROM items.
+            // In an index, a time zone may follow it.
+            words.pop();
+        }
+        Ok(match self.at(call.location, qualified(&words, self.database()))? {
+            (Some(KEPT_ROUTINES), oid) => {
+                let found = oid.parse().ok().and_then(|oid| catalog.routine(oid));
+                found.map_or(Ok(()), |it| check_usage(self, &it.schema))?;
+                found.into_iter().cloned().collect()
+            }
+            (Some(schema), name) => {
+                let found: Vec<_> =
+                    catalog.routines(self.schema_meant(schema), name).cloned().collect();
+                if !found.is_empty() {
+                    self.at(call.location, check_usage(self, schema))?;
+                }
+                found
+            }
+            (None, name) if is_special(call, name) => Vec::new(),
+            // Otherwise a session could put its own function in the place of one that a policy calls.
+            (None, name) if constants::hides_overloads(self) && is_built_in(call, name) => {
+                Vec::new()
+            }
+            (None, name) => {
+                let schemas = self.context.settings.path().iter().filter(|it| !is_temporary(it));
+                let found = schemas.flat_map(|schema| catalog.routines(schema, name));
+                found.filter(|it| may_use(self, &it.schema)).cloned().collect()
+            }
+        })
+    }
+
+    /// Binds a call of a function if a routine has its name. `defined` is its column definition list.
+    pub(in crate::bind) fn routine_call(
+        &mut self,
+        call: &FuncCall,
+        defined: Option<Fields>,
+    ) -> Result<Option<Resolved>> {
+        let routines = self.routines_named(call)?;
+        if routines.is_empty() {
+            if let [name] = strings_of(&call.funcname)[..] {
+                let (catalog, path) = (self.context.catalog, self.context.settings.path());
+                let schemas = path.iter().filter(|it| catalog.routines(it, name).next().is_none());
+                self.routines.absent.extend(schemas.map(|it| (it.clone(), name.to_owned())));
+            }
+            return if defined.is_none() { self.populated_row(call) } else { Ok(None) };
+        }
+        let arguments = self.given_arguments(call)?;
+        let Some(chosen) = self.choose_routine(call, &routines, &arguments, false)? else {
+            let value = |argument: Argument| match argument.value {
+                ArgumentValue::Value(value) => value,
+                ArgumentValue::Row(_) => unreachable!("no built-in function is chosen for a row"),
+            };
+            let arguments = arguments.into_iter().map(value).collect();
+            let site = CallSite::of(self, call)?;
+            let value = builtin::scalar_call(self, &site, arguments)?;
+            return Ok(Some(Resolved::Value(value, String::new())));
+        };
+        let (callee, arguments) = self.callee(&chosen, arguments, defined, call.location)?;
+        if self.routines.is_printed {
+            // A view reads the fields of a composite result, so the type must not change under it.
+            callee.columns.iter().filter(|it| it.ty.has_rows()).for_each(|it| self.rest_on(it.ty));
+        }
+        let (is_set, is_row) = (chosen.routine.returns_set, callee.is_row);
+        if is_set || is_row {
+            let (call, columns) = self.rows_call(callee, arguments)?;
+            return Ok(Some(Resolved::Rows { call, columns, is_set, is_row, base: None }));
+        }
+        let inlined = self.executable_call(&strings_of(&call.funcname), &callee, &arguments);
+        let inlined = self.at(call.location, inlined)?;
+        let inlined =
+            inlined.map(|it| domains::as_result(self, &chosen.routine, it)).transpose()?;
+        let name = callee.columns[0].name.clone();
+        let value = inlined.unwrap_or_else(|| {
+            let ty = callee.columns.first().expect("a scalar function has one column").ty;
+            let kind = ExprKind::Call(self.routines.number(callee), arguments);
+            Expr { kind, ty, typmod: NO_TYPMOD }
+        });
+        Ok(Some(Resolved::Value(value, name)))
+    }
+
+    /// Binds the call of a CALL. Also returns its columns, and the position of each output among the arguments.
+    pub(super) fn procedure_call(
+        &mut self,
+        call: &FuncCall,
+    ) -> Result<(SetCall, Vec<RangeColumn>, Vec<Option<usize>>)> {
+        if let (Some(schema), _) = qualified(&strings_of(&call.funcname), self.database())? {
+            self.at(call.location, self.check_schema(self.schema_meant(schema)))?;
+        }
+        let routines = self.routines_named(call)?;
+        let arguments = self.given_arguments(call)?;
+        let Some(chosen) = self.choose_routine(call, &routines, &arguments, true)? else {
+            return Err(wrong_kind(self, &CallSite::of(self, call)?, &arguments, false));
+        };
+        let outputs =
+            chosen.routine.parameters.iter().enumerate().filter(|(_, it)| it.mode.is_output());
+        let outputs =
+            outputs.map(|(at, _)| chosen.places.iter().position(|it| *it == at)).collect();
+        let (callee, arguments) = self.callee(&chosen, arguments, None, call.location)?;
+        let (call, columns) = self.rows_call(callee, arguments)?;
+        Ok((call, columns, outputs))
+    }
+
+    fn rows_call(
+        &mut self,
+        callee: Arc<Callee>,
+        mut arguments: Vec<Expr>,
+    ) -> Result<(SetCall, Vec<RangeColumn>)> {
+        self.assign_each(&mut arguments)?;
+        let described = |(at, it): (usize, &ResultColumn)| RangeColumn {
+            domain: result_domain(self.context.catalog, &callee, at),
+            ..column(&it.name, it.ty, it.typmod)
+        };
+        let columns = callee.columns.iter().enumerate().map(described).collect();
+        let types = callee.columns.iter().map(|it| it.ty).collect();
+        Ok((SetCall { procedure: self.routines.number(callee), arguments, types }, columns))
+    }
+
+    /// A call as an expression that the executor can evaluate; `None` if the session should run it.
+    ///
+    /// # Errors
+    /// `0A000` if that is not possible in an expression that a table stores.
+    fn executable_call(
+        &mut self,
+        name: &[&str],
+        callee: &Arc<Callee>,
+        arguments: &[Expr],
+    ) -> Result<Option<Expr>> {
+        let routine = callee.routine().expect("a call names a routine");
+        if self.routines.is_printed {
+            let kind = ExprKind::Pure(Arc::new(super::pure::empty(routine)), arguments.to_vec());
+            return Ok(Some(Expr { kind, ty: callee.columns[0].ty, typmod: NO_TYPMOD }));
+        }
+        let is_immutable = routine.volatility == Volatility::Immutable;
+        let clause = self.level.no_aggregates_in.filter(|_| self.is_kept());
+        let is_stored = clause.is_some_and(|it| it != checks::WHERE);
+        if is_stored && !is_immutable {
+            // The caller refuses it, in the words of its clause.
+            return Ok(None);
+        }
+        // Only the interpreter knows the domains of polymorphic parameters.
+        if !callee.domains.is_empty() {
+            return Ok(None);
+        }
+        // The session reports better errors, so it runs the calls that a statement makes only once.
+        let is_repeated = clause.is_some()
+            || self.is_default()
+            || !self.routines.inlining.is_empty()
+            || arguments.iter().any(Expr::reads_columns);
+        let is_scalar = callee.parameters.iter().all(|it| matches!(it, Shape::Scalar(..)));
+        let may_be_pure = is_repeated && is_scalar && callee.columns[0].ty != TypeId::VOID;
+        let mut found = None;
+        if may_be_pure && is_immutable {
+            found = super::zones::immutable_call(self, name, callee, arguments, is_stored);
+        }
+        if found.is_none() && clause.is_none() {
+            found = self.inlined(callee, arguments, false);
+        }
+        if found.is_none() && may_be_pure && !is_immutable {
+            let zone = &self.context.eval.format.time_zone;
+            found = self.pure_call(callee, arguments, false, zone);
+        }
+        if found.is_none() && clause.is_none() {
+            found = super::subqueries::inlined_condition(self, callee, arguments);
+        }
+        let Some(clause) = clause.filter(|_| found.is_none()) else { return Ok(found) };
+        Err(Error::unsupported(format!("a call of function {} in {clause}", routine.name)).with_detail(
+            "Such a function can only compute its result from its arguments, with built-in functions.",
+        ))
+    }
+
+    fn given_arguments(&mut self, call: &FuncCall) -> Result<Vec<Argument>> {
+        let mut arguments: Vec<Argument> = Vec::with_capacity(call.args.len());
+        for value in call.args.iter().filter_map(|node| inner(Some(value_of(node)))) {
+            let location = location_of(value);
+            let value = match self.row_expression(value)? {
+                Some(row) => ArgumentValue::Row(row),
+                None => ArgumentValue::Value(self.expr(value)?),
+            };
+            arguments.push(Argument { value, location });
+        }
+        Ok(arguments)
+    }
+
+    /// Chooses among routines and the built-in functions of the same name; `None` if a built-in one fits best.
+    fn choose_routine(
+        &mut self,
+        call: &FuncCall,
+        routines: &[Arc<Routine>],
+        arguments: &[Argument],
+        wants_procedure: bool,
+    ) -> Result<Option<Candidate>> {
+        self.routines.is_used = true;
+        let site = CallSite::of(self, call)?;
+        let words = &site.words;
+        let types: Vec<TypeId> = arguments.iter().map(Argument::ty).collect();
+        let mut signatures: Vec<Vec<TypeId>> = match words[..] {
+            [name] if arguments.iter().all(|it| matches!(it.value, ArgumentValue::Value(_))) => {
+                let visible =
+                    catalog::procedures_named(name).filter(|it| !is_replaced(it, routines));
+                builtin::overloads(&site, &types, visible).into_iter().map(|it| it.wanted).collect()
+            }
+            _ => Vec::new(),
+        };
+        let built_in = signatures.len();
+        let mut candidates: Vec<Candidate> = Vec::new();
+        let mut tied = Vec::new();
+        for new in routines
+            .iter()
+            .filter_map(|it| Candidate::of(it, &site, arguments, self.context.catalog))
+        {
+            // Of two with the same types, the earlier schema wins, and then the one that is not variadic.
+            match candidates.iter_mut().find(|known| known.declared == new.declared) {
+                None => candidates.push(new),
+                Some(known) if known.routine.schema != new.routine.schema => {}
+                Some(known) if known.is_expanded == new.is_expanded => tied.push(new.declared),
+                Some(known) if known.is_expanded => *known = new,
+                Some(_) => {}
+            }
+        }
+        candidates.retain(|it| !signatures.contains(&it.declared));
+        signatures.extend(candidates.iter().map(|it| it.types.clone()));
+        if signatures.len() > 1 {
+            check_domains_are_known(self, arguments, &candidates)?;
+        }
+        let is_tied =
+            |at: usize| at >= built_in && tied.contains(&candidates[at - built_in].declared);
+        let chosen =
+            best_overload(self, arguments, &signatures, &candidates).filter(|at| !is_tied(*at));
+        let Some(chosen) = chosen else {
+            let is_ambiguous =
+                matches!(Unresolved::of(None, &types, &signatures), Unresolved::Ambiguous);
+            let kind = if wants_procedure { "procedure" } else { "function" };
+            let error = no_overload(kind, &shown_call(self, &site, arguments), is_ambiguous);
+            return Err(self.located(call.location, error));
+        };
+        let Some(chosen) = chosen.checked_sub(built_in).map(|at| candidates.swap_remove(at)) else {
+            return Ok(None);
+        };
+        if chosen.routine.is_procedure != wants_procedure {
+            return Err(wrong_kind(self, &site, arguments, chosen.routine.is_procedure));
+        }
+        self.check_clauses(call)?;
+        self.routines.called.insert(chosen.routine.oid);
+        if self.views.is_empty() && words.first() != Some(&KEPT_ROUTINES) {
+            self.routines.written.insert(call.location, (words.len(), chosen.routine.oid));
+        }
+        // The expressions of a table are bound for every statement, also for those that only read it.
+        if !self.is_kept() {
+            self.seen.routines.insert(chosen.routine.oid);
+        }
+        Ok(Some(chosen))
+    }
+
+    /// Refuses the clauses that only aggregates and window functions take.
+    pub(in crate::bind) fn check_clauses(&self, call: &FuncCall) -> Result<()> {
+        let name = strings_of(&call.funcname).join(".");
+        let clauses = [
+            (call.agg_star, format!("{name}(*)")),
+            (call.agg_distinct, "DISTINCT".to_owned()),
+            (call.agg_within_group, "WITHIN GROUP".to_owned()),
+            (!call.agg_order.is_empty(), "ORDER BY".to_owned()),
+            (call.agg_filter.is_some(), "FILTER".to_owned()),
+        ];
+        let message = match clauses.into_iter().find(|(is_there, _)| *is_there) {
+            Some((_, clause)) => {
+                format!("{clause} specified, but {name} is not an aggregate function")
+            }
+            None if call.over.is_some() => {
+                format!(
+                    "OVER specified, but {name} is not a window function nor an aggregate function"
+                )
+            }
+            None => return Ok(()),
+        };
+        Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message))
+    }
+
+    /// The callee of a chosen routine, and the values of its input parameters.
+    fn callee(
+        &mut self,
+        chosen: &Candidate,
+        arguments: Vec<Argument>,
+        defined: Option<Fields>,
+        location: i32,
+    ) -> Result<(Arc<Callee>, Vec<Expr>)> {
+        let routine = &chosen.routine;
+
+        // Match the arguments to their parameters, and add defaults for the rest.
+        let mut given: Vec<(usize, TypeId, Argument)> = Vec::new();
+        for ((place, ty), argument) in chosen.places.iter().zip(&chosen.types).zip(arguments) {
+            given.push((*place, *ty, argument));
+        }
+        for (place, parameter) in supplied(routine).filter(|(at, _)| !chosen.places.contains(at)) {
+            let text = parameter.default.as_deref().expect("a candidate has all other arguments");
+            let value = constants::bind_parameter_default(self, text);
+            let value = ArgumentValue::Value(value?);
+            let ty = scalar_type(parameter.declared, self.context.catalog).unwrap_or(ROW);
+            given.push((place, ty, Argument { value, location }));
+        }
+
+        let scalars = given.iter().filter_map(|(place, ty, it)| match &it.value {
+            ArgumentValue::Value(value) => Some((*place, *ty, value)),
+            ArgumentValue::Row(_) => None,
+        });
+        let domains = domains::parameter_domains(self, routine, &scalars.collect::<Vec<_>>())?;
+
+        // Resolve polymorphic types, and coerce the values in declared order.
+        let (wanted, types): (Vec<TypeId>, Vec<TypeId>) =
+            given.iter().map(|(_, ty, it)| (*ty, it.ty())).unzip();
+        let concrete = |ty| polymorphic::resolve((&wanted, ty), &types).map(|(_, ty)| ty);
+        let (mut parameters, mut values) = (Vec::new(), Vec::new());
+        for (place, parameter) in routine.parameters.iter().enumerate() {
+            let own = given.extract_if(.., |(at, ..)| *at == place).map(|(.., it)| it).collect();
+            let is_spread = chosen.is_expanded && parameter.mode == Mode::Variadic;
+            let (shape, own) =
+                self.parameter_values((parameter.declared, is_spread), own, &concrete)?;
+            parameters.push(shape);
+            values.extend(own.into_iter().filter(|_| parameter.mode.is_input()));
+        }
+
+        let (columns, is_row) =
+            self.result_of(routine, &parameters, defined, &concrete).map_err(|it| {
+                if routine.result == Declared::Trigger { it } else { self.located(location, it) }
+            })?;
+        let callee = Callee::new(Code::Routine(Arc::clone(routine)), parameters, columns, is_row);
+        Ok((Arc::new(callee.with_domains(domains)), values))
+    }
+
+    /// The type of a parameter, and the values that a call passes for it. With `is_spread`, the arguments are
+    /// the elements of an array.
+    fn parameter_values(
+        &mut self,
+        (declared, is_spread): (Declared, bool),
+        arguments: Vec<Argument>,
+        concrete: &dyn Fn(TypeId) -> Result<TypeId>,
+    ) -> Result<(Shape, Vec<Expr>)> {
+        let (mut values, mut row) = (Vec::new(), None);
+        for Argument { value, location } in arguments {
+            match value {
+                ArgumentValue::Value(value) => values.push((value, location)),
+                ArgumentValue::Row(given) => row = Some(given),
+            }
+        }
+
+        // A row is one value for a composite parameter, and is otherwise passed field by field.
+        let is_composite =
+            scalar_type(declared, self.context.catalog).is_some_and(TypeId::is_composite);
+        values.extend(row.take_if(|_| is_composite).map(|row| (row.record(), -1)));
+        let Some(ty) = scalar_type(declared, self.context.catalog).filter(|_| row.is_none()) else {
+            let fields = match (declared, &row) {
+                (Declared::Row(table), _) => self.fields_of_table(table)?,
+                (_, Some(row)) => row.fields(),
+                _ => return Ok((Shape::Unassigned, Vec::new())),
+            };
+            return Ok((Shape::Row(Arc::clone(&fields)), self.row_arguments(row, &fields)?));
+        };
+
+        // Coerce scalar arguments, and collect variadic ones into an array.
+        let ty = concrete(ty)?;
+        let each =
+            if is_spread { ty.element().expect("a variadic parameter is an array") } else { ty };
+        let mut coerced = Vec::with_capacity(values.len());
+        for (value, location) in values {
+            coerced.push(self.coerce(value, each, NO_TYPMOD, Context::Implicit, location)?);
+        }
+        if is_spread {
+            coerced = vec![crate::bind::expr::array::of_elements(ty, coerced)];
+        }
+        Ok((Shape::of(ty), coerced))
+    }
+
+    /// The fields of a table's row type.
+    pub fn fields_of_table(&self, oid: u32) -> Result<Fields> {
+        let table = self.context.catalog.table_by_oid(oid);
+        let message = || format!("type with OID {oid} does not exist");
+        Ok(fields_of(table.ok_or_else(|| Error::new(sqlstate::UNDEFINED_OBJECT, message()))?))
+    }
+
+    /// The columns of a routine's result, and whether they form a row.
+    fn result_of(
+        &self,
+        routine: &Routine,
+        parameters: &[Shape],
+        defined: Option<Fields>,
+        concrete: &dyn Fn(TypeId) -> Result<TypeId>,
+    ) -> Result<(Fields, bool)> {
+        let outputs: Vec<_> = routine
+            .parameters
+            .iter()
+            .zip(parameters)
+            .filter(|(it, _)| it.mode.is_output())
+            .collect();
+
+        // Only a record result without output parameters takes its columns from the call.
+        let needs_list = routine.result == Declared::Record && outputs.is_empty();
+        match (defined, needs_list) {
+            (Some(defined), true) => return Ok((defined, true)),
+            (None, false) => {}
+            (defined, _) => {
+                let what = if defined.is_some() { "only allowed" } else { "required" };
+                let message = format!(
+                    "a column definition list is {what} for functions returning \"record\""
+                );
+                return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            }
+        }
+
+        match routine.result {
+            Declared::Trigger => Err(Error::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "trigger functions can only be called as triggers",
+            )),
+            Declared::Row(table) => Ok((self.fields_of_table(table)?, true)),
+            result if outputs.is_empty() => {
+                let ty = concrete(
+                    scalar_type(result, self.context.catalog).expect("rows are handled above"),
+                )?;
+                Ok((Arc::new([field("", ty, NO_TYPMOD)]), false))
+            }
+            _ => {
+                let is_row = outputs.len() > 1 || routine.is_procedure;
+                let of_output = |(number, (parameter, shape)): (usize, (&Parameter, &Shape))| {
+                    let Shape::Scalar(ty, typmod) = shape else {
+                        return Err(Error::unsupported("a row among several output parameters"));
+                    };
+                    let unnamed = || if is_row { format!("column{number}") } else { String::new() };
+                    Ok(field(&parameter.name.clone().unwrap_or_else(unnamed), *ty, *typmod))
+                };
+                Ok(((1..).zip(outputs).map(of_output).collect::<Result<_>>()?, is_row))
+            }
+        }
+    }
+}

@@ -1,0 +1,285 @@
+//! Domains: their statements, and the checks of their values.
+//!
+//! A value has its domain's base type. A column records its domain, and each write checks it like a CHECK
+//! constraint. A cast checks its operand. The interpreter checks the variables and results of routines.
+//! Anywhere else, a domain is refused.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, ConstrType, ObjectType};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::{Check, Column, ColumnDefault, Table, UserType};
+use phantom_types::{NO_TYPMOD, TypeId, quoted};
+
+use super::check;
+use super::column::{self, Constraints};
+use super::rewrite::{is_null, null_values};
+use super::user_type::{self, change};
+use crate::bind::stored::defaults;
+use crate::bind::stored::domain_rules::{self, table_of};
+use crate::bind::{Binder, inner, strings_of};
+use crate::schema::{
+    Action, AlterDomain, DomainAction, SchemaChange, Step, UserTypeAction, object_name,
+};
+use crate::statement::Body;
+
+/// A statement about a domain as the same statement about a type; `None` for other statements.
+fn as_of_type(node: &Node) -> Option<Node> {
+    let mut node = match node {
+        Node::RenameStmt(_)
+        | Node::AlterObjectSchemaStmt(_)
+        | Node::AlterOwnerStmt(_)
+        | Node::CommentStmt(_)
+        | Node::DropStmt(_) => node.clone(),
+        _ => return None,
+    };
+    let kind = match &mut node {
+        Node::RenameStmt(it) => &mut it.rename_type,
+        Node::AlterObjectSchemaStmt(it) => &mut it.object_type,
+        Node::AlterOwnerStmt(it) => &mut it.object_type,
+        Node::CommentStmt(it) => &mut it.objtype,
+        Node::DropStmt(it) => &mut it.remove_type,
+        _ => return None,
+    };
+    let was = std::mem::replace(kind, ObjectType::ObjectType as i32);
+    (was == ObjectType::ObjectDomain as i32).then_some(node)
+}
+
+fn constraints_of(nodes: &[protobuf::Node]) -> impl Iterator<Item = &protobuf::Constraint> {
+    nodes.iter().filter_map(|node| match inner(Some(node))? {
+        Node::Constraint(constraint) => Some(&**constraint),
+        _ => None,
+    })
+}
+
+/// A query for the rows of a table for which a condition holds.
+fn probe(table: &Table, condition: &str) -> String {
+    format!(
+        "SELECT 1 FROM {}.{} WHERE {condition} LIMIT 1",
+        quoted(&table.schema),
+        quoted(&table.name)
+    )
+}
+
+/// The steps that check the columns that a statement adds with a domain, or changes to one.
+pub(super) fn checking(table: &Table, actions: &[Action]) -> Vec<Step> {
+    let step = |action: &Action| {
+        let (column, domain) = match action {
+            Action::AddColumn { column, .. } => (quoted(&column.name), column.domain?),
+            Action::SetType(new) => (quoted(&new.column), new.domain?),
+            _ => return None,
+        };
+        // The cast fails for an invalid value. Otherwise the condition is false.
+        let cast = format!("{column}::{}", TypeId(domain).format(NO_TYPMOD));
+        Some(Step::of(probe(table, &format!("({cast} IS NULL) <> ({column} IS NULL)"))))
+    };
+    actions.iter().filter_map(step).collect()
+}
+
+/// The steps that look for values which violate a domain's new rule.
+fn validating(domain: &UserType, action: &DomainAction, table: &Table) -> Vec<Step> {
+    let check = match action {
+        DomainAction::AddCheck(check) if !check.is_not_valid => Some(check),
+        DomainAction::Validate(name) => domain.checks.iter().find(|it| it.name == *name),
+        _ => None,
+    };
+    let step = |column: &Column| {
+        let (name, of) = (&column.name, &table.name);
+        let (condition, refusal, what) = match (check, action) {
+            (Some(check), _) => (
+                format!("NOT ({})", check.text_over(&quoted(name), false)),
+                Error::new(sqlstate::CHECK_VIOLATION, "")
+                    .with_table(&table.schema, of)
+                    .with_column(name),
+                "values that violate the new constraint",
+            ),
+            (_, DomainAction::SetNotNull(true)) => {
+                (is_null(&quoted(name)), null_values(table, name), "null values")
+            }
+            _ => return None,
+        };
+        let mut fields = refusal.fields().clone();
+        fields.message = format!("column \"{name}\" of table \"{of}\" contains {what}");
+        let refusal = Error::from_fields(fields);
+        Some(Step { refusal: Some(refusal), ..Step::of(probe(table, &condition)) })
+    };
+    table.columns.iter().filter(|it| it.domain == Some(domain.oid)).filter_map(step).collect()
+}
+
+/// A column without a name or constraints, of a type that may be a domain.
+pub(super) fn column_of_type(binder: &mut Binder<'_>, name: &protobuf::TypeName) -> Result<Column> {
+    let domain = domain_rules::domain_named(binder, name);
+    if let Some((domain, base)) = domain.as_ref().and_then(|it| Some((it.oid, it.base()?))) {
+        return Ok(Column { domain: Some(domain), default: None, not_null: false, ..base.clone() });
+    }
+    let (ty, typmod) = binder.resolve_type(name)?;
+    Ok(Column { typmod, ..Column::new("", ty) })
+}
+
+/// Binds a statement if it is about domains.
+pub(crate) fn domain_statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
+    // Statements other than CREATE and ALTER are bound as their TYPE equivalents.
+    let mut body = match (node, as_of_type(node)) {
+        (Node::CreateDomainStmt(create), _) => create_domain(binder, create),
+        (Node::AlterDomainStmt(alter), _) => alter_domain(binder, alter),
+        (_, Some(of_type)) => Ok(super::schema_statement(binder, &of_type)?
+            .expect("a TYPE statement is a schema change")),
+        _ => return Ok(None),
+    }
+    .map_err(|error| error.with_position(0))?;
+
+    // Each named type that exists must be a domain.
+    let Body::Schema(SchemaChange::UserType(change)) = &mut body else {
+        return Ok(Some(body));
+    };
+    change.says_domain = true;
+    for ((schema, name), written) in change.names.iter().zip(&change.specified) {
+        let found = binder.context.catalog.user_type(schema, name);
+        let name = match &change.action {
+            UserTypeAction::CreateDomain(..) => continue,
+            _ if found.is_none_or(|it| it.ty().is_domain()) => continue,
+            UserTypeAction::Drop { .. } | UserTypeAction::Comment(_) => {
+                format!("\"{written}\"")
+            }
+            _ => written.clone(),
+        };
+        return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, format!("{name} is not a domain")));
+    }
+    Ok(Some(body))
+}
+
+fn create_domain(binder: &mut Binder<'_>, create: &protobuf::CreateDomainStmt) -> Result<Body> {
+    let words = strings_of(&create.domainname);
+    let name = user_type::new_type_name(binder, &words)?;
+    let type_name = create.type_name.as_ref().expect("a domain has a base type");
+    if binder.resolve_type(type_name)?.0 == TypeId::VOID {
+        let message = "\"void\" is not a valid base type for a domain";
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+    }
+
+    // The base type and collation are bound like those of a column.
+    let definition = protobuf::ColumnDef {
+        colname: name.1.clone(),
+        type_name: Some(type_name.clone()),
+        coll_clause: create.coll_clause.clone(),
+        ..protobuf::ColumnDef::default()
+    };
+    let mut base =
+        column::column_definition(binder, &definition, "", &mut Constraints::default())?.column;
+
+    // The default and NOT NULL go into that column, and checks into a list.
+    let (mut checks, mut seen) = (Vec::new(), Vec::new());
+    for constraint in constraints_of(&create.constraints) {
+        let kind = constraint.contype();
+        let wrong = match kind {
+            ConstrType::ConstrDefault if seen.contains(&kind) => "multiple default expressions",
+            ConstrType::ConstrNull if base.not_null => "conflicting NULL/NOT NULL constraints",
+            ConstrType::ConstrNotnull if seen.contains(&ConstrType::ConstrNull) => {
+                "conflicting NULL/NOT NULL constraints"
+            }
+            ConstrType::ConstrUnique => "unique constraints not possible for domains",
+            ConstrType::ConstrPrimary => "primary key constraints not possible for domains",
+            ConstrType::ConstrForeign => "foreign key constraints not possible for domains",
+            _ => "",
+        };
+        match kind {
+            _ if !wrong.is_empty() => return Err(Error::new(sqlstate::SYNTAX_ERROR, wrong)),
+            ConstrType::ConstrDefault => {
+                let text = domain_default(binder, constraint.raw_expr.as_deref(), &base)?;
+                base.default = text.map(ColumnDefault::Expression);
+            }
+            ConstrType::ConstrNull | ConstrType::ConstrNotnull => {
+                base.not_null = kind == ConstrType::ConstrNotnull;
+            }
+            _ => checks.push(domain_check(binder, constraint, &base, &checks)?),
+        }
+        seen.push(kind);
+    }
+
+    let action = UserTypeAction::CreateDomain(Box::new(base), checks);
+    Ok(change(vec![(name, words.join("."))], action))
+}
+
+fn domain_default(
+    binder: &mut Binder<'_>,
+    value: Option<&protobuf::Node>,
+    base: &Column,
+) -> Result<Option<String>> {
+    let text = inner(value)
+        .map(|value| defaults::default_text(binder, value, base))
+        .transpose()?
+        .flatten();
+    text.as_deref().map_or(Ok(()), refuse_routines).map(|()| text)
+}
+
+/// A new CHECK constraint of the domain whose name `base` has.
+fn domain_check(
+    binder: &mut Binder<'_>,
+    constraint: &protobuf::Constraint,
+    base: &Column,
+    others: &[Check],
+) -> Result<Check> {
+    let node = inner(constraint.raw_expr.as_deref());
+    let node = node.filter(|_| constraint.contype() == ConstrType::ConstrCheck);
+    let node = node.ok_or_else(|| Error::unsupported("a domain constraint other than CHECK"))?;
+    let (condition, shown) = check::kept_condition(binder, &table_of(base, "value"), node)?;
+    refuse_routines(&condition)?;
+    let is_taken = |name: &str| others.iter().any(|other| other.name == name);
+    if is_taken(&constraint.conname) {
+        let (name, domain) = (&constraint.conname, &base.name);
+        let message = format!("constraint \"{name}\" for domain \"{domain}\" already exists");
+        return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
+    }
+    let labels = (0..).map(|n| if n == 0 { "check".to_owned() } else { format!("check{n}") });
+    let generated = labels.map(|label| object_name(&base.name, "", &label));
+    let mut names = [constraint.conname.clone()].into_iter().chain(generated);
+    let name =
+        names.find(|it| !it.is_empty() && !is_taken(it)).expect("some numbered name is unused");
+    Ok(Check {
+        is_no_inherit: false,
+        oid: 0,
+        name,
+        condition,
+        shown,
+        is_not_valid: constraint.skip_validation,
+    })
+}
+
+fn alter_domain(binder: &mut Binder<'_>, alter: &protobuf::AlterDomainStmt) -> Result<Body> {
+    let words = strings_of(&alter.type_name);
+    let name = user_type::changed_type(binder, &words, |it| format!("{it} is not a domain"))?;
+    let Some(bound) = binder.context.catalog.user_type(&name.0.0, &name.0.1).cloned() else {
+        let message = format!("type \"{}\" does not exist", name.1);
+        return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
+    };
+    let Some(base) = bound.base() else {
+        let message = format!("{} is not a domain", binder.type_name(bound.ty()));
+        return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
+    };
+    let base = Column { name: bound.name.clone(), ..base.clone() };
+    let action = match (alter.subtype.as_str(), inner(alter.def.as_deref())) {
+        ("T", _) => DomainAction::SetDefault(domain_default(binder, alter.def.as_deref(), &base)?),
+        (kind @ ("N" | "O"), _) => DomainAction::SetNotNull(kind == "O"),
+        ("X", _) => DomainAction::DropCheck(alter.name.clone(), alter.missing_ok),
+        ("V", _) => DomainAction::Validate(alter.name.clone()),
+        (_, Some(Node::Constraint(it))) => {
+            DomainAction::AddCheck(domain_check(binder, it, &base, &bound.checks)?)
+        }
+        _ => return Err(Error::unsupported("ALTER DOMAIN of this form")),
+    };
+    let users: Vec<_> = AlterDomain::users_of(bound.oid, binder.context.catalog).cloned().collect();
+    let steps = users
+        .iter()
+        .filter(|it| !it.is_view())
+        .flat_map(|table| validating(&bound, &action, table))
+        .collect();
+    let alter = Box::new(AlterDomain { bound, users, action, steps });
+    Ok(change(vec![name], UserTypeAction::AlterDomain(alter)))
+}
+
+/// Refuses a stored expression that calls a routine, since dropping that would not find the domain.
+fn refuse_routines(text: &str) -> Result<()> {
+    if phantom_types::kept_calls(text).is_empty() {
+        return Ok(());
+    }
+    Err(Error::unsupported("a user-defined function in a domain"))
+}

@@ -1,0 +1,158 @@
+//! CREATE TABLE AS and SELECT INTO: creates a table with a query's columns, then inserts its rows,
+//! in one transaction.
+
+use pg_query::DeparseOptions;
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, ObjectType};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::{Column, Inheritance};
+use phantom_types::{TypeId, quoted};
+
+use super::table::{self, refuse_absent_options};
+use super::view;
+use crate::bind::access::check_named_tables;
+use crate::bind::expr::domain_arrays::DomainArray;
+use crate::bind::query::nested::Selected;
+use crate::bind::scope::RangeColumn;
+use crate::bind::temporary::on_commit;
+use crate::bind::{Binder, inner, strings_of};
+use crate::ddl::view::materialized;
+use crate::schema::{CreateTable, SchemaChange, Step};
+use crate::statement::Body;
+
+/// CREATE TABLE .. AS.
+pub(crate) fn create_table_as(
+    binder: &mut Binder<'_>,
+    create: &protobuf::CreateTableAsStmt,
+) -> Result<Body> {
+    if create.objtype() != ObjectType::ObjectTable {
+        return materialized::create_materialized(binder, create);
+    }
+    let into = create.into.as_ref().expect("the statement has INTO");
+    let query = inner(create.query.as_deref()).expect("the grammar gives a query");
+    table_of_query(binder, query, into, create.if_not_exists)
+}
+
+/// SELECT .. INTO.
+pub(crate) fn select_into(binder: &mut Binder<'_>, select: &protobuf::SelectStmt) -> Result<Body> {
+    let into = select.into_clause.as_ref().expect("SELECT has INTO");
+    let query = protobuf::SelectStmt { into_clause: None, ..select.clone() };
+    table_of_query(binder, &Node::SelectStmt(Box::new(query)), into, false)
+}
+
+/// The table's column for a column of the query. `is_passed_over` means that no table will be created.
+fn stored_column(
+    binder: &mut Binder<'_>,
+    name: &str,
+    column: &RangeColumn,
+    is_passed_over: bool,
+) -> Result<Column> {
+    let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
+    if ty == TypeId::VOID {
+        let message = format!("column \"{name}\" has pseudo-type void");
+        return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
+    if let Some(array) =
+        DomainArray::of(binder.context.catalog, column.domain).filter(|_| !is_passed_over)
+    {
+        return Err(array.column_error(name));
+    }
+    let (mut typmod, domain) = (column.typmod, column.known_domain());
+    if let Some(domain) = domain.and_then(|it| binder.context.catalog.user_type_by_oid(it)) {
+        typmod = domain.base().map_or(typmod, |base| base.typmod);
+        binder.rest_on(domain.ty());
+    }
+    Ok(Column { typmod, collation: column.collation, domain, ..Column::new(name, ty) })
+}
+
+fn table_of_query(
+    binder: &mut Binder<'_>,
+    query: &Node,
+    into: &protobuf::IntoClause,
+    if_not_exists: bool,
+) -> Result<Body> {
+    let range = into.rel.as_ref().expect("INTO names a table");
+    let like = protobuf::CreateStmt {
+        options: into.options.clone(),
+        tablespacename: into.table_space_name.clone(),
+        access_method: into.access_method.clone(),
+        ..protobuf::CreateStmt::default()
+    };
+    refuse_absent_options(&like)?;
+
+    // The query is bound here only for its columns.
+    binder.tracks_domains = true;
+    let Selected { columns, .. } = binder.inner_select(query, true)?;
+    check_named_tables(binder)?;
+    if !binder.parameters.is_empty() && !binder.routines.has_variables() {
+        return Err(Error::unsupported("a parameter in CREATE TABLE AS"));
+    }
+
+    let name = (table::creation_schema(binder, range)?, range.relname.clone());
+    let on_commit = on_commit(into.on_commit(), &name.0)?;
+    let is_there = binder.context.catalog.table(&name.0, &name.1).is_some();
+    let is_passed_over = is_there && if_not_exists;
+
+    // Derive the table's columns. Explicit names replace the leading ones.
+    let renamed = strings_of(&into.col_names);
+    if renamed.len() > columns.len() {
+        let message = "too many column names were specified";
+        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+    }
+    let mut made: Vec<Column> = Vec::with_capacity(columns.len());
+    for (at, column) in columns.iter().enumerate() {
+        let name = renamed.get(at).copied().unwrap_or(&column.name);
+        if !is_passed_over && made.iter().any(|known| known.name == name) {
+            let message = format!("column \"{name}\" specified more than once");
+            return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+        }
+        made.push(stored_column(binder, name, column, is_passed_over)?);
+    }
+
+    // A later step fills the table with INSERT.
+    let mut steps = Vec::new();
+    if !into.skip_data && !is_passed_over {
+        let text = query_text(binder)?;
+        let text = format!("INSERT INTO {}.{} {text}", quoted(&name.0), quoted(&name.1));
+        steps.push(Step::of(text));
+    }
+
+    Ok(Body::Schema(SchemaChange::CreateTable(CreateTable {
+        prefixes: phantom_query::catalog::KeyPrefixes::default(),
+        search_mapping: None,
+        like: Vec::new(),
+        comments: Vec::new(),
+        hints: super::hints::with_persistence(super::hints::of_new_table(&like.options)?, range),
+        is_invalid: false,
+        partitioning: None,
+        inheritance: Inheritance::default(),
+        name,
+        columns: made,
+        primary_key: Vec::new(),
+        primary_key_name: String::new(),
+        sequences: Vec::new(),
+        indexes: Vec::new(),
+        checks: Vec::new(),
+        foreign_keys: Vec::new(),
+        of_query: Some(steps),
+        if_not_exists,
+        on_commit,
+        position: 0,
+    })))
+}
+
+/// The text of the bound query, with qualified table names. It runs after the new table exists,
+/// which could otherwise hide a table that the query reads.
+fn query_text(binder: &mut Binder<'_>) -> Result<String> {
+    let query = match view::with_schemas(binder)? {
+        Node::CreateTableAsStmt(create) => create.query.and_then(|query| query.node),
+        Node::SelectStmt(select) => {
+            let query = protobuf::SelectStmt { into_clause: None, ..*select };
+            Some(Node::SelectStmt(Box::new(query)))
+        }
+        _ => None,
+    };
+    let query = query.ok_or_else(|| Error::internal("CREATE TABLE AS has no query"))?;
+    let text = query.deparse(DeparseOptions::default());
+    text.map_err(|error| Error::internal(format!("cannot deparse a query: {error}")))
+}
