@@ -67,7 +67,12 @@ class Database:
 
 @contextmanager
 def fresh_database(
-    port: int, name: str = "fresh", host: str = "127.0.0.1", *, has_home: bool = False
+    port: int,
+    name: str = "fresh",
+    host: str = "127.0.0.1",
+    *,
+    has_home: bool = False,
+    options: str = "",
 ) -> Iterator[Database]:
     """Make an empty database; afterwards it is dropped, whoever is still in it."""
     name = f"{TARGET.prefix}_{name}" if TARGET else name
@@ -79,7 +84,7 @@ def fresh_database(
 
     drop = f"DROP DATABASE IF EXISTS {name} WITH (FORCE)"
     settings = ["SET phantom.database_homes = on"] if has_home else []
-    settled(lambda: run(drop, *settings, f"CREATE DATABASE {name}"))
+    settled(lambda: run(drop, *settings, f"CREATE DATABASE {name} {options}"))
     try:
         yield Database(port, name, host)
     finally:

@@ -178,6 +178,18 @@ def test_tables_in_a_home_have_postgresqls_answer(oracle, file_node, name):
         run_file(name, "simple", wanted, found)
 
 
+@pytest.mark.parametrize("name", slow_except(FILES, {"languages.sql", "select.sql"}))
+def test_a_database_with_a_language_has_postgresqls_answer(oracle, file_node, name):
+    english = "TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US'"
+    with (
+        fresh_database(oracle, "english", options=english),
+        fresh_database(file_node.pg.port, "english", options=english),
+        Frontend.connect(oracle, database="english") as wanted,
+        Frontend.connect(file_node.pg.port, database="english") as found,
+    ):
+        run_file(name, "simple", wanted, found)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("name", FILES)
 def test_tables_with_split_shards_have_postgresqls_answer(oracle, file_node, name):

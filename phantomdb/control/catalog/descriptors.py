@@ -205,7 +205,8 @@ class DeferrableKey:
 class Index:
     """An index, which may back a UNIQUE constraint.
 
-    Each key is a column number (0 for an expression) and flags: 1 is DESC, 2 is NULLS FIRST.
+    Each key is a column number (0 for an expression) and flags: 1 is DESC, 2 is NULLS FIRST,
+    and 4 and 8 name an operator class for patterns.
     """
 
     oid: int
@@ -224,6 +225,8 @@ class Index:
     included: tuple[int, ...] = ()
     #: Its values may repeat until such a constraint is checked, so it is not `is_unique`.
     deferrable: DeferrableKey | None = None
+    #: The COLLATE of each key, if any has one.
+    collations: tuple[str | None, ...] = ()
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Index":
@@ -233,7 +236,9 @@ class Index:
         expressions, condition = _read_formulas(fields[7:9])
         method = tuple(fields[9]) if fields[9:] and fields[9] else None
         plain = replace(plain, included=tuple(fields[10]) if fields[10:] else ())
-        plain = replace(plain, deferrable=DeferrableKey.read(fields[11]) if fields[11:] else None)
+        deferrable = DeferrableKey.read(fields[11]) if any(fields[11:12]) else None
+        collations = tuple(fields[12]) if fields[12:] else ()
+        plain = replace(plain, deferrable=deferrable, collations=collations)
         return replace(plain, expressions=expressions, condition=condition, method=method)
 
     @property
@@ -268,6 +273,7 @@ class Index:
         flags = [self.is_unique, self.is_constraint, self.nulls_are_equal]
         plain = [self.oid, self.storage_id, self.name, self.keys, *flags]
         more: list[Any] = [self.method, self.included, self.deferrable and astuple(self.deferrable)]
+        more.append(self.collations)
         while more and not more[-1]:
             more.pop()
         if self.is_plain and not more:

@@ -42,6 +42,14 @@ class NewIndexKey:
     column: str
     descending: bool = False
     nulls_first: bool = False
+    pattern_class: int | None = None
+    collation: str | None = None
+
+    @property
+    def flags(self) -> int:
+        """The stored form of its direction and its operator class."""
+        of_class = 0 if self.pattern_class is None else self.pattern_class + 1
+        return self.descending | self.nulls_first << 1 | of_class << 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,10 +78,8 @@ class NewIndex:
         names = {table.name, *(index.name for index in table.indexes)}
         if self.name in names or (table.primary_key and self.name == table.primary_key_name):
             raise DuplicateTable(f'relation "{self.name}" already exists')
-        keys = [
-            (self._number(table, key.column), key.descending | key.nulls_first << 1)
-            for key in self.keys
-        ]
+        keys = [(self._number(table, key.column), key.flags) for key in self.keys]
+        collations = tuple(key.collation for key in self.keys)
         index = Index(
             next(numbers),
             next(numbers),
@@ -87,6 +93,7 @@ class NewIndex:
             self.method,
             tuple(self._number(table, name) for name in self.included),
             self.deferrable,
+            collations if any(collations) else (),
         )
         stored = parameters.checked(self.parameters, parameters.of_index(self.method))
         hints = (Hint(index.oid, 0, name, value) for name, value in stored.items())

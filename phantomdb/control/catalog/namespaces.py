@@ -14,6 +14,7 @@ from phantomdb.control.catalog.decisions import (
     DependentObjectsExist,
     cascaded,
     skipped,
+    unsupported,
     updated,
 )
 from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table, UserType
@@ -145,6 +146,8 @@ class RenameSchema:
             raise DuplicateSchema(f'schema "{new}" already exists')
         contents: list[Table | UserType] = [*self.related, *self.types]
         moved = [replace(it, schema=new) for it in contents if it.schema == old]
+        if any(it.collation.schema == old for it in self.database.collations):
+            raise unsupported("renaming a schema that has collations")
         if row is not None and PUBLIC not in self.names:
             return updated(*moved, replace(row, name=new))
 
@@ -225,9 +228,13 @@ class DropSchema:
                 notices.append(skipped(f'schema "{name}" does not exist'))
             else:
                 raise UndefinedSchema(f'schema "{name}" does not exist')
+        kept = tuple(it for it in self.database.collations if it.collation.schema not in gone)
+        database = replace(self.database, collations=kept)
+        if database != self.database:
+            dropped |= updated(database).objects
         if PUBLIC in gone:
             # The next schema of that name has the same OID.
-            dropped |= _move_references(self.database, PUBLIC_OID, None)
+            dropped |= _move_references(database, PUBLIC_OID, None)
         inside = [table for table in self.related if table.schema in gone]
         draft = Draft(self.related)
         inside = list({it.oid: it for table in inside for it in draft.family(table)}.values())
@@ -243,6 +250,11 @@ class DropSchema:
         oids = {table.oid for table in inside}
         gone, why = [], []
         outside = [table for table in self.related if table.oid not in oids]
+
+        for collation, *_ in self.database.collations:
+            if collation.schema in self.names:
+                gone.append(f"collation {collation.schema}.{collation.name}")
+                why.append(f"schema {collation.schema}")
 
         # Collect the dependents of the tables, and then those of the types.
         for table in inside:

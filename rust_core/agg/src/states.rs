@@ -91,7 +91,7 @@ impl States {
             Function::SumVectors | Function::AverageVectors => Vectors::Dimensions(Vec::new()),
             Function::Spread(_) => Vectors::Squares(Vec::new()),
             Function::Regression(_) => Vectors::Pairs(Vec::new()),
-            Function::Min | Function::Max => Vectors::Extremes(Vec::new()),
+            Function::Min | Function::Max | Function::First => Vectors::Extremes(Vec::new()),
             Function::All | Function::Any => Vectors::Booleans(Vec::new()),
             Function::BitAnd | Function::BitOr | Function::BitXor => Vectors::Bits(Vec::new()),
             Function::Elements | Function::Arrays => Vectors::Lists(Vec::new()),
@@ -226,7 +226,7 @@ impl States {
         selection: Selection<'_>,
     ) -> Result<()> {
         let function = self.aggregate.function;
-        let (greater, all) = (function == Function::Max, function == Function::All);
+        let all = function == Function::All;
         let heap_bytes = &mut self.heap_bytes;
         match (&mut self.vectors, column.values()) {
             (Vectors::Counts(states), _) => {
@@ -270,7 +270,7 @@ impl States {
             }
             (Vectors::Extremes(states), _) => {
                 each_row(groups, column, selection, |group, row| {
-                    keep_extreme(&mut states[group], column.value(row), greater, heap_bytes);
+                    keep_extreme(&mut states[group], column.value(row), function, heap_bytes);
                 });
             }
             (Vectors::Bits(states), _) => each_row(groups, column, selection, |group, row| {
@@ -307,7 +307,7 @@ impl States {
     /// Merges a group of `other`, which is of the same aggregate. Fails with 22003 on overflow.
     pub fn combine(&mut self, group: usize, other: &Self, other_group: usize) -> Result<()> {
         assert_eq!(self.aggregate, other.aggregate, "merged states of different aggregates");
-        let greater = self.aggregate.function == Function::Max;
+
         let all = self.aggregate.function == Function::All;
         match (&mut self.vectors, &other.vectors) {
             (Vectors::Counts(to), Vectors::Counts(from)) => {
@@ -349,7 +349,7 @@ impl States {
             }
             (Vectors::Extremes(to), Vectors::Extremes(from)) => {
                 let from = (&from[other_group]).into();
-                keep_extreme(&mut to[group], from, greater, &mut self.heap_bytes);
+                keep_extreme(&mut to[group], from, self.aggregate.function, &mut self.heap_bytes);
             }
             (Vectors::Booleans(to), Vectors::Booleans(from)) => {
                 if let Some(value) = from[other_group] {
@@ -619,13 +619,23 @@ fn each_row(
     }
 }
 
-/// Keeps the greater or lesser value, and the new one on a tie. `heap_bytes` tracks the kept value.
-fn keep_extreme(state: &mut Datum, value: ValueRef<'_>, greater: bool, heap_bytes: &mut usize) {
+/// Keeps the first, the greater or the lesser value, and the new one on a tie. `heap_bytes` tracks the kept value.
+fn keep_extreme(
+    state: &mut Datum,
+    value: ValueRef<'_>,
+    function: Function,
+    heap_bytes: &mut usize,
+) {
     if value.is_null() {
         return;
     }
-    let order = value.compare(ValueRef::from(&*state));
-    let stays = !state.is_null() && if greater { order.is_lt() } else { order.is_gt() };
+    let order = || value.compare(ValueRef::from(&*state));
+    let stays = !state.is_null()
+        && match function {
+            Function::Max => order().is_lt(),
+            Function::Min => order().is_gt(),
+            _ => true,
+        };
     if stays {
         return;
     }

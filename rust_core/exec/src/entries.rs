@@ -15,6 +15,7 @@ use phantom_query::catalog::{Index, Table};
 use phantom_query::scalar::Scope;
 use phantom_types::inverted::Class;
 use phantom_types::{Batch, Datum, EvalContext, codec};
+use phantom_types::{Collator, encode_key_column};
 
 use crate::earlier::EarlierWrites;
 use crate::errors::{duplicate_value, shown_value};
@@ -37,6 +38,8 @@ pub(crate) struct MaintainedIndex {
     formulas: Option<IndexFormulas>,
     /// The operator class of each key; empty unless it is inverted.
     classes: Vec<Class>,
+    /// See `Index::collators`.
+    collators: Vec<Option<&'static Collator>>,
 }
 
 /// Indexes of a table.
@@ -54,6 +57,11 @@ pub(crate) struct Entry {
 }
 
 impl MaintainedIndex {
+    /// The column and the collator of each key.
+    pub fn columns(&self) -> impl Iterator<Item = (u16, Option<&'static Collator>)> {
+        self.index.columns().zip(self.collators.iter().copied())
+    }
+
     /// Its predicate, and its key expressions in key order.
     fn formulas(&self) -> Result<(Option<&Expr>, impl Iterator<Item = &Expr>)> {
         let formulas = self.formulas.as_ref();
@@ -102,7 +110,7 @@ impl MaintainedIndex {
         // An ordered index gets one entry for all columns, an inverted one an entry per item.
         let mut has_null = false;
         key.clear();
-        for (position, attnum) in self.index.columns().enumerate() {
+        for (position, (attnum, collator)) in self.columns().enumerate() {
             let made;
             let value = if attnum == 0 {
                 made = scope.value(expressions.next().expect("the key has an expression"), row)?;
@@ -112,7 +120,7 @@ impl MaintainedIndex {
             };
             let Some(class) = self.classes.get(position) else {
                 has_null |= value.is_null();
-                codec::key::encode_column(value, key);
+                encode_key_column(value, collator, key);
                 continue;
             };
             let items = class.items(value, eval)?;
@@ -184,6 +192,7 @@ impl Indexes {
             index: index.clone(),
             relation: index.relation(table).into(),
             formulas: formulas.iter().find(|formulas| formulas.index == index.oid).cloned(),
+            collators: index.collators(table).collect(),
             classes: index.classes(table).expect("the descriptor was validated"),
         });
         Self(kept.collect())
@@ -255,16 +264,17 @@ impl Indexes {
             return Ok(());
         }
         let unique = self.iter().filter(|it| it.index.keeps_columns());
-        let unique = unique.map(|it| (&*it.relation, it.index.columns().collect::<Vec<_>>()));
+        let unique = unique.map(|it| (&*it.relation, it.columns().collect::<Vec<_>>()));
         for (relation, columns) in unique
-            .chain([(table, table.primary_key.clone())])
+            .chain([(table, table.primary_key.iter().map(|it| (*it, None)).collect())])
             .filter(|(_, columns)| !columns.is_empty())
         {
             let place = |row| {
                 let mut key = Vec::new();
-                for attnum in &columns {
-                    codec::key::encode_column(
+                for (attnum, collator) in &columns {
+                    encode_key_column(
                         &rows.columns().get(usize::from(*attnum) - 1)?.datum(row),
+                        *collator,
                         &mut key,
                     );
                 }

@@ -5,7 +5,8 @@ use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{Command, Expr, Query};
 use phantom_query::catalog::{Deferral, ForeignKey, Index, Table};
 use phantom_query::equality::refers_directly;
-use phantom_types::{Datum, EvalContext, SessionFormat, TypeId, codec};
+use phantom_types::{Collator, encode_key_column};
+use phantom_types::{Datum, EvalContext, SessionFormat, TypeId};
 
 use crate::errors::shown_values;
 use crate::referring::referenced_key;
@@ -21,6 +22,8 @@ pub(crate) struct ParentKey {
     columns: Vec<u16>,
     /// The types of that key.
     types: Vec<TypeId>,
+    /// Its collators. A primary key has none.
+    collators: Vec<Option<&'static Collator>>,
 }
 
 impl ParentKey {
@@ -38,7 +41,13 @@ impl ParentKey {
             Some((own, types))
         };
         if let Some((columns, types)) = in_order(&parent.primary_key) {
-            return Some(Self { relation: Arc::clone(parent), index: None, columns, types });
+            return Some(Self {
+                relation: Arc::clone(parent),
+                index: None,
+                columns,
+                types,
+                collators: Vec::new(),
+            });
         }
         let mut unique = parent
             .indexes
@@ -48,7 +57,13 @@ impl ParentKey {
             .filter(|(_, index)| index.keeps_columns());
         unique.find_map(|(at, index)| {
             let (columns, types) = in_order(&index.columns().collect::<Vec<u16>>())?;
-            Some(Self { relation: index.relation(parent).into(), index: Some(at), columns, types })
+            Some(Self {
+                relation: index.relation(parent).into(),
+                index: Some(at),
+                columns,
+                types,
+                collators: index.collators(parent).collect(),
+            })
         })
     }
 
@@ -64,7 +79,12 @@ impl ParentKey {
     /// # Errors
     /// Errors from casts.
     pub fn converted_key(&self, row: &[Datum], eval: &EvalContext) -> Result<Option<Vec<u8>>> {
-        referenced_key(row, self.columns.iter().copied().zip(self.types.iter().copied()), eval)
+        referenced_key(
+            row,
+            self.columns.iter().copied().zip(self.types.iter().copied()),
+            &self.collators,
+            eval,
+        )
     }
 
     /// Like `converted_key`, for a foreign key that `is_direct`.
@@ -75,8 +95,8 @@ impl ParentKey {
             return None;
         }
         let mut key = Vec::new();
-        for value in values {
-            codec::key::encode_column(value, &mut key);
+        for (at, value) in values.into_iter().enumerate() {
+            encode_key_column(value, self.collators.get(at).copied().flatten(), &mut key);
         }
         Some(key)
     }

@@ -6,7 +6,8 @@ use phantom_base::Result;
 use phantom_query::catalog::{Column, ForeignKey, Table};
 use phantom_query::equality::refers_directly;
 use phantom_types::catalog::{self, CastHow};
-use phantom_types::{Datum, EvalContext, SessionFormat, TypeId, codec, format};
+use phantom_types::{Collator, encode_key_column};
+use phantom_types::{Datum, EvalContext, SessionFormat, TypeId, format};
 
 /// The encoded key that some columns of a row reference; `None` with a NULL among them.
 ///
@@ -15,14 +16,19 @@ use phantom_types::{Datum, EvalContext, SessionFormat, TypeId, codec, format};
 pub(crate) fn referenced_key(
     row: &[Datum],
     columns: impl Iterator<Item = (u16, TypeId)>,
+    collators: &[Option<&Collator>],
     eval: &EvalContext,
 ) -> Result<Option<Vec<u8>>> {
     let mut key = Vec::new();
-    for (column, referenced) in columns {
+    for (at, (column, referenced)) in columns.enumerate() {
         let Some(value) = row.get(usize::from(column) - 1).filter(|it| !it.is_null()) else {
             return Ok(None);
         };
-        codec::key::encode_column(&*as_referenced(value, referenced, eval)?, &mut key);
+        encode_key_column(
+            &*as_referenced(value, referenced, eval)?,
+            collators.get(at).copied().flatten(),
+            &mut key,
+        );
     }
     Ok(Some(key))
 }

@@ -20,6 +20,7 @@
 )]
 
 pub mod characters;
+pub mod collator;
 pub mod config;
 pub mod headline;
 mod literal;

@@ -10,8 +10,8 @@
 //!   resolves overloads over it and the executor calls the kernels that it names.
 //! - `codec` encodes keys (bytes that sort as the values do) and rows (any column without the
 //!   rest).
-//! - Errors are values (`phantom_base::Error`) with PostgreSQL 15's texts and codes. Collation is
-//!   `C`, ctype `C.UTF-8`.
+//! - Errors are values (`phantom_base::Error`) with PostgreSQL 15's texts and codes. Texts compare
+//!   by their bytes; the binder has other collations compare sort keys.
 //!
 //! Nothing here knows tables, plans, storage or time: the time of a statement is an argument too.
 
@@ -60,6 +60,7 @@ pub use context::{
 };
 pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone};
 pub use format::record;
+pub use functions::collation::encode_key_column;
 pub use functions::names::system::size_pretty;
 pub use functions::tables::{partition_hash, partition_span};
 pub use kernel::{Argument, Kernel};
@@ -69,6 +70,7 @@ pub use packed_rows::pack_rows;
 use phantom_datetime as datetime;
 pub use phantom_memory::{Account, Meter, Pace, QueryMemory, Share, SpillFile, SpillFiles};
 pub use phantom_numeric as numeric;
+pub use phantom_text::collator::{Collator, VERSION as COLLATOR_VERSION};
 pub use phantom_text::config::{CONFIGS as TEXT_CONFIGS, Config as TextConfig};
 pub use quoting::{always_quoted, quoted};
 pub use sequences::{

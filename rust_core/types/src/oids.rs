@@ -76,3 +76,12 @@ pub const PACKED_ROWS: u32 = 9800;
 pub const SPREAD_IMMUTABLE: u32 = 9725;
 /// The same for a stable function.
 pub const SPREAD_STABLE: u32 = 9726;
+
+/// The sort key of a value: the value, and the rules of a collator.
+pub const SORT_KEY: u32 = 9710;
+/// The value that the sort key of a deterministic collator holds.
+pub const VALUE_OF_SORT_KEY: u32 = 9711;
+/// `lower` in a language: the text, and the rules of a collator.
+pub const COLLATED_LOWER: u32 = 9712;
+/// The same for `upper`.
+pub const COLLATED_UPPER: u32 = 9713;

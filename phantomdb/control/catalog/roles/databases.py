@@ -30,11 +30,14 @@ class CreateDatabase:
 
     name: str
     owner: int
+    collation: str = "default"
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors."""
         [oid] = numbers
-        return Decision({oid: Database(oid, 1, self.name, None, Access(self.owner))})
+        return Decision(
+            {oid: Database(oid, 1, self.name, None, Access(self.owner), collation=self.collation)}
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,7 @@ from typing import Any
 import cbor2
 
 from phantomdb.control.catalog.keys import FIRST_SET
+from phantomdb.control.catalog.locales import Collation, UserCollation
 from phantomdb.control.catalog.roles.access import Access
 
 #: A role descriptor's format and kind, and the schema in which role names are stored.
@@ -137,6 +138,9 @@ class Database:
     publications: tuple[Publication, ...] = ()
     #: The home that it was created with, which keeps its advisory locks and idempotency keys.
     first_home: int | None = None
+    #: The stored form of its default collation.
+    collation: str = "default"
+    collations: tuple[UserCollation, ...] = ()
 
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
@@ -144,6 +148,9 @@ class Database:
         defaults = [[it.oid, it.schema, it.kind, it.access.write()] for it in self.default_access]
         publications = [astuple(it) for it in self.publications]
         later: list[object] = [self.home, publications, self.first_home]
+        if self.collations or self.collation != "default":
+            created = [(it.collation.stored(), it.owner, it.comment) for it in self.collations]
+            later.append([self.collation, created])
         while later and not later[-1]:
             later.pop()
         more = [self.settings, defaults] if self.settings or defaults or later else []
@@ -152,8 +159,9 @@ class Database:
     @classmethod
     def decode(cls, encoded: bytes) -> "Database":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
-        _, oid, version, _, _, _, _, name, comment, access, *more = cbor2.loads(encoded)[:15]
+        _, oid, version, _, _, _, _, name, comment, access, *more = cbor2.loads(encoded)[:16]
         settings, stored, *later = more or [(), ()]
+        collation, created = later[3] if later[3:] else ("default", ())
         defaults = tuple(DefaultAccess(it[0], it[1], it[2], Access.read(it[3])) for it in stored)
         return cls(
             oid,
@@ -166,4 +174,6 @@ class Database:
             later[0] if later else None,
             tuple(map(Publication.read, later[1])) if later[1:] else (),
             later[2] if later[2:] else None,
+            collation,
+            tuple(UserCollation(Collation.read(it[0]), *it[1:3]) for it in created),
         )

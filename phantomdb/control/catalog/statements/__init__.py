@@ -13,6 +13,7 @@ import cbor2
 from phantomdb.control.catalog.decisions import Change
 from phantomdb.control.catalog.messages import call, call_with_node
 from phantomdb.control.catalog.statements import (
+    collations,
     comments,
     databases,
     extensions,
@@ -78,4 +79,5 @@ def interpret(message: Mapping[str, Any]) -> Change:
     """Return a statement's change. Raises `LookupsNeeded`, or the statement's error."""
     context = call(Context, message)
     [(kind, node)] = cbor2.loads(context.tree).items()
-    return call_with_node(_HANDLERS[kind], {**node, "node": node}, context=context)
+    handlers = _HANDLERS if context.collations is None else collations.HANDLERS
+    return call_with_node(handlers[kind], {**node, "node": node}, context=context)

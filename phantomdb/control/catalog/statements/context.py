@@ -82,6 +82,10 @@ class Context:
     setting_value: str | None = None
     #: The OIDs of the indexes that REINDEX rebuilds.
     rebuilt_indexes: tuple[int, ...] = ()
+    #: For a statement on collations, the stored form of each that it names.
+    collations: tuple[str | None, ...] | None = None
+    #: The schema of the object that it creates.
+    new_schema: str | None = None
     results: tuple[Any, ...] = field(default=(), repr=False)
     _lookups: list[Variant] = field(default_factory=list, init=False)
 

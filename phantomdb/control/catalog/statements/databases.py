@@ -12,6 +12,7 @@ from phantomdb.control.catalog.decisions import (
     unsupported,
     updated,
 )
+from phantomdb.control.catalog.locales import BYTE_ORDERS, Collation, InvalidLocale
 from phantomdb.control.catalog.roles.changes import LOGIN_FROM
 from phantomdb.control.catalog.roles.databases import CreateDatabase, DuplicateDatabase
 from phantomdb.control.catalog.roles.descriptor import Database, Role
@@ -34,15 +35,13 @@ _PLACE_MARK = "\x01"
 _SUPPORTED = {
     "template": _TEMPLATES,
     "encoding": ("utf8", "utf-8", "unicode", "6"),
-    "locale": ("C", "POSIX", "C.UTF-8"),
-    "lc_collate": ("C", "POSIX", "C.UTF-8"),
-    "lc_ctype": ("C", "C.UTF-8", "C.utf8"),
-    "locale_provider": ("libc",),
+    "locale_provider": ("libc", "icu", "builtin"),
+    "builtin_locale": BYTE_ORDERS,
     "connection_limit": ("-1",),
     "is_template": ("false",),
     "allow_connections": ("true",),
 }
-_UNRESTRICTED = ("strategy", "tablespace", "oid")
+_UNRESTRICTED = ("strategy", "tablespace", "oid", "locale", "lc_collate", "lc_ctype", "icu_locale")
 
 
 class InvalidName(PhantomError, sqlstate="42602"):
@@ -75,7 +74,7 @@ def create(context: Context, *, dbname: str, options: tuple[DefElem, ...]) -> Ch
         raise InvalidSyntax("conflicting or redundant options")
     for option in options:
         name = option.defname
-        word = option.word.lower() if name == "encoding" else option.word
+        word = option.word.lower() if name in {"encoding", "locale_provider"} else option.word
         if name == "owner":
             owner_name = word if option.arg else context.session.role
         elif word and name not in _UNRESTRICTED and word not in _SUPPORTED.get(name, ()):
@@ -84,7 +83,24 @@ def create(context: Context, *, dbname: str, options: tuple[DefElem, ...]) -> Ch
     owner = context.roles([owner_name]).named(owner_name)
     context.require({"creates_databases": "create database"}, {"member_of": owner.name})
     _check_new_name(context, dbname)
-    return CreateDatabase(dbname, owner.oid)
+    return CreateDatabase(dbname, owner.oid, _collation({it.defname: it.word for it in options}))
+
+
+def _collation(options: dict[str, str]) -> str:
+    """Return the stored form of a new database's collation."""
+    locale = options.get("locale")
+    collate = options.get("lc_collate") or locale or "C"
+    ctype = options.get("lc_ctype") or locale or "C.UTF-8"
+    provider = options.get("locale_provider", "").lower()
+    if provider == "icu":
+        if (tag := options.get("icu_locale", locale)) is None:
+            raise InvalidLocale("ICU locale must be specified")
+        return replace(Collation.of_icu(tag), collate=collate, ctype=ctype).stored()
+    if "icu_locale" in options:
+        raise InvalidLocale("ICU locale cannot be specified unless locale provider is ICU")
+    if provider == "builtin" or (collate in BYTE_ORDERS and ctype in BYTE_ORDERS):
+        return "default"
+    return Collation.of_libc(collate, ctype).stored()
 
 
 def rename(context: Context, name: str, new: str) -> Change:

@@ -42,7 +42,11 @@ def reassign_owned(context: Context, *, roles: tuple[RoleSpec, ...], newrole: Ro
     context.require(*({"gives": {"schema": name, "owner": new.name}} for name in others))
 
     changed = {it.oid: _with_owner(it, new) for it in owned}
-    if database := publications.reassigned(context, old, new):
+    [current] = context.existing_databases(context.session.database)
+    oids = {role.oid for role in old}
+    given = (it._replace(owner=new.oid) if it.owner in oids else it for it in current.collations)
+    database = replace(publications.reassigned(context, old, new) or current, collations=(*given,))
+    if database != current:
         changed[database.oid] = _with_owner(database, new) if database.oid in changed else database
     return updated(*changed.values())
 

@@ -195,6 +195,8 @@ pub struct Binder<'a> {
     next_derived: u16,
     /// The number of subqueries in expressions.
     next_subquery: u16,
+    /// The collations of the scalar ones, by their numbers.
+    subquery_collations: Map<u16, phantom_query::catalog::Collation>,
     /// The visible WITH queries, innermost last, and the count of all so far.
     common: Vec<Named>,
     next_common: u16,
@@ -278,6 +280,7 @@ impl<'a> Binder<'a> {
             ranges: Map::new(),
             next_derived: 0,
             next_subquery: 0,
+            subquery_collations: Map::new(),
             common: Vec::new(),
             next_common: 0,
             no_writes_in_with: Some(with::NOT_AT_TOP),

@@ -198,10 +198,14 @@ impl Scope<'_> {
                 0 => expressions.next().map(Part::Formula),
                 column => Some(Part::Column(column)),
             };
-            let mut parts: Vec<Part<'_>> = index.columns().map(part).collect::<Option<_>>()?;
+            let parts: Vec<Part<'_>> = index.columns().map(part).collect::<Option<_>>()?;
             if !index.method.is_ordered() {
                 return self.by_items(index, parts);
             }
+            let keys = parts.iter().zip(index.collators(self.table));
+            let mut parts: Vec<_> = keys
+                .map(|(part, collator)| collator.map_or(*part, |it| Part::Collated(part, it)))
+                .collect();
             if !index.is_unique {
                 parts.extend(self.primary_key());
             }

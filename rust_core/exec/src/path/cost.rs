@@ -34,7 +34,9 @@ pub(super) fn part_of(scope: &Scope<'_>, parts: &[Part<'_>], allowed: &Restricti
         let statistics = scope.statistics(*part).map(|column| (column, scope.rows()));
         let is_bool = part.ty(scope.table) == Some(TypeId::BOOL);
         let of = |interval| {
-            let known = statistics.and_then(|it| estimated(it, interval, values.is_generic));
+            // Statistics hold values, not sort keys.
+            let is_generic = values.is_generic || matches!(part, Part::Collated(..));
+            let known = statistics.and_then(|it| estimated(it, interval, is_generic));
             known.unwrap_or_else(|| assumed(interval, is_bool))
         };
         values.intervals.iter().map(of).sum::<f64>().min(1.0)

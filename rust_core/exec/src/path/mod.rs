@@ -28,6 +28,7 @@ pub use span::{Place, Span};
 use phantom_base::sync::Arc;
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::Table;
+use phantom_types::Collator;
 use phantom_types::catalog::CIDR_TO_INET;
 use phantom_types::inverted::Search;
 use phantom_types::{BATCH_ROWS, TypeId, codec};
@@ -153,6 +154,8 @@ pub(crate) fn leading<'k>(types: &[TypeId], key: &'k [u8]) -> Option<&'k [u8]> {
 enum Part<'a> {
     Column(u16),
     Formula(&'a Expr),
+    /// The sort key of one of the others.
+    Collated(&'a Self, &'static Collator),
 }
 
 impl Part<'_> {
@@ -160,6 +163,11 @@ impl Part<'_> {
     fn is(self, expr: &Expr, relation: u16) -> bool {
         match (&expr.kind, self) {
             (_, Self::Formula(formula)) if expr == formula => true,
+            (_, Self::Collated(plain, collator)) => {
+                expr.as_sort_key().is_some_and(|(value, rules)| {
+                    rules == collator.rules() && plain.is(value, relation)
+                })
+            }
             (ExprKind::Relabel(of), _) => self.is(of, relation),
             (ExprKind::Call(CIDR_TO_INET, of), _) => self.is(&of[0], relation),
             (ExprKind::Column { relation: of, attnum }, Self::Column(wanted)) => {
@@ -173,6 +181,7 @@ impl Part<'_> {
         match self {
             Self::Column(attnum) => Some(attnum),
             Self::Formula(_) => None,
+            Self::Collated(plain, _) => plain.column(),
         }
     }
 
@@ -180,6 +189,7 @@ impl Part<'_> {
         match self {
             Self::Column(attnum) => table.column(attnum).map(|column| column.ty),
             Self::Formula(formula) => Some(formula.ty),
+            Self::Collated(plain, _) => plain.ty(table),
         }
     }
 

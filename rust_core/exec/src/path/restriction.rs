@@ -8,6 +8,7 @@
 use phantom_query::bound::{Expr, ExprKind, Test};
 use phantom_query::equality::{is_equality, same_keys};
 use phantom_types::codec::comparison::KeySupport;
+use phantom_types::{Collator, encode_key_column};
 use phantom_types::{Datum, TypeId, codec};
 
 use super::Part;
@@ -42,7 +43,8 @@ pub(super) struct Restriction {
 impl Restriction {
     /// The restriction of a key with these parts. `is_unique` says that they identify one entry.
     pub fn of(scope: &Scope<'_>, parts: &[Part<'_>], is_unique: bool) -> Self {
-        let regions = Matcher { scope, parts }.all_of(scope.conditions.iter().copied());
+        let regions =
+            Matcher { scope, parts, collator: None }.all_of(scope.conditions.iter().copied());
         let regions = regions.unwrap_or_else(|| vec![Region::new()]);
         let spans_max = SPANS_MAX / regions.len().max(1);
         let regions: Vec<_> = regions.into_iter().map(|it| usable(it, spans_max)).collect();
@@ -177,6 +179,8 @@ fn intersection(mut many: Vec<Region>, mut few: Vec<Region>) -> Vec<Region> {
 struct Matcher<'a> {
     scope: &'a Scope<'a>,
     parts: &'a [Part<'a>],
+    /// Set while a condition on a value is matched against that value's sort key. Only equality carries over.
+    collator: Option<&'a Collator>,
 }
 
 impl Matcher<'_> {
@@ -220,6 +224,12 @@ impl Matcher<'_> {
 
     /// The values of a part that satisfy a condition; `None` if the condition does not restrict it.
     fn values(&self, part: Part<'_>, condition: &Expr) -> Option<Values> {
+        if let Part::Collated(plain, collator) = part
+            && let Some(values) =
+                (Matcher { collator: Some(collator), ..*self }).values(*plain, condition)
+        {
+            return Some(values);
+        }
         let is = |expr: &Expr| part.is(expr, self.scope.relation);
         let only = |value: Datum| Some(Values::points([encoded(&value)]));
         match &condition.kind {
@@ -257,6 +267,12 @@ impl Matcher<'_> {
         }
     }
 
+    fn encoded(&self, value: &Datum) -> Vec<u8> {
+        let mut key = Vec::new();
+        encode_key_column(value, self.collator, &mut key);
+        key
+    }
+
     /// All values of a part but NULL, which sorts last.
     fn not_null(&self, part: Part<'_>) -> Span {
         let end = part.is_nullable(self.scope.table).then(|| encoded(&Datum::Null));
@@ -268,7 +284,9 @@ impl Matcher<'_> {
         let needed =
             if comparison == Comparison::Equal { KeySupport::Equality } else { KeySupport::Order };
         part.ty(self.scope.table).is_some_and(|own| {
-            same_keys(own, ty) && self.scope.with.compiler.key_support(own) >= needed
+            (self.collator.is_none() || comparison == Comparison::Equal)
+                && same_keys(own, ty)
+                && self.scope.with.compiler.key_support(own) >= needed
         })
     }
 
@@ -294,7 +312,7 @@ impl Matcher<'_> {
             match self.scope.with.compiler.constant(value)? {
                 // A comparison with NULL is never true.
                 Datum::Null => return Some(Values::default()),
-                value => encoded(&value),
+                value => self.encoded(&value),
             }
         };
         let (all, after) = (self.not_null(part), || codec::key::after_prefix(&key));
@@ -320,13 +338,13 @@ impl Matcher<'_> {
             return Some(Values::default());
         };
         let values = (0..elements.len()).map(|at| elements.elements().datum(at));
-        let keys = values.filter(|value| !value.is_null()).map(|value| encoded(&value));
+        let keys = values.filter(|value| !value.is_null()).map(|value| self.encoded(&value));
         Some(self.given_by(array, false, Values::points(keys)))
     }
 
     /// The texts that begin as a pattern does. The key of a text is its bytes and a terminator.
     fn like(&self, part: Part<'_>, pattern: &Expr) -> Option<Values> {
-        part.ty(self.scope.table)?.is_text().then_some(())?;
+        (part.ty(self.scope.table)?.is_text() && self.collator.is_none()).then_some(())?;
         let text = self.scope.with.compiler.constant(pattern)?;
         let beginning = text.as_str()?.split(['%', '_', '\\']).next()?;
         let span = Span::under(beginning.as_bytes()).and(&self.not_null(part));

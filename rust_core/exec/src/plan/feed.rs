@@ -154,9 +154,9 @@ fn prefix_of(lookup: &Lookup, fed: &[&Column], row: usize) -> Vec<u8> {
     for part in &lookup.parts {
         match part {
             KeyPart::Constant(key) => prefix.extend_from_slice(key),
-            KeyPart::Fed(at) => {
+            KeyPart::Fed(at, collator) => {
                 let column = fed.get(*at).expect("the feed has the lookup's columns");
-                codec::key::encode_column(column.value(row), &mut prefix);
+                phantom_types::encode_key_column(column.value(row), *collator, &mut prefix);
             }
         }
     }

@@ -6,8 +6,8 @@ use phantom_base::sync::Arc;
 use phantom_query::bound::{Expr, ExprKind, JoinKind, Query};
 use phantom_query::catalog::{Index, Table};
 use phantom_query::equality::{is_equality, same_keys};
-use phantom_types::codec;
 use phantom_types::codec::comparison::KeySupport;
+use phantom_types::{Collator, encode_key_column};
 
 use super::partitions::{JoinPruning, partition_arms};
 use super::{Join, KeyFeed, Plan, ScanPlan};
@@ -36,8 +36,8 @@ pub(crate) struct Lookup {
 /// The source of a key column's value.
 #[derive(Debug)]
 pub(crate) enum KeyPart {
-    /// The feed's column at this position.
-    Fed(usize),
+    /// The feed's column at this position, and the key's collator.
+    Fed(usize, Option<&'static Collator>),
     /// An encoded value that a condition of the scan demands.
     Constant(Vec<u8>),
 }
@@ -49,9 +49,14 @@ impl Lookup {
         let table = with.tables.get(usize::from(relation))?;
         let by = |(index, key): (Option<&Index>, Vec<u16>)| {
             // Find the key's prefix of fed or constant columns. At least one must be fed.
-            let part = |attnum: &u16| match fed.iter().position(|column| column == attnum) {
-                Some(at) => Some(KeyPart::Fed(at)),
-                None => constant_of((relation, *attnum), conditions, with).map(KeyPart::Constant),
+            let mut collators = index.into_iter().flat_map(|it| it.collators(table));
+            let part = |attnum: &u16| {
+                let collator = collators.next().flatten();
+                match fed.iter().position(|column| column == attnum) {
+                    Some(at) => Some(KeyPart::Fed(at, collator)),
+                    None => constant_of((relation, *attnum), collator, conditions, with)
+                        .map(KeyPart::Constant),
+                }
             };
             let is_searchable = |attnum: &&u16| {
                 table
@@ -60,7 +65,7 @@ impl Lookup {
             };
             let parts: Vec<KeyPart> =
                 key.iter().take_while(is_searchable).map_while(part).collect();
-            parts.iter().find(|part| matches!(part, KeyPart::Fed(_)))?;
+            parts.iter().find(|part| matches!(part, KeyPart::Fed(..)))?;
             let finder = Finder { table, relation, conditions, with };
             index.is_none_or(|index| finder.is_covered_by(index, fed)).then_some(())?;
 
@@ -96,6 +101,7 @@ fn seeks(table: &Table, columns: &[u16]) -> f64 {
 /// The encoded value that a condition demands of a column.
 fn constant_of(
     (relation, attnum): (u16, u16),
+    collator: Option<&Collator>,
     conditions: &[&Expr],
     with: &Estimator<'_>,
 ) -> Option<Vec<u8>> {
@@ -106,7 +112,7 @@ fn constant_of(
         let (_, value) = [(a, b), (b, a)].into_iter().find(is_it)?;
         (is_equality(*procedure) && same_keys(a.ty, b.ty)).then_some(())?;
         let mut key = Vec::new();
-        codec::key::encode_column(&with.compiler.constant(value)?, &mut key);
+        encode_key_column(&with.compiler.constant(value)?, collator, &mut key);
         Some(key)
     })
 }

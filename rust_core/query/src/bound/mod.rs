@@ -19,6 +19,7 @@ mod policy;
 mod pure;
 mod release;
 mod shown;
+mod sort_key;
 mod vector_key;
 mod walk;
 mod window;

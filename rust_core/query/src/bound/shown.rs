@@ -107,12 +107,17 @@ impl Printer<'_> {
             | ExprKind::GroupKey(_)
             | ExprKind::AggregateRef(_)
             | ExprKind::Subquery(_) => self.out += &(self.names)(expr),
+            ExprKind::Call(catalog::SORT_KEY | catalog::VALUE_OF_SORT_KEY, of) => {
+                self.inside(&of[0], ParentExpr::Other);
+            }
+            ExprKind::Call(catalog::COLLATED_LOWER, of) => self.listed("lower", &of[..1]),
+            ExprKind::Call(catalog::COLLATED_UPPER, of) => self.listed("upper", &of[..1]),
             ExprKind::Call(oid, arguments) => self.call(*oid, arguments, expr),
             ExprKind::Pure(pure, arguments) => self.routine(pure, arguments),
             ExprKind::CastByText(of) | ExprKind::Relabel(of) => self.cast(of, expr),
             ExprKind::Collate(collate, of) => self.bracketed(|printer| {
                 printer.inside(of, ParentExpr::Other);
-                printer.put(format_args!(" COLLATE {}", quoted(collate.collation.name())));
+                printer.put(format_args!(" {}", collate.collation.clause()));
             }),
             ExprKind::And(of) => self.connective(of, Connective::And),
             ExprKind::Or(of) => self.connective(of, Connective::Or),

@@ -5,7 +5,7 @@ use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_types::TypeId;
 
-use super::{Collation, Firing, Language, Mode, Strategy};
+use super::{Firing, Language, Mode, Strategy};
 
 /// The `is_nil` of a last field that is written as null. A derived encoder would omit it.
 pub fn never_omitted<T>(_: &T) -> bool {
@@ -35,7 +35,6 @@ macro_rules! stored_by_name {
     };
 }
 
-stored_by_name!(Collation, name, Collation::ALL, "collation");
 stored_by_name!(Firing, letter, Firing::ALL, "trigger state");
 stored_by_name!(Language, name, Language::ALL, "language");
 stored_by_name!(Mode, letter, Mode::ALL, "parameter mode");

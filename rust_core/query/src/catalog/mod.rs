@@ -8,6 +8,7 @@ mod codec_tests;
 mod collation;
 mod descriptor;
 mod distribution;
+mod index_key;
 mod inheritance;
 mod namespace;
 mod object;
@@ -29,13 +30,14 @@ mod view;
 pub use bound_name::BoundName;
 pub use check::REGCLASS_CAST;
 pub use codec::never_omitted;
-pub use collation::Collation;
+pub use collation::{Collation, Locale, UserCollation};
 pub use descriptor::{Column, ColumnDefault, Hint, Hnsw, Identity, KeyPrefixes, Table, layout_of};
 pub use descriptor::{Inverted, InvertedKind, Method, NamedClass, class_refuses};
 pub use distribution::{
     Distribution, FIRST_SHARD_SET, SHARD_COUNT_MAX, SHARD_ID_FACTOR, Sets, Shard, ShardMap,
     Sharding, Split, only_home,
 };
+pub use index_key::{IndexKey, PATTERN_CLASSES};
 pub use inheritance::Inheritance;
 pub use namespace::CATALOG_SET;
 pub use namespace::Namespace;
@@ -50,7 +52,7 @@ pub use roles::database::{Database, DefaultAccess, FIRST_DATABASE, PLACE_MARK, s
 pub use roles::{Attribute, Membership, POSTGRES, Role};
 pub use routine::{Declared, Language, Mode, Parameter, Routine, RoutineHints, may_ask_for_type};
 pub use rules::{
-    Check, Comment, DeferrableKey, Deferral, DisabledSides, ForeignKey, Formula, Index, IndexKey,
+    Check, Comment, DeferrableKey, Deferral, DisabledSides, ForeignKey, Formula, Index,
     KeyExpression, Referential,
 };
 pub use sequence::{LAST_VALUE, NEXTVAL, Position, SETVAL, STATE, Sequence};

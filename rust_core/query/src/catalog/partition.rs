@@ -180,7 +180,7 @@ impl Table {
             (
                 names,
                 formulas,
-                it.keys.len(),
+                it.keys.iter().map(|key| key.collation).collect::<Vec<_>>(),
                 it.method.clone(),
                 it.is_unique,
                 it.is_constraint,

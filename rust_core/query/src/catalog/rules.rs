@@ -9,6 +9,7 @@ use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::Set;
 use phantom_types::{Datum, TypeId};
 
+use super::IndexKey;
 use super::codec::type_oid;
 use super::descriptor::{Method, Table, counted, skip};
 use super::{Collation, Distribution};
@@ -58,17 +59,6 @@ impl DeferrableKey {
     pub fn of(deferral: Deferral, is_primary: bool) -> Option<Self> {
         (deferral != Deferral::Never).then_some(Self { deferral, is_primary })
     }
-}
-
-/// A key column of an index. The order is only recorded: entries are always ascending.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct IndexKey {
-    /// The column's number; 0 is an expression.
-    pub column: u16,
-    /// DESC.
-    pub descending: bool,
-    /// NULLS FIRST.
-    pub nulls_first: bool,
 }
 
 /// A stored expression over the columns of a table, as SQL text in which `$3` is the third column.
@@ -266,9 +256,6 @@ impl Deferral {
     }
 }
 
-const DESCENDING: u8 = 1;
-const NULLS_FIRST: u8 = 2;
-
 impl Index {
     /// The descriptor of the relation that holds its entries. That relation has no columns.
     pub fn relation(&self, table: &Table) -> Table {
@@ -315,7 +302,9 @@ impl Index {
 
     /// Whether it is a plain unique index, which a foreign key can reference.
     pub fn keeps_columns(&self) -> bool {
-        self.is_unique && self.is_plain()
+        self.is_unique
+            && self.is_plain()
+            && self.keys.iter().filter_map(|it| it.collation).all(Collation::is_deterministic)
     }
 
     /// The numbers of all columns that its keys are made of.
@@ -337,23 +326,24 @@ impl Index {
 
     /// Writes [oid, storage id, name, [[column, flags]..], unique, constraint, nulls are equal], and if it is
     /// not plain [expression..] and its condition or null, then its method (`Method::write`),
-    /// the columns of INCLUDE, and its `DeferrableKey`. The flags of a column
-    /// are 1: descending, 2: NULLs first.
+    /// the columns of INCLUDE, its `DeferrableKey`, and the collation or null of each key.
     ///
     /// # Errors
     /// Errors from the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        let optional =
-            [!self.method.is_ordered(), !self.included.is_empty(), self.deferrable.is_some()];
+        let optional = [
+            !self.method.is_ordered(),
+            !self.included.is_empty(),
+            self.deferrable.is_some(),
+            self.keys.iter().any(|it| it.collation.is_some()),
+        ];
         let more = optional.iter().rposition(|is_set| *is_set).map_or(0, |at| at as u64 + 1);
         let is_short = self.is_plain() && more == 0;
         out.array(if is_short { 7 } else { 9 + more })?;
         out.u32(self.oid)?.u32(self.storage_id)?.str(&self.name)?;
         out.array(self.keys.len() as u64)?;
         for key in &self.keys {
-            let descending = if key.descending { DESCENDING } else { 0 };
-            let nulls_first = if key.nulls_first { NULLS_FIRST } else { 0 };
-            out.array(2)?.u16(key.column)?.u8(descending | nulls_first)?;
+            out.array(2)?.u16(key.column)?.u8(key.flags())?;
         }
         out.bool(self.is_unique)?.bool(self.is_constraint)?.bool(self.nulls_are_equal)?;
         if !is_short {
@@ -365,7 +355,13 @@ impl Index {
         if more > 1 {
             out.encode(&self.included)?;
         }
-        self.deferrable.map_or(Ok(()), |key| out.encode(key).map(drop))
+        if more > 2 {
+            out.encode(self.deferrable)?;
+        }
+        if more > 3 {
+            out.encode(self.keys.iter().map(|it| it.collation).collect::<Vec<_>>())?;
+        }
+        Ok(())
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -376,8 +372,7 @@ impl Index {
             let fields = counted(input)?;
             let (column, flags) = (input.u16()?, input.u8()?);
             skip(input, fields, 2)?;
-            let (descending, nulls_first) = (flags & DESCENDING != 0, flags & NULLS_FIRST != 0);
-            keys.push(IndexKey { column, descending, nulls_first });
+            keys.push(IndexKey::with_flags(column, flags));
         }
         let (is_unique, is_constraint) = (input.bool()?, input.bool()?);
         let nulls_are_equal = input.bool()?;
@@ -392,7 +387,11 @@ impl Index {
         let method = if fields > 9 { Method::read(input, keys.len())? } else { Method::BTree };
         let included = if fields > 10 { input.decode()? } else { Vec::new() };
         let deferrable = if fields > 11 { input.decode()? } else { None };
-        skip(input, fields, 12)?;
+        let collations: Vec<_> = if fields > 12 { input.decode()? } else { Vec::new() };
+        for (key, collation) in keys.iter_mut().zip(collations) {
+            key.collation = collation;
+        }
+        skip(input, fields, 13)?;
         let index = Self { oid, storage_id, name, keys, is_unique, method, ..Self::default() };
         Ok(Self {
             is_constraint,

@@ -105,7 +105,7 @@ impl Changes {
         let name = index.field("name").text().to_owned();
         let key = |key: Value<'_>| {
             let column = place(table, key.field("column").text()) as u16 + 1;
-            IndexKey { column, descending: false, nulls_first: false }
+            IndexKey::of(column)
         };
         let keys = index.field("keys").elements().into_iter().map(key).collect();
         let is_unique = minicbor::decode(index.field("is_unique").0).unwrap();

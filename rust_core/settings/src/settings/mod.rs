@@ -419,6 +419,16 @@ impl Settings {
         Ok(())
     }
 
+    /// Like `set_at_startup`, for a value of the role or the database. Only those can change a fixed setting.
+    pub fn set_from_catalog(&mut self, name: &str, value: &str) -> Result<()> {
+        if !find(name).is_some_and(|it| matches!(it.kind, Kind::Fixed)) {
+            return self.set_at_startup(name, value);
+        }
+        self.values.insert(name.to_owned(), value.to_owned());
+        self.startup.insert(name.to_owned(), value.to_owned());
+        Ok(())
+    }
+
     /// RESET ALL: restores the startup values.
     pub fn reset_all(&mut self) {
         self.lasting = None;

@@ -3,7 +3,7 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{CatalogSnapshot, Collation, Column};
+use phantom_query::catalog::{CatalogSnapshot, Column};
 use phantom_types::TypeId;
 use phantom_types::codec::row::COLUMNS_MAX;
 use phantom_types::record::DEPTH_MAX;
@@ -55,7 +55,7 @@ fn attribute(
     binder.resolve_type(ty).map_err(|error| error.with_position(0))?;
     let column =
         column::column_definition(binder, definition, of, &mut Constraints::default())?.column;
-    if column.collation != Collation::Default {
+    if !column.collation.is_default() {
         return Err(Error::unsupported("COLLATE in a composite type"));
     }
     if depth(column.ty, binder.context.catalog) >= DEPTH_MAX {

@@ -55,6 +55,21 @@ fn describe(node: &Node) -> Option<(&'static str, Scope)> {
             ("DROP PUBLICATION", Database)
         }
 
+        Node::DefineStmt(it) if it.kind() == O::ObjectCollation => ("CREATE COLLATION", Database),
+        Node::AlterCollationStmt(_) => ("ALTER COLLATION", Database),
+        Node::RenameStmt(it) if it.rename_type() == O::ObjectCollation => {
+            ("ALTER COLLATION", Database)
+        }
+        Node::AlterOwnerStmt(it) if it.object_type() == O::ObjectCollation => {
+            ("ALTER COLLATION", Database)
+        }
+        Node::AlterObjectSchemaStmt(it) if it.object_type() == O::ObjectCollation => {
+            ("ALTER COLLATION", Database)
+        }
+        Node::DropStmt(it) if it.remove_type() == O::ObjectCollation => {
+            ("DROP COLLATION", Database)
+        }
+
         Node::ReindexStmt(_) => ("REINDEX", Database),
         Node::CreateExtensionStmt(_) => ("CREATE EXTENSION", Database),
         Node::DropStmt(it) if it.remove_type() == O::ObjectExtension => {
@@ -64,6 +79,7 @@ fn describe(node: &Node) -> Option<(&'static str, Scope)> {
             O::ObjectRole | O::ObjectDatabase => ("COMMENT", Cluster),
             O::ObjectSchema
             | O::ObjectExtension
+            | O::ObjectCollation
             | O::ObjectTable
             | O::ObjectSequence
             | O::ObjectIndex
@@ -94,6 +110,7 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
     let unless_current = |name: &str| (name != database).then(|| name.to_owned());
     let mut tree = node.clone();
     match &mut tree {
+        _ if super::collation::resolve(binder, node, &mut bound)? => {}
         Node::CreateRoleStmt(it) => role_values(binder, &mut it.options, &mut bound)?,
         Node::AlterRoleStmt(it) => role_values(binder, &mut it.options, &mut bound)?,
         Node::AlterRoleSetStmt(it) => {

@@ -112,7 +112,11 @@ pub(super) fn column_of_type(binder: &mut Binder<'_>, name: &protobuf::TypeName)
         return Ok(Column { domain: Some(domain), default: None, not_null: false, ..base.clone() });
     }
     let (ty, typmod) = binder.resolve_type(name)?;
-    Ok(Column { typmod, ..Column::new("", ty) })
+    Ok(Column {
+        typmod,
+        collation: crate::bind::expr::collation::of_new_column(binder, ty),
+        ..Column::new("", ty)
+    })
 }
 
 /// Binds a statement if it is about domains.

@@ -153,7 +153,7 @@ pub(super) fn create_hnsw(binder: &mut Binder<'_>, create: &protobuf::IndexStmt)
     };
     let index = NewIndex {
         name: create.idxname.clone(),
-        keys: vec![NewIndexKey { column, descending: false, nulls_first: false }],
+        keys: vec![NewIndexKey { column, ..NewIndexKey::default() }],
         method: Method::Hnsw(Hnsw { is_converted, ..hnsw }),
         ..NewIndex::default()
     };

@@ -9,6 +9,7 @@ use pg_query::protobuf::{self, SortByDir, SortByNulls};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, IndexFormulas, is_call, shown};
+use phantom_query::catalog::PATTERN_CLASSES;
 use phantom_query::catalog::{
     Collation, DeferrableKey, Deferral, Formula, Inverted, InvertedKind, KeyExpression, Method,
     Table,
@@ -18,6 +19,7 @@ use phantom_types::{Datum, TypeId};
 use super::column::Key;
 use super::table::{check_order, check_width};
 use super::{alter, hnsw, inverted};
+use crate::bind::expr::collation::{self, is_collatable};
 use crate::bind::expr::location_of;
 use crate::bind::names::key_name;
 use crate::bind::stored::formulas::{self, EXPRESSIONS, PREDICATES};
@@ -26,14 +28,10 @@ use crate::bind::{Binder, inner, strings_of, words};
 use crate::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange, TableName};
 use crate::statement::Body;
 
-/// Operator classes that order texts by their bytes, as all indexes do.
-pub(super) const OF_BYTES: [&str; 3] =
-    ["text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops"];
-
 impl Key {
     /// The index of a UNIQUE constraint, or of a deferrable primary key.
     pub fn into_index(self) -> NewIndex {
-        let key = |column| NewIndexKey { column, descending: false, nulls_first: false };
+        let key = |column| NewIndexKey { column, ..NewIndexKey::default() };
         NewIndex {
             name: self.name,
             keys: self.columns.into_iter().map(key).collect(),
@@ -67,7 +65,7 @@ pub(crate) fn create_index(binder: &mut Binder<'_>, create: &protobuf::IndexStmt
         _ if kind.is_none() && !matches!(create.access_method.as_str(), "" | "btree") => {
             return Err(absent_method(binder, &create.access_method));
         }
-        _ if !create.table_space.is_empty() => "TABLESPACE",
+        _ if !matches!(create.table_space.as_str(), "" | "pg_default") => "TABLESPACE",
         _ => "",
     };
     if !absent.is_empty() {
@@ -134,6 +132,7 @@ fn add_key(
 ) -> Result<()> {
     let mut column = element.name.clone();
     let mut of = None;
+    let mut wanted = None;
     if let Some(node) = inner(element.expr.as_deref()) {
         let table = known(table, name)?;
         let over = index_formula(binder, table, node, EXPRESSIONS)?;
@@ -145,7 +144,8 @@ fn add_key(
         if let Some(own) = own {
             // A column in parentheses is still a plain column.
             column.clone_from(&own.name);
-            check_collation(own.collation, over.collation)?;
+            of = Some((own.ty, own.collation));
+            wanted = Some(over.collation).filter(|_| matches!(node, Node::CollateClause(_)));
         } else {
             let (formula, is_call) = (over.formula, over.is_call);
             let (name, ty, collation) = (key_name(node), over.expr.ty, over.collation);
@@ -168,24 +168,27 @@ fn add_key(
         (_, None) => {}
     }
     if !element.collation.is_empty() {
-        let wanted = Collation::named(&strings_of(&element.collation), binder.database())?;
-        of.map_or(Ok(()), |(_, collation)| check_collation(collation, wanted))?;
+        wanted = Some(collation::named(binder, &strings_of(&element.collation))?);
     }
-    if !element.opclass.is_empty() && index.method.is_ordered() {
-        let name = strings_of(&element.opclass).join(".");
-        if !OF_BYTES.contains(&name.as_str())
-            && name.trim_start_matches("public.") != "citext_pattern_ops"
-        {
-            return Err(Error::unsupported(format!("operator class {name}")));
-        }
+    let (ty, own) = of.unwrap_or((TypeId::TEXT, Collation::Default));
+    if wanted.is_some() && !is_collatable(ty) {
+        let message = format!("collations are not supported by type {}", binder.type_name(ty));
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
     }
+    let collation = wanted.filter(|it| *it != own).map(Collation::stored);
+    let pattern_class = if index.method.is_ordered() && of.is_some() {
+        pattern_class(element, ty, wanted.unwrap_or(own))?
+    } else {
+        None
+    };
+
     let descending = element.ordering() == SortByDir::SortbyDesc;
     let nulls_first = match element.nulls_ordering() {
         SortByNulls::SortbyNullsFirst => true,
         SortByNulls::SortbyNullsLast => false,
         _ => descending,
     };
-    index.keys.push(NewIndexKey { column, descending, nulls_first });
+    index.keys.push(NewIndexKey { column, descending, nulls_first, pattern_class, collation });
     Ok(())
 }
 
@@ -258,11 +261,25 @@ pub(super) fn known<'t>(
     table.ok_or_else(|| Error::new(sqlstate::UNDEFINED_TABLE, message()))
 }
 
-fn check_collation(own: Collation, wanted: Collation) -> Result<()> {
-    if own == wanted {
-        return Ok(());
+/// Checks the operator class of a B-tree's key, and returns its position if it is a class for patterns.
+fn pattern_class(
+    element: &protobuf::IndexElem,
+    ty: TypeId,
+    collation: Collation,
+) -> Result<Option<u8>> {
+    let Some(name) = strings_of(&element.opclass).pop() else { return Ok(None) };
+    let position = PATTERN_CLASSES.iter().position(|(known, _)| *known == name);
+    if position.is_some() && !collation.is_deterministic() {
+        let message =
+            format!("nondeterministic collations are not supported for operator class \"{name}\"");
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
-    Err(Error::unsupported("an index key whose collation differs from its column's"))
+    let is_usual = TypeId::operator_classes()
+        .any(|(of, it)| it.name == name && (of == ty || of.is_text() && ty.is_text()));
+    if position.is_none() && !is_usual && name != "citext_pattern_ops" {
+        return Err(Error::unsupported(format!("operator class {name}")));
+    }
+    Ok(position.map(|at| at as u8))
 }
 
 /// Finds a cast to text whose output depends on settings, although PostgreSQL treats it as

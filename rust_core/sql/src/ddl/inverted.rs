@@ -7,7 +7,6 @@ use phantom_types::TypeId;
 use phantom_types::functions::extensions::{BTREE_GIN_MARKER, PG_TRGM_MARKER};
 use phantom_types::inverted::Class;
 
-use super::index::OF_BYTES;
 use crate::bind::{Binder, strings_of};
 use crate::operator_classes::default_class_name;
 
@@ -72,7 +71,9 @@ fn class_named(
         return if is_there { Ok(Some(class)) } else { Err(absent()) };
     }
     let is_default_of = |ty| default_class_name(kind, ty).is_some_and(|it| it == name);
-    let is_of_bytes = OF_BYTES.contains(&name) && kind == Kind::Hash || name == "varchar_ops";
+    let is_of_bytes = phantom_query::catalog::PATTERN_CLASSES.iter().any(|(it, _)| *it == name)
+        && kind == Kind::Hash
+        || name == "varchar_ops";
     if is_default_of(ty) || is_of_bytes && (ty.is_text() || ty == TypeId::BPCHAR) {
         return Ok(None);
     }

@@ -180,6 +180,8 @@ impl Like {
             column: self.name(key.column),
             descending: key.descending,
             nulls_first: key.nulls_first,
+            pattern_class: key.pattern_class,
+            collation: key.collation.map(phantom_query::catalog::Collation::stored),
         });
         let expressions = index.expressions.iter().map(|expression| KeyExpression {
             formula: expression.formula.renumbered(&number),

@@ -4,6 +4,7 @@ mod alter;
 mod check;
 mod children;
 mod citus;
+mod collation;
 mod column;
 mod composite;
 mod delegated;

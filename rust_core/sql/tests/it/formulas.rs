@@ -33,8 +33,7 @@ impl Database {
         let oid = 30_000 + self.rows.len() as u32;
         let key = |column: &str| IndexKey {
             column: table.attnum(column).unwrap_or_default(),
-            descending: false,
-            nulls_first: false,
+            ..IndexKey::default()
         };
         let new = &create.index;
         let index = Index {

@@ -14,8 +14,7 @@ impl Database {
     pub(super) fn index(&mut self, table: &str, columns: &[u16], is_unique: bool) {
         let mut table = (**self.catalog.table("public", table).unwrap()).clone();
         let oid = 30_000 + self.rows.len() as u32;
-        let key =
-            |column: &u16| IndexKey { column: *column, descending: false, nulls_first: false };
+        let key = |column: &u16| IndexKey::of(*column);
         table.indexes.push(Index {
             oid,
             storage_id: oid,

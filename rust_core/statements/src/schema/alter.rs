@@ -281,7 +281,7 @@ impl Action {
             Self::AddIndex(index) => {
                 let key = |key: &NewIndexKey| {
                     let column = table.attnum(&key.column)?;
-                    Some(IndexKey { column, descending: false, nulls_first: false })
+                    Some(IndexKey::of(column))
                 };
                 let (name, keys) =
                     (index.name.clone(), index.keys.iter().filter_map(key).collect());

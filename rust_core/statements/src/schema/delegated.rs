@@ -34,6 +34,10 @@ pub struct Delegated {
     pub valid_until: Option<i64>,
     /// The checked value of its SET clause.
     pub setting_value: Option<String>,
+    /// For a statement on collations, the stored form of each that it names.
+    pub collations: Option<Vec<Option<&'static str>>>,
+    /// The schema of the object that it creates.
+    pub new_schema: Option<String>,
     /// The targets of REINDEX.
     pub reindex: Option<Reindex>,
 }

@@ -193,7 +193,7 @@ impl NewIndex {
 }
 
 /// A column of an index.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct NewIndexKey {
     /// The column's name; empty for an expression.
     pub column: String,
@@ -201,6 +201,10 @@ pub struct NewIndexKey {
     pub descending: bool,
     /// NULLS FIRST.
     pub nulls_first: bool,
+    /// See `IndexKey::pattern_class`.
+    pub pattern_class: Option<u8>,
+    /// The stored form of `IndexKey::collation`.
+    pub collation: Option<&'static str>,
 }
 
 /// CREATE TABLE.

@@ -88,7 +88,7 @@ pub(super) struct ShownIndex<'t> {
 /// All indexes of a table, that of its primary key first.
 pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
     let ascending = |column: &u16| {
-        let key = IndexKey { column: *column, descending: false, nulls_first: false };
+        let key = IndexKey::of(*column);
         Some((key, Cow::Borrowed(table.column(*column)?)))
     };
     let key = |(key, expression): (IndexKey, Option<&KeyExpression>)| match expression {
@@ -197,15 +197,20 @@ impl ShownIndex<'_> {
         let schema = if brief { String::new() } else { quoted(schema) + "." };
         let schema = if table.partitioning.is_some() { format!("ONLY {schema}") } else { schema };
         let unique = if self.is_unique { "UNIQUE " } else { "" };
-        let key = |(at, ((key, _), shown)): (usize, (&(IndexKey, Cow<'_, Column>), String))| {
-            let order = match (key.descending, key.nulls_first) {
-                (false, false) => "",
-                (false, true) => " NULLS FIRST",
-                (true, true) => " DESC",
-                (true, false) => " DESC NULLS LAST",
+        let key =
+            |(at, ((key, column), shown)): (usize, (&(IndexKey, Cow<'_, Column>), String))| {
+                let order = match (key.descending, key.nulls_first) {
+                    (false, false) => "",
+                    (false, true) => " NULLS FIRST",
+                    (true, true) => " DESC",
+                    (true, false) => " DESC NULLS LAST",
+                };
+                let collation = key
+                    .collation
+                    .filter(|_| is_text(column.ty))
+                    .map(|it| format!(" {}", it.clause()));
+                shown + &collation.unwrap_or_default() + &self.class_clause(at) + order
             };
-            shown + &self.class_clause(at) + order
-        };
         let keys = self.keys.iter().zip(self.shown_keys(table, brief)).enumerate().map(key);
         let keys: Vec<String> = keys.collect();
         let condition = self.condition.map(|condition| condition.text(table, brief));
@@ -224,8 +229,18 @@ impl ShownIndex<'_> {
         format!("CREATE {unique}INDEX {index} ON {schema}{name} USING {method} ({keys}){clauses}")
     }
 
-    /// The operator class of a key of an inverted index, unless it is the default one.
+    /// The name and OID of a key's operator class, if that is one for patterns.
+    fn pattern_class(&self, at: usize) -> Option<(&'static str, u32)> {
+        let (key, column) = &self.keys[at];
+        Some(phantom_query::catalog::PATTERN_CLASSES[usize::from(key.pattern_class?)])
+            .filter(|_| is_text(column.ty))
+    }
+
+    /// The operator class of a key, unless it is the default one.
     fn class_clause(&self, at: usize) -> String {
+        if let Some((name, _)) = self.pattern_class(at) {
+            return format!(" {name}");
+        }
         let Some((inverted, class)) =
             self.method.inverted().and_then(|it| Some((it, it.classes[at]?)))
         else {
@@ -247,7 +262,9 @@ impl ShownIndex<'_> {
     /// The OIDs of the operator classes of its keys.
     fn class_oids(&self) -> Cell<'static> {
         let class = |(at, (_, column)): (usize, &(IndexKey, Cow<'_, Column>))| match self.method {
-            Method::BTree => operator_class(column.ty),
+            Method::BTree => {
+                self.pattern_class(at).map_or_else(|| operator_class(column.ty), |(_, oid)| oid)
+            }
             Method::Hnsw(hnsw) => hnsw_class(*hnsw),
             Method::Inverted(it) => super::inverted::class_oid(it.kind, it.classes[at], column.ty),
         };
@@ -537,7 +554,12 @@ pub fn pg_index(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 ),
                 ("indisclustered", table.hint((index.hinted(), 0), Hint::CLUSTER).is_some().into()),
                 ("indkey", Cell::Numbers(index.attributes().map(|(at, _)| at.into()).collect())),
-                ("indcollation", index.numbers(|_, of| collation_of(of.ty, of.collation).into())),
+                (
+                    "indcollation",
+                    index.numbers(|key, of| {
+                        collation_of(of.ty, key.collation.unwrap_or(of.collation)).into()
+                    }),
+                ),
                 ("indclass", index.class_oids()),
                 ("indoption", index.numbers(|key, _| option(key))),
                 ("indexprs", expressions.as_deref().into()),

@@ -32,7 +32,12 @@ pub fn pg_description(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let routines = catalog
         .all_routines()
         .filter_map(|it| Some(((ROUTINES, it.oid), 0, it.comment.as_deref()?)));
-    for ((class, oid), column, text) in comments.chain(schemas).chain(types).chain(routines) {
+    let collations = catalog.database().collations.iter().filter(|it| !it.comment.is_empty());
+    let collations =
+        collations.map(|it| ((COLLATIONS, it.collation.oid()), 0, it.comment.as_str()));
+    for ((class, oid), column, text) in
+        comments.chain(schemas).chain(types).chain(routines).chain(collations)
+    {
         rows.add(&[
             ("objoid", oid.into()),
             ("classoid", class.into()),
@@ -75,12 +80,19 @@ pub fn pg_namespace(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 pub fn pg_database(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     catalog.databases().try_for_each(|database| {
         let rights = database.access.shown(catalog);
+        let locale = database.collation.locale();
         rows.add(&[
             ("oid", database.oid.into()),
             ("datname", (&database.name).into()),
             ("datdba", database.access.owner.into()),
-            ("datcollate", "C".into()),
-            ("datctype", "C.UTF-8".into()),
+            ("datlocprovider", locale.map_or("c", |it| it.provider).into()),
+            ("datcollate", locale.map_or("C", |it| it.collate).into()),
+            ("datctype", locale.map_or("C.UTF-8", |it| it.ctype).into()),
+            ("daticulocale", locale.filter(|it| it.provider == "i").map(|it| it.icu_locale).into()),
+            (
+                "datcollversion",
+                database.collation.collator().map(|_| phantom_types::COLLATOR_VERSION).into(),
+            ),
             ("datacl", rights.as_deref().map_or(Cell::Null, texts)),
         ])
     })
@@ -208,3 +220,6 @@ pub fn pg_am(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 pub fn pg_tablespace(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     rows.add(&[("oid", Cell::Number(1663)), ("spcname", "pg_default".into())])
 }
+
+/// The OID of `pg_collation`.
+const COLLATIONS: u32 = 3456;

@@ -133,32 +133,41 @@ pub(super) fn collation_of(ty: TypeId, collation: Collation) -> u32 {
     match collation {
         _ if !is_text(ty) || ty == TypeId::UNKNOWN => 0,
         Collation::Default if ty.element().unwrap_or(ty) == TypeId::NAME => 950,
-        Collation::Default => 100,
-        Collation::C => 950,
-        Collation::Posix => 951,
-        Collation::UcsBasic => 12_340,
-        Collation::CUtf8 => 12_341,
+        _ => collation.oid(),
     }
 }
 
-pub fn pg_collation(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for collation in Collation::ALL {
-        let oid = collation_of(TypeId::TEXT, collation);
-        let is_default = collation == Collation::Default;
-        let means = match collation {
-            Collation::Default => None,
-            Collation::UcsBasic => Some("C"),
-            _ => Some(collation.name()),
+pub fn pg_collation(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let built_in = Collation::built_in()
+        .iter()
+        .map(|it| (*it, phantom_query::catalog::Access::default().owner));
+    let created = catalog.database().collations.iter().map(|it| (it.collation, it.owner));
+    for (collation, owner) in built_in.chain(created) {
+        let (provider, collate, ctype) = match collation {
+            Collation::Default => ("d", "", ""),
+            Collation::UcsBasic => ("c", "C", "C"),
+            Collation::Locale(it) => (it.provider, it.collate, it.ctype),
+            _ => ("c", collation.name(), collation.name()),
         };
-        // The last two collations are specific to one encoding.
-        let encoding = if oid > 10_000 { UTF8 } else { -1 };
+        let is_of_libc = provider == "c";
+        // Apart from C and POSIX, a locale of libc is specific to one encoding.
+        let encoding =
+            if is_of_libc && collation.oid() > Collation::Posix.oid() { UTF8 } else { -1 };
         rows.add(&[
-            ("oid", oid.into()),
+            ("oid", collation.oid().into()),
             ("collname", collation.name().into()),
-            ("collprovider", if is_default { "d" } else { "c" }.into()),
+            ("collnamespace", catalog.schema_oid(collation.schema()).unwrap_or_default().into()),
+            ("collowner", owner.into()),
+            ("collprovider", provider.into()),
+            ("collisdeterministic", collation.is_deterministic().into()),
             ("collencoding", encoding.into()),
-            ("collcollate", means.into()),
-            ("collctype", means.into()),
+            ("collcollate", is_of_libc.then_some(collate).into()),
+            ("collctype", is_of_libc.then_some(ctype).into()),
+            (
+                "colliculocale",
+                collation.locale().filter(|_| !is_of_libc).map(|it| it.icu_locale).into(),
+            ),
+            ("collversion", collation.collator().map(|_| phantom_types::COLLATOR_VERSION).into()),
         ])?;
     }
     Ok(())
@@ -168,8 +177,17 @@ pub fn pg_collation(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 const UTF8: i32 = 6;
 
 /// The operator families that are not named after their only class.
-const FAMILIES: [(u32, &str); 4] =
-    [(434, "datetime_ops"), (1970, "float_ops"), (1974, "network_ops"), (1976, "integer_ops")];
+const FAMILIES: [(u32, &str); 6] = [
+    (434, "datetime_ops"),
+    (1970, "float_ops"),
+    (1974, "network_ops"),
+    (1976, "integer_ops"),
+    (2095, "text_pattern_ops"),
+    (2097, "bpchar_pattern_ops"),
+];
+/// The input type and the family of each class for patterns.
+const PATTERN_FAMILIES: [(TypeId, u32); 3] =
+    [(TypeId::TEXT, 2095), (TypeId::TEXT, 2095), (TypeId::BPCHAR, 2097)];
 
 pub(super) fn add_ordered_classes(rows: &mut Rows) -> Result<()> {
     for (ty, class) in TypeId::operator_classes() {
@@ -178,6 +196,17 @@ pub(super) fn add_ordered_classes(rows: &mut Rows) -> Result<()> {
             ("opcname", class.name.into()),
             ("opcfamily", class.family.into()),
             ("opcintype", ty.into()),
+        ])?;
+    }
+    for ((name, oid), (ty, family)) in
+        phantom_query::catalog::PATTERN_CLASSES.into_iter().zip(PATTERN_FAMILIES)
+    {
+        rows.add(&[
+            ("oid", oid.into()),
+            ("opcname", name.into()),
+            ("opcfamily", family.into()),
+            ("opcintype", ty.into()),
+            ("opcdefault", false.into()),
         ])?;
     }
     add_hnsw_classes(rows)

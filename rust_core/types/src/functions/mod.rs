@@ -16,6 +16,7 @@ pub(crate) mod arrays;
 pub(crate) mod bytes;
 pub mod cache;
 pub(crate) mod cast;
+pub(crate) mod collation;
 pub(crate) mod compare;
 pub(crate) mod definition;
 pub(crate) mod digest;
@@ -56,6 +57,7 @@ pub(crate) const MODULES: &[&[definition::Function]] = &[
     bytes::FUNCTIONS,
     cache::FUNCTIONS,
     cast::FUNCTIONS,
+    collation::FUNCTIONS,
     compare::FUNCTIONS,
     digest::FUNCTIONS,
     domains::FUNCTIONS,

@@ -170,8 +170,8 @@ impl Binder<'_> {
         // An explicit collation matches only if it is the element's own.
         if !element.collation.is_empty() {
             let words = strings_of(&element.collation);
-            wanted.fits &=
-                own == self.at(infer.location, Collation::named(&words, self.database()))?;
+            let named = crate::bind::expr::collation::named(self, &words);
+            wanted.fits &= own.oid() == self.at(infer.location, named)?.oid();
         }
         if !element.opclass.is_empty() {
             let name = strings_of(&element.opclass).join(".");

@@ -92,13 +92,14 @@ impl Binder<'_> {
 
     pub(super) fn aggregate_reference(
         &mut self,
-        aggregate: Aggregate,
+        mut aggregate: Aggregate,
         location: i32,
     ) -> Result<Expr> {
         let domain = ["array_agg", "min", "max"].into_iter().find_map(|name| {
             super::domains::of_aggregate(self, name, &aggregate.arguments)
                 .filter(|_| aggregates(name).any(|it| it.oid == aggregate.procedure))
         });
+        let is_key = super::collation::clauses::adapt_aggregate(self, &mut aggregate)?;
         let ty = aggregate.ty;
         let mut operands =
             aggregate.arguments.iter().chain(&aggregate.keys).chain(&aggregate.filter);
@@ -111,7 +112,10 @@ impl Binder<'_> {
         let at = u16::try_from(at).map_err(|_| {
             self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, location, "too many aggregates")
         })?;
-        let value = Expr { kind: ExprKind::AggregateRef(at), ty, typmod: NO_TYPMOD };
+        let mut value = Expr { kind: ExprKind::AggregateRef(at), ty, typmod: NO_TYPMOD };
+        if is_key {
+            value.uncollate();
+        }
         if let Some(array) = DomainArray::in_statement(self, domain).filter(|it| it.ty == ty) {
             return Ok(array.marked(self, value));
         }

@@ -397,6 +397,7 @@ pub(in crate::bind) fn domain_of(binder: &Binder<'_>, value: &Expr) -> Option<u3
         }
         ExprKind::Param(at) => *binder.routines.parameter_domains.get(usize::from(*at))?,
         ExprKind::Collate(_, of) => domain_of(binder, of),
+
         ExprKind::Coalesce(of) | ExprKind::Extreme { of, .. } => common_domain(binder, of.iter()),
         ExprKind::Case { whens, otherwise } => {
             let values = whens.iter().map(|(_, value)| value);

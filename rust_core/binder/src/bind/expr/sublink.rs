@@ -37,6 +37,7 @@ impl Binder<'_> {
                     return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
                 };
                 let nested = Nested::of(query);
+                self.subquery_collations.insert(self.next_subquery, column.collation);
                 Ok(self.subquery(SubqueryKind::Scalar, nested, (column.ty, column.typmod)))
             }
             SubLinkType::AnySublink => self.quantified(link, node, SubqueryKind::Any),
@@ -68,6 +69,7 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
         }
         let (ty, typmod) = (column.ty, NO_TYPMOD);
+        self.subquery_collations.insert(self.next_subquery, column.collation);
         let array = self.subquery(SubqueryKind::Scalar, Nested::of(query), (ty, typmod));
         let empty = Expr::constant(Datum::Array(Arc::new(Array::empty(ty))), ty);
         Ok(Expr { kind: ExprKind::Coalesce(vec![array, empty]), ty, typmod })
@@ -155,8 +157,16 @@ impl Binder<'_> {
         let member = self.ranges.get(&derived.relation).expect("the relation is in scope");
         let members = (1..).zip(&values).map(|(at, _)| member.column(derived.relation, at));
         let mut members: Vec<Expr> = members.collect();
-        let (mut values, handed): (Vec<Expr>, Vec<_>) =
-            values.into_iter().map(|value| self.handed_in(value)).unzip();
+        let (mut values, handed): (Vec<Expr>, Vec<_>) = values
+            .into_iter()
+            .map(|value| {
+                let (inside, mut outside) = self.handed_in(value);
+                (
+                    super::collation::inherit(self, inside, outside.iter_mut().map(|it| &mut it.1)),
+                    outside,
+                )
+            })
+            .unzip();
         let condition = match (values.pop(), members.pop()) {
             (Some(value), Some(member)) if !is_row => {
                 self.binary_operator(&operator, value, member, link.location)?

@@ -12,6 +12,7 @@ use phantom_query::window_functions;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::aggregate::choose_aggregate;
+use super::collation::{self, clauses};
 use super::domains::{domain_of, is_known, of_aggregate};
 use super::location_of;
 use crate::bind::calls::CallSite;
@@ -61,17 +62,22 @@ impl Binder<'_> {
             }
             super::domain_arrays::convert_alternatives(self, value.ty, [value, default])?;
         }
-        let (procedure, arguments, ty) = self.window_function(name, arguments, call)?;
-        let window = self.window(over)?;
+        let (procedure, mut arguments, ty) = self.window_function(name, arguments, call)?;
+        let mut window = self.window(over)?;
+        clauses::adapt_window(self, &mut window)?;
+        let is_key = clauses::adapt_extreme(self, procedure, &mut arguments)?;
         let domain = of_aggregate(self, name, &arguments).filter(|it| is_known(*it));
         let typmod = domain.map_or(NO_TYPMOD, |_| arguments[0].typmod);
-        let call_of = WindowCall { procedure, arguments, filter, ty };
+        let call_of = WindowCall { procedure, arguments: arguments.clone(), filter, ty };
         let (relation, attnum) = self.add_window_call(window, call_of, name).ok_or_else(|| {
             self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, call.location, "too many window functions")
         })?;
-        let expr = Expr { kind: ExprKind::Column { relation, attnum }, ty, typmod };
+        let mut expr = Expr { kind: ExprKind::Column { relation, attnum }, ty, typmod };
         self.note_use(&expr, call.location);
-        Ok(expr)
+        if is_key {
+            expr.uncollate();
+        }
+        Ok(collation::inherit(self, expr, &mut arguments))
     }
 
     fn check_window_place(&self, location: i32) -> Result<()> {

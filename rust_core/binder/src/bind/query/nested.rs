@@ -5,6 +5,7 @@ use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{DERIVED, Derived, JoinTree, Nested, Query, Rows, Target};
 
+use crate::bind::expr::collation;
 use crate::bind::expr::fields::with_fields;
 use crate::bind::routines::bound_names;
 use crate::bind::scope::{Range, RangeColumn, Scope};
@@ -63,9 +64,12 @@ impl Binder<'_> {
     pub(in crate::bind) fn derived(
         &mut self,
         name: &str,
-        rows: Rows,
-        columns: Vec<RangeColumn>,
+        mut rows: Rows,
+        mut columns: Vec<RangeColumn>,
     ) -> Derived {
+        if let Rows::Calls { of, .. } = &mut rows {
+            collation::clauses::pass_to_columns(self, of, &mut columns);
+        }
         let relation = DERIVED + self.next_derived;
         self.next_derived += 1;
         let types = columns.iter().map(|column| column.ty).collect();

@@ -129,6 +129,31 @@ pub(super) fn postpone_sets(
     Ok(around)
 }
 
+/// Wraps a query whose targets at the positions `as_keys` are sort keys, and returns their values instead.
+pub(super) fn postpone_values(
+    binder: &mut Binder<'_>,
+    query: Query,
+    as_keys: &[u16],
+) -> Result<Query> {
+    if as_keys.is_empty() {
+        return Ok(query);
+    }
+    let query = binder.postpone_volatile(query)?;
+    let mut inputs: Vec<Expr> = query.targets.iter().map(|it| it.expr.clone()).collect();
+    let mut targets: Vec<Target> = query.visible_targets().cloned().collect();
+    for (at, target) in targets.iter_mut().enumerate() {
+        if target.expr.ty == TypeId::UNKNOWN {
+            inputs[at] = Expr::null(TypeId::TEXT);
+        } else {
+            target.expr.kind = input(DERIVED + binder.next_derived, at);
+        }
+        if as_keys.contains(&(at as u16)) {
+            target.expr.uncollate();
+        }
+    }
+    Ok(Query::select(vec![subquery(binder, query, inputs)?], targets))
+}
+
 /// Makes a query a FROM item whose columns are `inputs`.
 fn subquery(binder: &mut Binder<'_>, mut query: Query, inputs: Vec<Expr>) -> Result<JoinTree> {
     if inputs.len() > TARGETS_MAX {

@@ -16,6 +16,7 @@ use super::nested::{Selected, rename};
 use super::select::refuse_absent_clauses;
 use super::set::Arm;
 use super::with::Named;
+use crate::bind::expr::collation::resolved;
 use crate::bind::expr::domains::{LOST, shared_domain};
 use crate::bind::expr::location_of;
 use crate::bind::scope::RangeColumn;
@@ -167,7 +168,9 @@ impl Binder<'_> {
                     .error(sqlstate::DATATYPE_MISMATCH, place, message)
                     .with_hint(hint));
             }
-            if wanted.collation != found.collation {
+            if resolved(self, wanted.collation).collator()
+                != resolved(self, found.collation).collator()
+            {
                 let (own, overall) = (wanted.collation.name(), found.collation.name());
                 let message = format!(
                     "recursive query \"{name}\" column {number} has collation \"{own}\" in \

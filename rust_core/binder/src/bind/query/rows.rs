@@ -311,7 +311,9 @@ impl Binder<'_> {
         if field.is_none() && names.len() != 1 {
             return Err(self.unsupported(call.location, "a row value"));
         }
-        self.list_call(call, call_of, field.unwrap_or(0))
+        let mut arguments = call_of.arguments.clone();
+        let value = self.list_call(call, call_of, field.unwrap_or(0))?;
+        Ok(crate::bind::expr::collation::inherit(self, value, &mut arguments))
     }
 
     /// Refuses a set-returning function outside a select list.

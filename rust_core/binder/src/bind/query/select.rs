@@ -15,7 +15,9 @@ use super::grouping_sets::{GroupBy, is_grouping_call};
 use super::locking::refuse_locking;
 use super::nested::Selected;
 use super::postponed::postpone_sets;
+use super::postponed::postpone_values;
 use super::rows::{arguments_mut, refuse_repeated_subqueries};
+use crate::bind::expr::collation::clauses;
 use crate::bind::expr::domains::domain_of;
 use crate::bind::expr::fields::row_of;
 use crate::bind::expr::location_of;
@@ -104,7 +106,8 @@ impl Binder<'_> {
         }
         query.offset = self.limit(select.limit_offset.as_deref(), "OFFSET")?;
         (query.limit, query.with_ties) = self.limit_clause(select)?;
-        self.assign_targets(&mut query.targets, (&query.sort, false), &mut [])?;
+        let collations = self.assign_targets(&mut query.targets, (&query.sort, false), &mut [])?;
+        clauses::adapt_order(self, &mut query, &collations)?;
         self.assign_each(query.offset.iter_mut().chain(&mut query.limit))?;
         Ok(Selected { query, columns })
     }
@@ -166,6 +169,7 @@ impl Binder<'_> {
             with_ties,
             ..Query::select(from, targets)
         };
+        let as_keys = clauses::adapt_order(self, &mut query, &collations)?;
 
         // Without grouping, the set-returning calls of the select list become a FROM item.
         let calls = if !group.is_present && self.level.aggregates.is_empty() && having.is_none() {
@@ -177,10 +181,13 @@ impl Binder<'_> {
             let per_group = self.group(&mut query, (&group, having), listed.as_ref())?;
             let calls = per_group.as_ref().map(|it| it.relation);
             self.locking_clauses(&select.locking_clause, &mut query)?;
+            let is_plain = calls.is_none() && group.keys_of_all_sets().count() == group.keys.len();
+            clauses::adapt_groups(self, &mut query, is_plain)?;
             query = self.above_groups(query, group, per_group)?;
             calls
         };
-        Ok(Selected { query: postpone_sets(self, query, calls)?, columns })
+        let query = postpone_sets(self, query, calls)?;
+        Ok(Selected { query: postpone_values(self, query, &as_keys)?, columns })
     }
 
     /// Binds a select list or RETURNING, expanding stars and naming the columns. A later clause may

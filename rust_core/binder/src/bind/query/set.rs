@@ -4,12 +4,12 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SetOperation as Operation};
 use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, SetOperation};
-use phantom_query::catalog::Collation;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::nested::Selected;
 use crate::bind::dml::insert::queries_of;
 use crate::bind::expr::coerce::Context;
+use crate::bind::expr::collation::{self, clauses};
 use crate::bind::expr::domain_arrays::{DomainArray, convert_alternatives};
 use crate::bind::expr::domains::common_domain;
 use crate::bind::expr::domains::shared_domain;
@@ -69,6 +69,9 @@ impl Binder<'_> {
             _ => ("UNION", SetOperation::Union),
         };
         let columns = self.common_columns(name, &mut left, &mut right)?;
+        if !select.all || operation != SetOperation::Union {
+            clauses::check_compared(name, &columns)?;
+        }
         let of = match joined_already(left.selected.query, operation, select.all) {
             Ok(mut of) => {
                 of.push(right.selected.query);
@@ -111,7 +114,7 @@ impl Binder<'_> {
             self.coerce_column(right, at, ty, array)?;
         }
 
-        // A domain, modifier or collation survives only if both sides share it.
+        // A domain or modifier survives only if both sides share it.
         let mut columns = left.selected.columns.clone();
         for (column, other) in columns.iter_mut().zip(&right.selected.columns) {
             column.origin = (0, 0);
@@ -119,9 +122,7 @@ impl Binder<'_> {
             if column.typmod != other.typmod {
                 column.typmod = NO_TYPMOD;
             }
-            if column.collation != other.collation {
-                column.collation = Collation::Default;
-            }
+            column.collation = clauses::of_set_column(column.collation, other.collation)?;
         }
         Ok(columns)
     }
@@ -235,16 +236,16 @@ impl Binder<'_> {
                 name: format!("column{}", at + 1),
                 ty,
                 typmod: typmod.unwrap_or(NO_TYPMOD),
-                collation: Collation::Default,
+                collation: collation::common(self, rows.iter_mut().map(|row| &mut row[at].0))?,
                 origin: (0, 0),
                 domain,
             });
         }
 
         // Rows with subqueries must run as queries.
-        let mut rows: Vec<Vec<Expr>> =
+        let rows: Vec<Vec<Expr>> =
             rows.into_iter().map(|row| row.into_iter().map(|(value, _)| value).collect()).collect();
-        self.assign_each(rows.iter_mut().flatten())?;
+
         let has_queries = rows.iter().flatten().any(Expr::has_subquery);
         let rows = if has_queries { queries_of(rows) } else { Rows::Values(rows) };
         Ok(self.select_from(rows, columns))

@@ -550,6 +550,11 @@ impl Binder<'_> {
             ArgumentValue::Value(value) => Some((*place, *ty, value)),
             ArgumentValue::Row(_) => None,
         });
+        crate::bind::expr::collation::check_routine_call(
+            self,
+            routine,
+            scalars.clone().map(|(_, _, it)| it),
+        )?;
         let domains = domains::parameter_domains(self, routine, &scalars.collect::<Vec<_>>())?;
 
         // Resolve polymorphic types, and coerce the values in declared order.

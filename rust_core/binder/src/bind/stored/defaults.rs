@@ -48,7 +48,10 @@ pub(in crate::bind) fn column_default(
 
 /// Binds a stored DEFAULT.
 pub fn default_of_text(binder: &mut Binder<'_>, text: &str, column: &Column) -> Result<Expr> {
-    bind_stored(binder, text, |binder, value| default_value(binder, value, column))
+    let mut value =
+        bind_stored(binder, text, |binder, value| default_value(binder, value, column))?;
+    binder.settle_collations(&mut value)?;
+    Ok(value)
 }
 
 /// Checks a column's DEFAULT, and returns its stored text; `None` for NULL.

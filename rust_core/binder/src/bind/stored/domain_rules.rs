@@ -80,8 +80,14 @@ fn domain_arguments(binder: &mut Binder<'_>, value: Expr, domain: &UserType) -> 
         for _ in check.condition.matches("$1") {
             binder.copy(&value)?;
         }
+        let own = phantom_query::bound::Collate { collation: base.collation, location: None };
+        let checked = if base.collation.is_default() {
+            value.kind.clone()
+        } else {
+            ExprKind::Collate(own, Box::new(value.clone()))
+        };
         rewrite(&mut condition, &|it| {
-            matches!(it, ExprKind::Column { .. }).then(|| value.kind.clone())
+            matches!(it, ExprKind::Column { .. }).then(|| checked.clone())
         });
         arguments.extend([text(&check.name), condition]);
     }

@@ -15,6 +15,7 @@ mod backfill;
 pub(super) mod builds;
 mod calls;
 pub mod change;
+mod collations;
 pub(super) mod colocation;
 mod cursors;
 mod distribution;

@@ -328,6 +328,7 @@ fn roles_of(object: &Object) -> Set<u32> {
     roles.extend(policies.flat_map(|policy| &policy.roles));
     if let Object::Database(database) = object {
         roles.extend(database.publications.iter().map(|it| it.owner));
+        roles.extend(database.collations.iter().map(|it| it.owner));
     }
     roles
 }

@@ -242,6 +242,7 @@ impl Session {
         // Refuse a change that an open cursor or an older member forbids.
         if let Some(Body::Schema(bound)) = body {
             check_unused(&self.pg, bound, &catalog, &objects)?;
+            super::collations::check(&catalog, &objects)?;
             super::key_types::check(&catalog, &objects, &self.pg.settings().format().names)?;
         }
         let features = services.leaders.common_features();
@@ -373,6 +374,7 @@ fn check_features(
     let needed = needs(objects)
         | statement.map_or(0, |statement| statement.additions)
         | super::homes::needs(objects)
+        | super::collations::needs(objects)
         | super::key_casts::needs(catalog, objects)
         | super::stored_texts::needs(catalog, objects);
     require_features(needed, features).map_err(|refused| refused.to_client_error())
@@ -490,7 +492,7 @@ fn needs_barrier(catalog: &CatalogSnapshot, objects: &OwnObjects) -> bool {
             || catalog.routine(*oid).is_some()
             || catalog.role_by_oid(*oid).is_some()
                 && catalog.find(Term::RowSecurity).next().is_some()
-            || matches!(object, Some(Object::Database(it)) if it.has_defaults() || !it.publications.is_empty())
+            || matches!(object, Some(Object::Database(it)) if it.has_defaults() || it.has_collations() || !it.publications.is_empty())
             || matches!(object, Some(Object::Routine(_)))
     })
 }

@@ -195,6 +195,12 @@ impl Sessions {
             settings.extend(OF_READERS.map(|(name, value)| (name.to_owned(), value.to_owned())));
         }
         let entered = catalog.database_by_oid(database.unwrap_or(FIRST_DATABASE));
+        if let Some(locale) = entered.and_then(|it| it.collation.locale()) {
+            settings.extend([
+                ("lc_collate".into(), locale.collate.into()),
+                ("lc_ctype".into(), locale.ctype.into()),
+            ]);
+        }
         settings.extend(initial_settings(entered.map(|it| &**it), role.map(|it| &**it)));
         let refusal = match role {
             None => {

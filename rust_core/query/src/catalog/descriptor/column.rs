@@ -107,7 +107,7 @@ impl Column {
 
         // An unset field before that one is written with its default.
         if fields > 4 {
-            out.str(self.collation.name())?;
+            out.str(self.collation.stored())?;
         }
         if fields > 5 {
             match &self.default {

@@ -57,7 +57,11 @@ fn defaults_and_sequences_come_back() {
 }
 
 fn with_rules() -> Table {
-    let key = |column, descending| IndexKey { column, descending, nulls_first: descending };
+    let key = |column, descending| IndexKey {
+        descending,
+        nulls_first: descending,
+        ..IndexKey::of(column)
+    };
     let index = Index {
         oid: 16_400,
         storage_id: 16_401,
@@ -99,7 +103,7 @@ fn with_formulas() -> Table {
     let mut table = with_rules();
     let formula = |text: &str, shown: &str| Formula { text: text.into(), shown: shown.into() };
     let index = table.indexes.first_mut().expect("it has one");
-    index.keys.push(IndexKey { column: 0, descending: false, nulls_first: false });
+    index.keys.push(IndexKey::of(0));
     index.expressions.push(KeyExpression {
         name: "lower".into(),
         ty: TypeId::TEXT,

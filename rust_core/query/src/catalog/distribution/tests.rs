@@ -12,7 +12,7 @@ fn by_flight() -> Table {
 }
 
 fn index(columns: &[u16], is_unique: bool) -> Index {
-    let key = |column: &u16| IndexKey { column: *column, descending: false, nulls_first: false };
+    let key = |column: &u16| IndexKey::of(*column);
     Index { keys: columns.iter().map(key).collect(), is_unique, ..Index::default() }
 }
 

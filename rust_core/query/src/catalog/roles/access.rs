@@ -171,6 +171,12 @@ impl CatalogSnapshot {
             let described = how(&default.access).zip(default.described(self));
             all.extend(described.map(|(how, it)| (default.oid, format!("{how} {it}"))));
         }
+        for owned in self.databases().flat_map(|it| &it.collations).filter(|it| it.owner == role) {
+            all.push((
+                owned.collation.oid(),
+                format!("owner of collation {}", owned.collation.name()),
+            ));
+        }
         let publications = self.databases().flat_map(|it| &it.publications);
         for owned in publications.filter(|it| it.owner == role) {
             all.push((owned.oid, format!("owner of publication {}", owned.name)));

@@ -17,7 +17,7 @@ use crate::catalog::descriptor::{counted, skip};
 use crate::catalog::distribution::read_home;
 use crate::catalog::namespace::CATALOG_SET;
 use crate::catalog::object::{DATABASE, Object};
-use crate::catalog::{CatalogSnapshot, Publication, Table};
+use crate::catalog::{CatalogSnapshot, Collation, Publication, Table, UserCollation};
 
 /// The OID of the database that every cluster has.
 pub const FIRST_DATABASE: u32 = 5;
@@ -48,6 +48,10 @@ pub struct Database {
     pub first_home: Option<u32>,
     /// Its publications.
     pub publications: Vec<Publication>,
+    /// Its default collation.
+    pub collation: Collation,
+    /// The collations that were created in it.
+    pub collations: Vec<UserCollation>,
 }
 
 /// The result of ALTER DEFAULT PRIVILEGES for one creating role, schema and kind of object.
@@ -119,6 +123,8 @@ impl Database {
                 home: None,
                 first_home: None,
                 publications: Vec::new(),
+                collation: Collation::Default,
+                collations: Vec::new(),
             })
         });
         &FIRST
@@ -133,6 +139,11 @@ impl Database {
     /// Whether it has settings or default privileges.
     pub fn has_defaults(&self) -> bool {
         !self.settings.is_empty() || !self.default_access.is_empty()
+    }
+
+    /// Whether it has a locale, or collations of its own.
+    pub fn has_collations(&self) -> bool {
+        self.collation != Collation::Default || !self.collations.is_empty()
     }
 
     /// The access of an object that a role creates, in a schema if it has one.
@@ -172,8 +183,12 @@ impl Database {
         &self,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        let are_set =
-            [self.home.is_some(), !self.publications.is_empty(), self.first_home.is_some()];
+        let are_set = [
+            self.home.is_some(),
+            !self.publications.is_empty(),
+            self.first_home.is_some(),
+            self.has_collations(),
+        ];
         let appended = are_set.iter().rposition(|it| *it).map_or(0, |last| last as u64 + 1);
         let writes_defaults = self.has_defaults() || appended > 0;
         out.array(8 + Self::OWN_FIELDS + 2 * u64::from(writes_defaults) + appended)?;
@@ -193,7 +208,13 @@ impl Database {
         if appended > 1 {
             out.encode(&self.publications)?;
         }
-        self.first_home.map_or(Ok(()), |set| out.u32(set).map(drop))
+        if appended > 2 {
+            out.encode(self.first_home)?;
+        }
+        if appended > 3 {
+            out.encode((self.collation, &self.collations))?;
+        }
+        Ok(())
     }
 
     pub(in crate::catalog) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -217,16 +238,17 @@ impl Database {
             settings = input.decode()?;
             default_access = input.decode()?;
         }
-        let has_publications = fields > 11 + Self::OWN_FIELDS;
-        let mut home = None;
-        if has_publications && input.datatype()? == Type::Null {
-            input.null()?;
-        } else if fields > 10 + Self::OWN_FIELDS {
-            home = Some(read_home(input)?);
-        }
-        let publications = if has_publications { input.decode()? } else { Vec::new() };
-        let first_home = (fields > 12 + Self::OWN_FIELDS).then(|| read_home(input)).transpose()?;
-        skip(input, fields, 13 + Self::OWN_FIELDS)?;
+        let appended = fields.saturating_sub(10 + Self::OWN_FIELDS);
+        let optional_home = |input: &mut Decoder<'_>| match input.datatype()? {
+            Type::Null => input.null().map(|()| None),
+            _ => read_home(input).map(Some),
+        };
+        let home = if appended > 0 { optional_home(input)? } else { None };
+        let publications = if appended > 1 { input.decode()? } else { Vec::new() };
+        let first_home = if appended > 2 { optional_home(input)? } else { None };
+        let (collation, collations) =
+            if appended > 3 { input.decode()? } else { (Collation::Default, Vec::new()) };
+        skip(input, fields, 14 + Self::OWN_FIELDS)?;
         Ok(Self {
             oid,
             version,
@@ -238,6 +260,8 @@ impl Database {
             home,
             first_home,
             publications,
+            collation,
+            collations,
         })
     }
 }

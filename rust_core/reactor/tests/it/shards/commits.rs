@@ -43,7 +43,7 @@ fn a_spanning_read_waits_for_a_part_that_has_only_an_entry_of_a_unique_index() {
     let mut bank = Bank::open(1);
     let columns = ["id", "code"].map(|name| (name, TypeId::INT8, -1));
     let Table { oid, storage_id, .. } = control::table(2, "", &[]);
-    let keys = vec![IndexKey { column: 2, descending: false, nulls_first: false }];
+    let keys = vec![IndexKey::of(2)];
     let name = "cards_code".to_owned();
     let indexes = vec![Index { oid, storage_id, name, keys, is_unique: true, ..Index::default() }];
     let cards = control::table(1, "cards", &columns);

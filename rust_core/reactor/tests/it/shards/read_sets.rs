@@ -16,7 +16,7 @@ fn conflicts(seed: u64, read: &str, write: &str) -> bool {
     let mut bank = Bank::open(seed);
     let columns = ["id", "code", "v"].map(|name| (name, TypeId::INT8, -1));
     let Table { oid, storage_id, .. } = control::table(2, "", &[]);
-    let keys = vec![IndexKey { column: 2, descending: false, nulls_first: false }];
+    let keys = vec![IndexKey::of(2)];
     let name = "cards_code".to_owned();
     let indexes = vec![Index { oid, storage_id, name, keys, ..Index::default() }];
     bank.cluster.create(1, &Table { indexes, ..control::table(1, "cards", &columns) });

@@ -131,7 +131,7 @@ impl<'a> ActionMessage<'a> {
                 name: &new.column,
                 type_oid: new.ty.0,
                 typmod: new.typmod,
-                collation: new.collation.name(),
+                collation: new.collation.stored(),
                 domain: new.domain,
                 changes_values: new.changes_values,
             },

@@ -83,6 +83,8 @@ struct StatementMessage<'a> {
     valid_until: Option<i64>,
     setting_value: Option<&'a str>,
     rebuilt_indexes: &'a [u32],
+    collations: Option<&'a [Option<&'a str>]>,
+    new_schema: Option<&'a str>,
     results: Vec<Found<'a>>,
 }
 
@@ -132,6 +134,8 @@ fn encode_with(
         existing: statement.names.iter().map(|name| descriptor_named(catalog, name)).collect(),
         verifier,
         valid_until: statement.valid_until,
+        collations: statement.collations.as_deref(),
+        new_schema: statement.new_schema.as_deref(),
         setting_value: statement.setting_value.as_deref(),
         rebuilt_indexes: statement.reindex.as_ref().map_or(&[], |it| &it.indexes),
         results,

@@ -119,6 +119,15 @@ pub(crate) fn checked(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
     is_whole.then(|| Datum::packed(ty, bytes))
 }
 
+/// A row value with each field replaced by another value of its type and depth.
+pub(crate) fn map_fields(ty: TypeId, bytes: &[u8], map: impl Fn(TypeId, Datum) -> Datum) -> Datum {
+    let (types, values): (Vec<_>, Vec<_>) =
+        unpack(bytes).into_iter().map(|(ty, it)| (ty, map(ty, it))).unzip();
+    let names = own_names(bytes);
+    pack(ty, &types, &values, &names.iter().map(String::as_str).collect::<Vec<_>>())
+        .expect("the depth is unchanged")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

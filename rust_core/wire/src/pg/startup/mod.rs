@@ -117,7 +117,7 @@ impl PgSession {
         self.role = role;
         for (name, value) in &login.settings {
             // A stored setting may have become invalid, which must not block the login.
-            let _ = self.settings.set_at_startup(name, value);
+            let _ = self.settings.set_from_catalog(name, value);
         }
         let mut unknown_options = Vec::new();
         for (name, value) in &parameters {

@@ -5,6 +5,7 @@ use phantom_base::{Error, Result};
 use phantom_query::catalog::{Index, Referential, Table};
 use phantom_query::equality::refers_directly;
 use phantom_query::scalar::{NoColumns, Scope};
+use phantom_types::{Collator, encode_key_column};
 use phantom_types::{Datum, codec};
 
 use super::columns::encoded;
@@ -38,19 +39,21 @@ impl References {
             let is_direct = refers_directly(table.column(*column)?.ty, parent.column(of)?.ty);
             old.get(usize::from(of) - 1).filter(|_| is_direct)
         };
-        let prefix = |columns: &mut dyn Iterator<Item = u16>| {
+        let prefix = |columns: &mut dyn Iterator<Item = (u16, Option<&'static Collator>)>| {
             let mut prefix = Vec::new();
-            for value in columns.map_while(|column| value(&column)) {
-                codec::key::encode_column(value, &mut prefix);
+            for (value, collator) in
+                columns.map_while(|(column, collator)| Some((value(&column)?, collator)))
+            {
+                encode_key_column(value, collator, &mut prefix);
             }
             prefix
         };
-        let mut best = (prefix(&mut table.primary_key.iter().copied()), None);
+        let mut best = (prefix(&mut table.primary_key.iter().map(|it| (*it, None))), None);
         if cx.newest().is_as_new_as(&table)? {
             // A partial index may miss some of the rows.
             let has_all = |index: &&Index| index.condition.is_none() && index.method.is_ordered();
             for index in table.indexes.iter().filter(has_all) {
-                let other = prefix(&mut index.columns());
+                let other = prefix(&mut index.columns().zip(index.collators(&table)));
                 if other.len() > best.0.len() {
                     best = (other, Some(index));
                 }

@@ -232,7 +232,7 @@ impl References {
     ) -> Result<Option<Vec<u8>>> {
         let parent = self.table(key.parent)?;
         let types = key.parent_columns.iter().filter_map(|it| Some(parent.column(*it)?.ty));
-        referenced_key(row, key.columns.iter().copied().zip(types), cx.eval)
+        referenced_key(row, key.columns.iter().copied().zip(types), &[], cx.eval)
     }
 
     /// Takes over the writes of the statement's own writer.

@@ -7,7 +7,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result};
 use phantom_query::catalog::{Index, Table};
-use phantom_types::{Datum, codec};
+use phantom_types::Datum;
+use phantom_types::encode_key_column;
 
 use super::due::{PendingCheck, TableScan};
 use super::{ChangedRow, References, Rows, WRITE_BYTES};
@@ -25,20 +26,21 @@ pub(super) struct UniqueCheck {
 impl UniqueCheck {
     /// The entries that the check reads.
     pub fn place(&self, written: &Map<u32, Rows>) -> Option<(Arc<Table>, Place)> {
-        let mut indexes = written.get(&self.table)?.entries.indexes.iter();
+        let rows = written.get(&self.table)?;
+        let mut indexes = rows.entries.indexes.iter();
         let kept = indexes.find(|it| it.index.oid == self.index)?;
-        let guard = guard_of(&kept.index, &self.row)?;
+        let guard = guard_of(&rows.table, &kept.index, &self.row)?;
         Some((Arc::clone(&kept.relation), Place::Span(Span::under(&guard))))
     }
 }
 
 /// The guard of a row's value; `None` if a NULL exempts the row.
-fn guard_of(index: &Index, row: &[Datum]) -> Option<Vec<u8>> {
+fn guard_of(table: &Table, index: &Index, row: &[Datum]) -> Option<Vec<u8>> {
     let mut guard = Vec::new();
-    for column in index.columns() {
+    for (column, collator) in index.columns().zip(index.collators(table)) {
         let value =
             row.get(usize::from(column) - 1).filter(|it| index.nulls_are_equal || !it.is_null())?;
-        codec::key::encode_column(value, &mut guard);
+        encode_key_column(value, collator, &mut guard);
     }
     Some(guard)
 }
@@ -49,7 +51,9 @@ impl References {
         let Some(new) = &changed.new else { return Ok(()) };
         let table = self.table(changed.table)?;
         for index in table.deferrable_keys().filter(|it| !self.deferred.contains(&it.oid)) {
-            if changed.old.as_ref().and_then(|old| guard_of(index, old)) == guard_of(index, new) {
+            if changed.old.as_ref().and_then(|old| guard_of(&table, index, old))
+                == guard_of(&table, index, new)
+            {
                 continue;
             }
             let mut row = vec![Datum::Null; index.columns().max().map_or(0, usize::from)];
@@ -71,7 +75,7 @@ impl References {
         let at = rows.entries.indexes.iter().position(|it| it.index.oid == check.index);
         let at = at.expect("the table has the index");
         let kept = rows.entries.indexes.get(at);
-        let Some(guard) = guard_of(&kept.index, &check.row) else { return Ok(()) };
+        let Some(guard) = guard_of(&rows.table, &kept.index, &check.row) else { return Ok(()) };
         if rows.entries.has_several(at, &guard, cx.newest())? {
             return Err(kept.duplicate(&rows.table, &check.row, cx.eval));
         }

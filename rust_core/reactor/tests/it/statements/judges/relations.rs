@@ -37,7 +37,7 @@ pub fn tables(random: &mut SeededRandom, shards: u32) -> [Table; 2] {
     let mut parents = control::table(24, "parents", &["id", "v"].map(column));
     let mut children = control::table(25, "children", &["id", "parent", "v"].map(column));
     let numbers = control::table(26, "", &[]);
-    let over = |column| IndexKey { column, descending: false, nulls_first: false };
+    let over = |column| IndexKey::of(column);
     children.indexes.extend((!has_reference_parents(shards)).then(|| Index {
         oid: numbers.oid,
         storage_id: numbers.storage_id,

@@ -6,15 +6,22 @@
 //! ones, and any beats the database's. Different implicit ones may meet, but the result cannot be
 //! compared (42P22).
 //!
-//! All supported collations sort alike, so only case-aware functions depend on them: `assign` picks
-//! the variant for each collation. COLLATE stays in the bound tree for GROUP BY, DISTINCT and ORDER
-//! BY, until `strip` removes it.
+//! The executor knows no collations. `assign` picks the variants of case-aware functions, and has comparisons work
+//! on sort keys (`operations`), as `clauses` does for sorts and groups. COLLATE stays in the bound tree for GROUP BY,
+//! DISTINCT and ORDER BY, until `strip` removes it.
+
+pub(in crate::bind) mod clauses;
+mod names;
+mod operations;
+
+pub use names::{find, named};
+pub(in crate::bind) use operations::check_routine_call;
 
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Aggregate, Collate, Expr, ExprKind, JoinTree, Query, SortKey, Target};
 use phantom_query::catalog::Collation;
-use phantom_types::{TypeId, catalog};
+use phantom_types::{Collator, FIRST_USER_OID, TypeId, catalog};
 
 use crate::bind::calls::builtin;
 use crate::bind::{Binder, strings_of};
@@ -57,6 +64,68 @@ pub fn is_collatable(ty: TypeId) -> bool {
     of_type(ty).is_some()
 }
 
+/// Replaces `Default` with the definition of the database's collation.
+pub fn resolved(binder: &Binder<'_>, collation: Collation) -> Collation {
+    if collation == Collation::Default {
+        binder.context.catalog.database().collation
+    } else {
+        collation
+    }
+}
+
+/// The collation that a new column of a type stores if it has no COLLATE.
+pub fn of_new_column(binder: &Binder<'_>, ty: TypeId) -> Collation {
+    if of_type(ty) == Some(Collation::Default) {
+        resolved(binder, Collation::Default)
+    } else {
+        Collation::Default
+    }
+}
+
+/// The collator that orders the values of a type. Some types take no COLLATE, but hold texts.
+fn collator_of(ty: TypeId, collation: Collation) -> Option<&'static Collator> {
+    let ty = ty.element().unwrap_or(ty);
+    collation.collator().filter(|_| {
+        is_collatable(ty) || ty.is_row() || matches!(ty, TypeId::JSONB | TypeId::CITEXT)
+    })
+}
+
+/// Assigns collations to expressions, and returns the one that they have together.
+pub(in crate::bind) fn common<'e>(
+    binder: &mut Binder<'_>,
+    exprs: impl IntoIterator<Item = &'e mut Expr>,
+) -> Result<Collation> {
+    let mut common = Derivation::None;
+    for expr in exprs {
+        let derived = binder.assign(expr)?;
+        common = binder.met(common, derived)?;
+    }
+    Ok(common.collation())
+}
+
+/// Gives a value the collation of the expressions that it is computed from elsewhere.
+pub(in crate::bind) fn inherit<'e>(
+    binder: &mut Binder<'_>,
+    value: Expr,
+    sources: impl IntoIterator<Item = &'e mut Expr>,
+) -> Expr {
+    if !is_collatable(value.ty) {
+        return value;
+    }
+    // A conflict is reported where the sources stand.
+    let met =
+        |before, source| binder.assign(source).and_then(|derived| binder.met(before, derived));
+    let collate = match sources.into_iter().try_fold(Derivation::None, met) {
+        Ok(Derivation::Explicit(collation, at)) => Collate { collation, location: Some(at) },
+        Ok(Derivation::Implicit(collation, _)) if !collation.is_default() => {
+            Collate { collation, location: None }
+        }
+        _ => return value,
+    };
+    let Expr { ty, typmod, .. } = value;
+    Expr { kind: ExprKind::Collate(collate, Box::new(value)), ty, typmod }
+}
+
 impl Binder<'_> {
     /// Binds `operand COLLATE name`. An untyped operand is coerced later, beneath the COLLATE.
     pub(in crate::bind) fn collate(&mut self, clause: &protobuf::CollateClause) -> Result<Expr> {
@@ -66,14 +135,15 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, clause.location, message));
         }
         let collation = self.collation_named(clause)?;
+        names::note_schema(self, clause, collation);
         let (ty, typmod) = (of.ty, of.typmod);
         let collate = Collate { collation, location: Some(clause.location) };
         Ok(Expr { kind: ExprKind::Collate(collate, Box::new(of)), ty, typmod })
     }
 
     /// The collation that a COLLATE names.
-    pub fn collation_named(&self, clause: &protobuf::CollateClause) -> Result<Collation> {
-        let found = Collation::named(&strings_of(&clause.collname), self.database());
+    pub fn collation_named(&mut self, clause: &protobuf::CollateClause) -> Result<Collation> {
+        let found = named(self, &strings_of(&clause.collname));
         self.at(clause.location, found)
     }
 
@@ -180,6 +250,13 @@ impl Binder<'_> {
                 let columns = self.ranges.get(&relation).map(|range| &range.columns);
                 let column = columns.and_then(|columns| columns.get(usize::from(attnum) - 1));
                 let collation = column.map_or(Collation::Default, |column| column.collation);
+                // The texts of the system catalogs sort by bytes in every database.
+                let is_of_system = of_type(expr.ty) == Some(Collation::C)
+                    || column.is_some_and(|it| (1..FIRST_USER_OID).contains(&it.origin.0));
+                let collation = match resolved(self, collation) {
+                    own if own != collation && is_of_system => Collation::C,
+                    own => own,
+                };
                 let place = self.used_at(relation, attnum);
                 let derived = Derivation::Implicit(collation, place);
                 return Ok(if is_collatable(expr.ty) { derived } else { Derivation::None });
@@ -189,29 +266,24 @@ impl Binder<'_> {
             ExprKind::Subquery(subquery) => {
                 let outer = subquery.nested.outer.iter_mut().map(|outer| &mut outer.value);
                 self.assign_each(outer)?;
-                Derivation::None
+                self.subquery_collations
+                    .get(&subquery.number)
+                    .map_or(Derivation::None, |it| Derivation::Implicit(*it, -1))
             }
-            _ => self.assign_operands(expr)?,
-        };
-        let is_ascii = match inputs {
-            Derivation::None => false,
-            Derivation::Conflict(..) => match compares(expr) {
-                Some(what) => return Err(indeterminate(what)),
-                None => false,
-            },
-            Derivation::Implicit(collation, _) | Derivation::Explicit(collation, _) => {
-                collation.is_ascii()
+            _ => {
+                let inputs = self.assign_operands(expr)?;
+                of_domain_cast(self, expr).map_or(inputs, |it| Derivation::Implicit(it, -1))
             }
         };
-        if is_ascii
-            && let ExprKind::Call(procedure, _) = &mut expr.kind
-            && let Some(of_ascii) = catalog::of_ascii(*procedure)
+        if let Derivation::Conflict(..) = inputs
+            && let Some(what) = compares(expr)
         {
-            *procedure = of_ascii;
+            return Err(indeterminate(what));
         }
+        operations::adapt(expr, resolved(self, inputs.collation()))?;
         Ok(match (of_type(expr.ty), inputs) {
             (None, _) => Derivation::None,
-            (Some(of_type), Derivation::None) => Derivation::Implicit(of_type, -1),
+            (Some(of_type), Derivation::None) => Derivation::Implicit(resolved(self, of_type), -1),
             (Some(_), inputs) => inputs,
         })
     }
@@ -276,9 +348,9 @@ impl Binder<'_> {
             (Explicit(..), _) | (_, None) | (Conflict(..), Conflict(..) | Implicit(..)) => before,
             (_, Explicit(..) | Conflict(..)) | (None, _) => derived,
             (Implicit(first, _), Implicit(second, place)) => {
-                if first == second || second == Collation::Default {
+                if first == second || second.is_default() {
                     before
-                } else if first == Collation::Default {
+                } else if first.is_default() {
                     derived
                 } else {
                     Conflict(first, second, place)
@@ -286,6 +358,16 @@ impl Binder<'_> {
             }
         })
     }
+}
+
+/// The collation of a cast to a domain that has one of its own.
+fn of_domain_cast(binder: &Binder<'_>, expr: &Expr) -> Option<Collation> {
+    let ExprKind::Call(catalog::DOMAIN_CAST, arguments) = &expr.kind else { return None };
+    let ExprKind::Const(phantom_types::Datum::Oid(domain)) = arguments.get(1)?.kind else {
+        return None;
+    };
+    Some(binder.context.catalog.user_type_by_oid(domain)?.base()?.collation)
+        .filter(|it| !it.is_default())
 }
 
 /// The name of the operation for errors, if the expression needs a collation. LIKE, `||` and most

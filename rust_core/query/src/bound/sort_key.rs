@@ -1,0 +1,36 @@
+//! The calls through which a collation orders values.
+
+use phantom_types::catalog::{SORT_KEY, VALUE_OF_SORT_KEY};
+use phantom_types::{Collator, Datum, TypeId};
+
+use super::{Expr, ExprKind};
+
+impl Expr {
+    /// Replaces the value with its sort key, unless it is one.
+    pub fn collate(&mut self, collator: &Collator) {
+        if self.as_sort_key().is_none() {
+            let value = std::mem::replace(self, Self::null(self.ty));
+            *self = Self::call(SORT_KEY, vec![value, Self::rules_of(collator)], self.ty);
+        }
+    }
+
+    /// Replaces the sort key of a deterministic collator with its value.
+    pub fn uncollate(&mut self) {
+        let key = std::mem::replace(self, Self::null(self.ty));
+        *self = Self { typmod: key.typmod, ..Self::call(VALUE_OF_SORT_KEY, vec![key], self.ty) };
+    }
+
+    /// The argument by which a call names a collator.
+    pub fn rules_of(collator: &Collator) -> Self {
+        Self::constant(Datum::text(collator.rules()), TypeId::TEXT)
+    }
+
+    /// The value and the collator's rules, if this is a sort key.
+    pub fn as_sort_key(&self) -> Option<(&Self, &str)> {
+        let ExprKind::Call(SORT_KEY, arguments) = &self.kind else { return None };
+        let [value, Self { kind: ExprKind::Const(rules), .. }] = &arguments[..] else {
+            return None;
+        };
+        Some((value, rules.as_str()?))
+    }
+}
