@@ -5,12 +5,17 @@
 Each is installed into an environment of its own, and runs with its telemetry off and no route out.
 Its script checks its own results, first on PostgreSQL 15 and then through a follower of a cluster
 of three. Arguments name the programs to run, by default all.
+
+The names that end in `-suite` are whole test suites, with lists of known failures. They run on one
+node. With REWRITE=1, the tests that pass are removed from the lists.
 """
 
+import argparse
 import os
 import shutil
 import subprocess
 import sys
+import traceback
 from difflib import unified_diff
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -18,9 +23,10 @@ from tempfile import TemporaryDirectory
 HERE = Path(__file__).parent
 sys.path.insert(0, str(HERE.parents[1]))
 
-from kit import offline  # noqa: E402  # As below.
+from kit import offline, outside_suites  # noqa: E402  # As below.
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster  # noqa: E402  # Found just above.
 from kit.databases import fresh_database  # noqa: E402  # As above.
+from kit.outside_suites import SUITES  # noqa: E402  # As above.
 from kit.servers import postgres  # noqa: E402  # As above.
 
 ENVIRONMENT = os.environ | {
@@ -58,7 +64,13 @@ SCRIPTS = {
     "prefect": "prefect_flows.py",
 }
 #: The packages whose own tests are run. Only their source distributions have those.
-SOURCES = {"pgvector": "pgvector", "psycopg2": "psycopg2-binary"}
+SOURCES = {
+    "pgvector": "pgvector",
+    "psycopg2": "psycopg2-binary",
+    "asyncpg": "asyncpg",
+    "Django": "django",
+    "SQLAlchemy": "sqlalchemy",
+}
 #: These print the schema that they find, which must be the same on both servers.
 COMPARED = {"typeorm", "drizzle", "active_record"}
 #: These need Citus or pgvector.
@@ -88,10 +100,23 @@ def install(name: str, top: Path) -> str | Path:
         return "ruby"
     if not (top / f"{name}.txt").exists():
         return sys.executable
-    python = offline.install_venv(top / f"{name}-venv", top / f"{name}.txt")
+    return install_python(name, top)
+
+
+def install_python(name: str, top: Path) -> Path:
+    """Install a Python program, unless `top` has it already, and return its interpreter."""
+    venv = top / f"{name}-venv"
+    requirements = top / f"{name}.txt"
+    stamp = venv / "installed.txt"
+    if stamp.exists():
+        assert stamp.read_text() == requirements.read_text(), f"pins have changed: remove {top}"
+        return venv / "bin/python"
+
+    python = offline.install_venv(venv, requirements)
     if package := SOURCES.get(name):
         sources = "--no-deps", f"--no-binary={package}", f"--constraint={name}.txt", package
         offline.install([python, "-m", "pip", "download", "-q", *sources], cwd=top)
+    shutil.copy(requirements, stamp)
     return python
 
 
@@ -113,19 +138,67 @@ def check(name: str, top: Path, servers: list[tuple[str, int]]) -> bool:
     return not differences
 
 
+def check_suite(name: str, top: Path, options: outside_suites.Options) -> bool:
+    """Install a suite and run it. Return whether its failures are the known ones."""
+    program = SUITES[name].program
+    sources = top / f"{program}-sources"
+    try:
+        python = install_python(program, top)
+        [archive] = top.glob(f"{program.lower()}*.tar.gz")
+        sources.mkdir(exist_ok=True)
+        run("tar", "-xf", archive, "--strip-components=1", "--skip-old-files", folder=sources)
+        return outside_suites.check(name, python, sources, options)
+    except (subprocess.SubprocessError, AssertionError):
+        # A failed download or a crashed node must not stop the other suites.
+        traceback.print_exc()
+        return False
+
+
+def failed_programs(names: list[str], top: Path, scratch: Path) -> list[str]:
+    """Run programs on PostgreSQL and on a cluster, and return the names of those that fail."""
+    with (
+        postgres(max_prepared_transactions="10") as oracle,
+        running_cluster(scratch / "cluster") as cluster,
+    ):
+        leader = leader_of(cluster, ROWS_GROUP)
+        follower = next(node for node in cluster.nodes if node is not leader)
+        servers = [("PostgreSQL", oracle), ("PhantomDB", follower.pg.port)]
+        return [name for name in names if not check(name, top, servers)]
+
+
+def parse_arguments() -> argparse.Namespace:
+    """Read the command line."""
+    known = [*SCRIPTS, *SUITES]
+    parser = argparse.ArgumentParser()
+    parser.add_argument("names", nargs="*", default=known, help=", ".join(known))
+    parser.add_argument("--keep", metavar="DIR", help="install here, and reuse it in later runs")
+    suites = parser.add_argument_group("options for suites")
+    suites.add_argument("--listed", action="store_true", help="run only the known failures")
+    suites.add_argument("--only", default="", metavar="PREFIX", help="select tests by their names")
+    suites.add_argument("--postgresql", action="store_true", help="run on PostgreSQL 15 instead")
+    arguments = parser.parse_args()
+    if unknown := set(arguments.names) - set(known):
+        parser.error(f"unknown programs: {', '.join(sorted(unknown))}")
+    if arguments.listed or arguments.only or arguments.postgresql:
+        arguments.names = [name for name in arguments.names if name in SUITES]
+        if not arguments.names:
+            parser.error(f"these options need one of {', '.join(SUITES)}")
+    return arguments
+
+
 def main() -> None:
     """Run all the programs, and fail if any does."""
+    arguments = parse_arguments()
+    options = outside_suites.Options(arguments.only, arguments.listed, arguments.postgresql)
+    programs = [name for name in arguments.names if name in SCRIPTS]
+    suites = [name for name in arguments.names if name in SUITES]
+
     offline.isolate()
     with TemporaryDirectory(prefix="programs-") as directory:
-        top = Path(shutil.copytree(HERE, Path(directory, "programs")))
-        with (
-            postgres(max_prepared_transactions="10") as oracle,
-            running_cluster(top / "cluster") as cluster,
-        ):
-            leader = leader_of(cluster, ROWS_GROUP)
-            follower = next(node for node in cluster.nodes if node is not leader)
-            servers = [("PostgreSQL", oracle), ("PhantomDB", follower.pg.port)]
-            failed = [name for name in sys.argv[1:] or SCRIPTS if not check(name, top, servers)]
+        top = Path(arguments.keep or directory, "programs").resolve()
+        shutil.copytree(HERE, top, dirs_exist_ok=True)
+        failed = failed_programs(programs, top, Path(directory)) if programs else []
+        failed += [name for name in suites if not check_suite(name, top, options)]
     if failed:
         sys.exit(f"failed: {', '.join(failed)}")
 
