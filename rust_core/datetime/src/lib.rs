@@ -14,13 +14,10 @@
     reason = "arithmetic on representations is this crate's subject; ranges are checked beside"
 )]
 
-mod abbreviations;
 mod calendar;
-mod decode;
 mod interval;
 mod interval_parts;
 mod interval_text;
-mod iso;
 mod parse;
 mod parts;
 mod style;

@@ -3,8 +3,8 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::big::GROUP;
+use super::unpack_typmod;
 use super::{Form, Numeric, POWERS_OF_TEN, Parts, SCALE_MAX, WEIGHT_MAX};
-use crate::unpack_typmod;
 
 /// The largest scale that `round` and `trunc` use, which is the largest that a value can have.
 const RESULT_SCALE_MAX: i64 = SCALE_MAX as i64;

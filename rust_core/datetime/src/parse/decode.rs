@@ -4,12 +4,12 @@
 //! the next in the session's date order. Three or more digits are a year. Six or more are a whole
 //! date or, after a date, a whole time.
 
-use super::calendar::{
+use super::iso::decode_iso;
+use super::{Abbreviation, Fault, Place, Today};
+use crate::calendar::{
     Civil, EPOCH_JULIAN_DAY, MICROS_PER_DAY, MICROS_PER_SECOND, days_of_civil, days_of_month,
 };
-use super::iso::decode_iso;
-use super::parse::{Abbreviation, Fault, Place, Today};
-use super::tokens::{Keyword, Shape, cut, keyword};
+use crate::tokens::{Keyword, Shape, cut, keyword};
 use crate::{DateOrder, TimeZone};
 
 /// The largest UTC offset, in hours.

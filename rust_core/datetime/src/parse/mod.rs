@@ -1,17 +1,21 @@
 //! Parses dates and timestamps: turns fields into values, and reports errors.
 
+mod abbreviations;
+mod decode;
+mod iso;
+
 use std::cell::Cell;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::abbreviations::ABBREVIATIONS;
-use super::calendar::{
+use crate::calendar::{
     Civil, DATE_INFINITY, DATE_NEGATIVE_INFINITY, INSTANT_INFINITY, INSTANT_NEGATIVE_INFINITY,
     MICROS_PER_SECOND, UNIX_EPOCH_DAYS, civil_of_instant, date_in_range, instant_in_range,
     instant_of_civil, instant_of_local, julian_in_range,
 };
-use super::decode::{Decoded, DecodedTime, Special, decode, decode_time};
 use crate::{DateOrder, TimeZone};
+use abbreviations::ABBREVIATIONS;
+use decode::{Decoded, DecodedTime, Special, decode, decode_time};
 
 /// The context for parsing dates: the current time, and the settings that resolve ambiguity.
 #[derive(Clone, Copy, Debug)]

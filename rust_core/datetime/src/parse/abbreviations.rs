@@ -3,7 +3,7 @@
 //! Most mean one offset for ever; some meant different ones in their zone's history and are looked
 //! up there.
 
-use super::parse::Abbreviation::{self, Daylight, Fixed, InZone};
+use super::Abbreviation::{self, Daylight, Fixed, InZone};
 
 /// Sorted by abbreviation: seconds east of Greenwich, or the zone in which to look the offset up.
 #[rustfmt::skip] // A line a row.

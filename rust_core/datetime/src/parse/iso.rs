@@ -1,8 +1,8 @@
 //! The fast path for dates and timestamps in ISO form, which is how bulk loads mostly write them.
 
-use super::calendar::{Civil, days_of_month};
+use super::Place;
 use super::decode::{Decoded, OFFSET_HOURS_MAX};
-use super::parse::Place;
+use crate::calendar::{Civil, days_of_month};
 
 /// Decodes `YYYY-MM-DD`, with ` HH:MM:SS` and `Z` or `+HH` or without. `None` for any other text.
 pub(crate) fn decode_iso(text: &[u8]) -> Option<Decoded> {
@@ -36,8 +36,8 @@ pub(crate) fn decode_iso(text: &[u8]) -> Option<Decoded> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::Today;
     use super::super::decode::decode_fields;
-    use super::super::parse::Today;
     use super::*;
     use crate::{DateOrder, TimeZone};
 
