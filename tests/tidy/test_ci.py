@@ -16,6 +16,8 @@ def find(pattern, text):
 def features(*selection):
     """Return each crate of a build with its features, as `name version features`."""
     command = ["cargo", "tree", "--offline", "--locked", "--prefix=none", "--format={p} {f}"]
+    # Without a target, the tree merges a build dependency with the same crate in the product.
+    command.append("--target=x86_64-unknown-linux-gnu")
     tree = subprocess.run(
         [*command, *selection], cwd=ROOT, check=True, capture_output=True, text=True, timeout=200
     )
