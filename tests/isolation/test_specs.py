@@ -15,7 +15,7 @@ from kit.isolation.specs import parse
 from kit.servers import postgres
 
 ROOT = Path(__file__).parents[2]
-SPECS = ROOT / ".venv" / "isolation-specs"
+SPECS = ROOT / ".venv" / "postgres-tests" / "isolation" / "specs"
 REPORTS = ROOT / "test-results" / "isolation"
 LISTED = tomllib.loads(Path(__file__).with_name("differences.toml").read_text())
 NAMES = sorted({path.stem for path in SPECS.glob("*.spec")}.union(LISTED))

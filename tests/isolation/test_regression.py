@@ -1,0 +1,63 @@
+"""PostgreSQL's regression statements run beside PostgreSQL, and no script's results get worse.
+
+`ci/isolation` downloads them. `regression.toml` has each script's counts, and `REWRITE=1` renews
+them. The statements that differ are written to `test-results/regression`.
+"""
+
+import os
+import tomllib
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from kit.regression.comparison import ACCEPTED, EQUAL, INTERNAL, OTHER_VALUES, compare
+from kit.regression.scripts import scheduled, statements
+from kit.servers import postgres
+
+ROOT = Path(__file__).parents[2]
+SCRIPTS = ROOT / ".venv" / "postgres-tests" / "regress"
+REPORTS = ROOT / "test-results" / "regression"
+COUNTS = Path(__file__).with_name("regression.toml")
+LEFT_OUT = {
+    "psql": "tests the client",
+    "psql_crosstab": "tests the client",
+    "euc_kr": "needs another encoding",
+    "subscription": "connects to other servers",
+}
+FAULTS = (OTHER_VALUES, ACCEPTED, INTERNAL)
+HEADING = "# For each script: statements, equal, other values, wrongly accepted, XX000.\n"
+
+pytestmark = [
+    pytest.mark.skipif(not SCRIPTS.exists(), reason="needs the scripts: run ci/isolation"),
+    pytest.mark.timeout(3600),
+]
+
+
+def run_script(name, ports):
+    verdicts = list(compare(statements(SCRIPTS, name), ports))
+    differing = (str(it) for it in verdicts if it.kind != EQUAL)
+    (REPORTS / f"{name}.sql").write_text("\n\n".join(differing))
+    kinds = Counter(it.kind for it in verdicts)
+    return [len(verdicts), kinds[EQUAL], *(kinds[it] for it in FAULTS)]
+
+
+def is_worse(found, listed):
+    return found[1] < listed[1] or any(a > b for a, b in zip(found[2:], listed[2:], strict=True))
+
+
+def test_no_script_has_fewer_equal_results_or_more_wrong_ones(quiet_node):
+    REPORTS.mkdir(parents=True, exist_ok=True)
+    # After a refusal, `publication` leaves one for all tables, which would fail later updates.
+    names = sorted(scheduled(SCRIPTS), key=lambda name: name == "publication")
+    with (
+        postgres(max_prepared_transactions="10") as reference,
+        postgres(max_prepared_transactions="10") as shadow,
+    ):
+        ports = [quiet_node.pg.port, reference, shadow]
+        found = {name: run_script(name, ports) for name in names if name not in LEFT_OUT}
+
+    if os.environ.get("REWRITE"):
+        COUNTS.write_text(HEADING + "".join(f'"{it}" = {found[it]}\n' for it in sorted(found)))
+    listed = tomllib.loads(COUNTS.read_text())
+    assert found.keys() == listed.keys()
+    assert {name: it for name, it in found.items() if is_worse(it, listed[name])} == {}
