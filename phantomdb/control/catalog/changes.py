@@ -38,7 +38,6 @@ from phantomdb.control.catalog.descriptors import (
     SERIAL,
     Comment,
     Descriptor,
-    SequenceOptions,
     Table,
     UserType,
 )
@@ -69,6 +68,7 @@ from phantomdb.control.catalog.routines.dependents import (
 )
 from phantomdb.control.catalog.routines.descriptor import Routine
 from phantomdb.control.catalog.routines.triggers import ChangeTrigger
+from phantomdb.control.catalog.sequence_options import SequenceOptions
 from phantomdb.control.catalog.temporary import ClearSchema, WithSchema
 from phantomdb.control.catalog.views import CreateView, dependent_views
 

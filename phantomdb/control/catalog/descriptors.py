@@ -16,6 +16,7 @@ from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
 from phantomdb.control.catalog.roles.descriptor import DATABASE, Database, Role
 from phantomdb.control.catalog.roles.descriptor import KIND as ROLE
 from phantomdb.control.catalog.routines.descriptor import ROUTINE, Routine, Trigger, named_in
+from phantomdb.control.catalog.sequence_options import SequenceOptions
 from phantomdb.control.catalog.sharding import Reference, Sharding, read_distribution
 from phantomdb.control.catalog.stored_queries import RowSecurity, View
 
@@ -130,35 +131,6 @@ class Column:
                 break
             own.pop()
         return [self.name, self.type_oid, self.typmod, self.not_null, *own]
-
-
-@dataclass(frozen=True, slots=True)
-class SequenceOptions:
-    """A sequence's options. `owner` is the table and column that own it."""
-
-    type_oid: int
-    start: int
-    increment: int
-    minimum: int
-    maximum: int
-    cycles: bool
-    cache: int
-    owner: tuple[int, int] | None = None
-    #: The value of RESTART WITH, which overrides `start`.
-    restart: int | None = None
-
-    @classmethod
-    def read(cls, fields: Sequence[Any]) -> "SequenceOptions":
-        """Decode the stored form."""
-        type_oid, start, increment, minimum, maximum, cycles, cache, owner, *restart = fields[:9]
-        owned_by = None if owner is None else tuple(owner)
-        options = (type_oid, start, increment, minimum, maximum, cycles, cache, owned_by)
-        return cls(*options, *restart)
-
-    def fields(self) -> list[Any]:
-        """Return the stored form."""
-        fields = [getattr(self, name) for name in self.__slots__]
-        return fields if self.restart is not None else fields[:-1]
 
 
 def columns_in(text: str) -> frozenset[int]:

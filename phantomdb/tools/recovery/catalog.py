@@ -13,10 +13,10 @@ from phantomdb.control.catalog.descriptors import (
     SEQUENCE,
     TABLE,
     Namespace,
-    SequenceOptions,
     Table,
 )
 from phantomdb.control.catalog.roles.descriptor import DATABASE, Database
+from phantomdb.control.catalog.sequence_options import SequenceOptions
 from phantomdb.core.changes.survivor import Survivor
 from phantomdb.core.rows import RowWrite
 

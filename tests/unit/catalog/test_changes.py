@@ -19,10 +19,11 @@ from phantomdb.control.catalog.decisions import (
     UndefinedTable,
     WrongObjectType,
 )
-from phantomdb.control.catalog.descriptors import Check, Column, Namespace, SequenceOptions, Table
+from phantomdb.control.catalog.descriptors import Check, Column, Namespace, Table
 from phantomdb.control.catalog.foreign_keys import has_unique_key
 from phantomdb.control.catalog.roles.access import Access
 from phantomdb.control.catalog.roles.descriptor import Database
+from phantomdb.control.catalog.sequence_options import SequenceOptions
 
 BIRDS = Table(
     20_000,

@@ -20,11 +20,11 @@ from phantomdb.control.catalog.descriptors import (
     SERIAL,
     Column,
     Comment,
-    SequenceOptions,
     Table,
 )
 from phantomdb.control.catalog.distribution import tables as distribution
 from phantomdb.control.catalog.indexes import check_keyless, find_index, without_index
+from phantomdb.control.catalog.sequence_options import SequenceOptions
 
 #: New descriptors of other tables and sequences, by OID; `None` drops one.
 Others = dict[int, Table | None]
