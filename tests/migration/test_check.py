@@ -10,7 +10,7 @@ AWKWARD = """
     CREATE EXTENSION postgres_fdw;
     CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw;
     CREATE USER MAPPING FOR postgres SERVER far OPTIONS (password 'hunter2');
-    CREATE TABLE sorted (name text COLLATE "de-x-icu" PRIMARY KEY);
+    CREATE TABLE sorted (name text COLLATE "haw-x-icu" PRIMARY KEY);
     CREATE VIEW names AS TABLE sorted;
     CREATE TABLE fine (id int PRIMARY KEY);
     CREATE TABLE keyless (id int UNIQUE REFERENCES fine);
@@ -67,6 +67,7 @@ def test_check_lists_the_missing_settings_and_rights(node):
         run(pair.source, "CREATE DATABASE de TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE de")
         result = pair.command("check", "--json", pair.source.url.replace("moved", "de"), code=1)
         assert objects(result, "differs") >= {"collation de", "setting TimeZone"}
+        assert "has another collation" not in str(result)
 
         run(
             pair.source,

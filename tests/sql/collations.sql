@@ -14,7 +14,7 @@ SELECT w COLLATE "nope" FROM collated
 
 SELECT w COLLATE c FROM collated
 
-SELECT w COLLATE "en_US" FROM collated
+SELECT w COLLATE "xx_YY" FROM collated
 
 SELECT w COLLATE nope."C" FROM collated
 

@@ -223,3 +223,5 @@ SELECT timestamptz(date '5874897-12-31')
 SELECT x, pg_size_pretty(x) FROM (VALUES (0::bigint), (10239), (10240), (-10240), (-10239), (20971519), (10485247), (10485248), (-10485248), (21474312192), (9223372036854775807), (-9223372036854775808)) v (x)
 
 SELECT pg_sleep(0), pg_sleep(-1), pg_sleep(NULL), pg_sleep(0.001)
+
+SELECT scale(n), div(n, -2), div(4.2, n), div(n, n) FROM unnest('{NaN,Infinity,-Infinity,1.50}'::numeric[]) n

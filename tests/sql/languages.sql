@@ -63,7 +63,7 @@ SELECT DISTINCT ON (sv) sv, id FROM words ORDER BY sv, id
 
 SELECT sv, count(*) FROM words GROUP BY ROLLUP (sv) HAVING min(en) < 'z' ORDER BY sv, 2
 
-SELECT id, rank() OVER (ORDER BY en), max(sv) OVER (ORDER BY id), lag(en) OVER (ORDER BY id) < 'c' FROM words
+SELECT id, rank() OVER (ORDER BY en), max(sv) OVER (ORDER BY id), lag(en) OVER (ORDER BY id) < 'c' FROM words ORDER BY id
 
 SELECT en || left(random()::text, 0) AS drawn, 'x' FROM words ORDER BY drawn LIMIT 4
 
@@ -78,6 +78,14 @@ SELECT unnest(tags) FROM words ORDER BY 1
 SELECT (SELECT en FROM words WHERE id = 1) < 'a', 'B' COLLATE "en-x-icu" < ANY (SELECT 'a')
 
 SELECT upper('straße' COLLATE "de-x-icu"), lower('IŞIK' COLLATE "tr-x-icu"), upper('i' COLLATE "en-x-icu")
+
+CREATE FUNCTION all_words() RETURNS SETOF words LANGUAGE sql AS 'TABLE words'
+
+SELECT en FROM all_words() ORDER BY en
+
+DROP FUNCTION all_words
+
+DO $$DECLARE w record; BEGIN SELECT * INTO w FROM words WHERE id = 2; RAISE NOTICE '%', w.en < 'B'; END$$
 
 # Foreign keys and joins find rows through such indexes.
 CREATE TABLE uses (id int PRIMARY KEY, word text COLLATE "en-x-icu" REFERENCES words (en) ON UPDATE CASCADE CHECK (word < 'y'))
@@ -143,11 +151,19 @@ SELECT a.id, b.id FROM logins a JOIN logins b USING (team) WHERE 'rEd' IN (SELEC
 
 SELECT id FROM logins WHERE team LIKE 'r%'
 
+CREATE FUNCTION note_team() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN NEW.nick := NEW.id || (NEW.team = OLD.team)::text; RETURN NEW; END$$
+
+CREATE TRIGGER note_team BEFORE UPDATE ON logins FOR EACH ROW EXECUTE FUNCTION note_team()
+
+UPDATE logins SET team = 'rED' RETURNING nick
+
 DROP VIEW numbered
 
 DROP TABLE uses, words, logins
 
 DROP DOMAIN early
+
+DROP FUNCTION note_team
 
 ALTER COLLATION any_case RENAME TO folded
 

@@ -13,6 +13,15 @@ def key_class(type_: int) -> int:
     return _KEY_CLASSES.get(type_, type_)
 
 
+#: The function that computes a value's sort key (`rust_core/types/src/oids.rs`).
+_SORT_KEY = 9710
+
+
+def without_collation(expr: Expr) -> Expr:
+    """Return the value of a sort key, and any other expression as it is."""
+    return expr.operands[0] if expr.tag == Tag.CALL and expr.head[0] == _SORT_KEY else expr
+
+
 def bare(expr: Expr) -> Expr:
     """Return an expression without the casts that leave its key unchanged."""
     while expr.tag == Tag.RELABEL and key_class(expr.type) == key_class(expr.operands[0].type):

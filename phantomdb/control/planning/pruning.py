@@ -20,7 +20,7 @@ from phantomdb.control.planning.bound.tree import (
     conjuncts,
     outer_values,
 )
-from phantomdb.control.planning.facts import Facts, Table, bare
+from phantomdb.control.planning.facts import Facts, Table, bare, without_collation
 from phantomdb.control.planning.sources import (
     Constraint,
     Source,
@@ -139,7 +139,9 @@ def _note_scan(source: Source, known: dict[Column, Values], facts: Facts, scans:
     relation = source.item.relation
     table = facts.tables[relation]
     rows = table.rows
-    if any((relation, column) in known for column in table.globally_indexed):
+    collated = (it for it in source.constraints if it.is_collated_equality)
+    fixed = known.keys() | {it.column for it in collated if _is_constant(it.values[0].expr, facts)}
+    if any((relation, column) in fixed for column in table.globally_indexed):
         scans.undivided.add(relation)
     values = known.get((relation, table.key))
     if table.shards and values and relation not in scans.undivided:
@@ -204,11 +206,13 @@ def _first_columns(query: Query, facts: Facts) -> list[Column | None]:
     grouping = query.grouping
     if grouping and not grouping.keys and len(query.tables()) == 1:
         return [
-            bare(it.arguments[0]).column if it.function in facts.extremes else None
+            bare(without_collation(it.arguments[0])).column
+            if it.function in facts.extremes
+            else None
             for it in grouping.aggregates
         ]
     if query.limit and query.sort and not query.windows:
-        return [input_column(query, query.targets[query.sort[0][0]].expr)]
+        return [input_column(query, without_collation(query.targets[query.sort[0][0]].expr))]
     return []
 
 

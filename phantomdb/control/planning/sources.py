@@ -21,7 +21,7 @@ from phantomdb.control.planning.bound.tree import (
     Tag,
     conjuncts,
 )
-from phantomdb.control.planning.facts import Facts, bare, key_class
+from phantomdb.control.planning.facts import Facts, bare, key_class, without_collation
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +39,8 @@ class Constraint:
     column: Column
     values: tuple[Value, ...]
     is_bound: bool = False
+    #: Whether the bound is an equality under a collation. Only an index can find such values.
+    is_collated_equality: bool = False
 
     @property
     def partner(self) -> Column | None:
@@ -98,10 +100,12 @@ def _implied(condition: Expr, facts: Facts) -> list[Constraint]:
         found = [(operands[0], [Value(it) for it in operands[1:]])]
     elif condition.tag == Tag.ANY_OF and is_equality and not condition.head[1]:
         found = [(operands[0], [Value(operands[1], is_array=True)])]
+    is_collated = any(without_collation(side) is not side for side, _ in found)
+    is_bound = is_collated or not is_equality
     return [
-        Constraint(column, tuple(values), is_bound=not is_equality)
+        Constraint(column, tuple(values), is_bound, is_collated and is_equality)
         for side, values in found
-        if (column := bare(side).column)
+        if (column := bare(without_collation(side)).column)
         # The core checks the type of an array's elements.
         and all(it.is_array or key_class(it.expr.type) == key_class(side.type) for it in values)
     ]

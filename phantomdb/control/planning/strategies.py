@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from phantomdb.control.planning import cuts
 from phantomdb.control.planning.bound.tree import Call, Derived, Join, Query, Rows, Scan, Tag
 from phantomdb.control.planning.cuts import Cut
-from phantomdb.control.planning.facts import Facts, bare
+from phantomdb.control.planning.facts import Facts, bare, without_collation
 from phantomdb.control.planning.pruning import Scans
 from phantomdb.control.planning.splits import Split
 
@@ -145,7 +145,7 @@ def _ends_early(query: Query, facts: Facts) -> bool:
     """Whether a query stops after its first rows, which it takes in any order or by an index."""
     if query.grouping or not query.limit:
         return False
-    key = bare(query.targets[query.sort[0][0]].expr) if query.sort else None
+    key = bare(without_collation(query.targets[query.sort[0][0]].expr)) if query.sort else None
     if key and key.tag == Tag.CALL and key.head[0] in facts.distances:
         key = next((it for it in map(bare, key.operands) if it.column), None)
     first = key.column if key else None

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from phantomdb.base.errors import NotSupported, PhantomError
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.tools.migration.endpoints import Endpoint
 from phantomdb.tools.migration.findings import Finding, differs, refused
 from phantomdb.tools.migration.inventory import NAME, RELATIONS, Table
@@ -79,10 +80,12 @@ _SKIPPED_PARENTS = """
             OR EXISTS (SELECT FROM pg_partition_tree(conrelid) WHERE relid = ANY ($1::oid[])))"""
 #: PostgreSQL 17 renamed the column with the locale.
 _LOCALE = """
-    SELECT pg_encoding_to_char(encoding), coalesce(locale, datcollate), coalesce(locale, datctype)
+    SELECT pg_encoding_to_char(encoding), coalesce(locale, datcollate), coalesce(locale, datctype),
+        j ->> 'datlocprovider' = 'i'
     FROM pg_database d, to_jsonb(d) j, coalesce(j ->> 'datlocale', j ->> 'daticulocale') locale
     WHERE datname = current_database()"""
 _UNICODE_C = ("C.UTF-8", "C.utf8", "PG_UNICODE_FAST")
+_BYTE_ORDERS = ("C", "POSIX", *_UNICODE_C)
 #: The settings that change results, unless the database has its own values, which are copied.
 _DEFAULTS = """
     SELECT name::text, replace(reset_val, 'Etc/', '') FROM pg_settings
@@ -116,16 +119,31 @@ def of_server(source: Endpoint) -> Iterator[Finding]:
     except PhantomError as error:
         yield refused("replication connection", error.message, "The role needs REPLICATION.")
 
-    [(encoding, collation, character_type)] = source.run(_LOCALE)
+    [(encoding, _, character_type, _)] = source.run(_LOCALE)
     if encoding != "UTF8":
         yield differs(f"encoding {encoding}", "text becomes UTF8, and invalid bytes stop the copy")
-    if collation not in ("C", "POSIX", *_UNICODE_C):
-        message = "text will sort by code point, so 'Z' comes before 'a'"
-        hint = "Review ORDER BY, comparisons and partition bounds on text."
-        yield differs(f"collation {collation}", message, hint)
     if character_type not in _UNICODE_C:
-        message = "upper(), lower() and character classes will follow C.UTF-8"
+        message = "character classes will follow C.UTF-8, and upper() and lower() Unicode"
         yield differs(f"character type {character_type}", message)
+
+
+def locale_options(source: Endpoint) -> str:
+    """Return the options of CREATE DATABASE that give a database the source's collation."""
+    [(_, collation, _, is_icu)] = source.run(_LOCALE)
+    if is_icu:
+        return f"LOCALE_PROVIDER icu ICU_LOCALE {quote_identifier(collation or 'und')}"
+    return "" if collation in _BYTE_ORDERS else f"LOCALE {quote_identifier(collation)}"
+
+
+def of_collation(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
+    """Compare the default collations of the two databases."""
+    [(_, collation, _, _)] = source.run(_LOCALE)
+    hint = "Review ORDER BY and comparisons of text."
+    if locale_options(source) != locale_options(target):
+        yield differs(f"collation {collation}", "the target database has another collation", hint)
+    elif collation not in _BYTE_ORDERS:
+        message = "another library sorts the text, and may order punctuation otherwise"
+        yield differs(f"collation {collation}", message, hint)
 
 
 def of_defaults(source: Endpoint, target: Endpoint) -> Iterator[Finding]:

@@ -11,7 +11,7 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from phantomdb.base.errors import Refused, UsageError
+from phantomdb.base.errors import NotSupported, PhantomError, Refused, UsageError
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.tools.extraction.transfer import Server
 from phantomdb.tools.migration import inventory, readiness, record, roles, schema, script, stream
@@ -41,7 +41,7 @@ class Options:
 def check(source: Endpoint, scratch: Server, options: Options, progress: Progress) -> list[Finding]:
     """Return what `start` would find. `scratch` is an empty node."""
     with closing(Endpoint("temporary node", scratch.database(source.database))) as target:
-        _create_database(target)
+        _create_database(source, target)
         try:
             return _create_schema(source, target, options, progress)
         except Blocked as error:
@@ -53,7 +53,7 @@ def copy_schema(
 ) -> list[Finding]:
     """Copy the roles and the schema, unless that is done. Returns the differences."""
     record.lock(source, target)
-    _create_database(target)
+    _create_database(source, target)
 
     def step() -> list[Finding]:
         move = record.find(target, source)
@@ -73,7 +73,8 @@ def copy_schema(
     return target.retried(step)
 
 
-def _create_database(target: Endpoint) -> None:
+def _create_database(source: Endpoint, target: Endpoint) -> None:
+    locale = readiness.locale_options(source)
     with closing(target.beside(roles.INITIAL)) as first:
 
         def step() -> None:
@@ -82,7 +83,14 @@ def _create_database(target: Endpoint) -> None:
             if not first.holds("SELECT rolsuper FROM pg_roles WHERE rolname = current_user"):
                 raise Refused("a move needs a superuser of the cluster")
             if not first.run("SELECT 1 FROM pg_database WHERE datname::text = $1", target.database):
-                first.run(f"CREATE DATABASE {quote_identifier(target.database)}")
+                create = f"CREATE DATABASE {quote_identifier(target.database)}"
+                try:
+                    first.run(f"{create} {locale}")
+                except PhantomError as error:
+                    if error.sqlstate not in {NotSupported.sqlstate, UsageError.sqlstate}:
+                        raise
+                    # The findings report a locale that the cluster lacks.
+                    first.run(create)
 
         first.retried(step)
 
@@ -98,6 +106,7 @@ def _create_schema(
     tables = inventory.tables(source, skipped)
     findings = [
         *readiness.of_server(source),
+        *readiness.of_collation(source, target),
         *readiness.of_defaults(source, target),
         *readiness.of_tables(source, tables, sets_identity=options.sets_identity),
         *readiness.of_large_objects(source, are_skipped=options.skips_large_objects),

@@ -1,8 +1,10 @@
 //! Tests of the plans that EXPLAIN shows.
 
+use phantom_query::bound::{ExprKind, JoinTree, Rows};
 use phantom_types::SessionFormat;
+use phantom_types::format;
 
-use super::*;
+use crate::statement::Body;
 use crate::tests::bind_with;
 
 fn explained(text: &str) -> String {

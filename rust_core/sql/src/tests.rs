@@ -337,10 +337,6 @@ fn errors_name_the_unsupported_feature() {
             "execute p (repeat('x', 1000000))",
             "EXECUTE with a large computed value or a sequence call",
         ),
-        (
-            "select sum(delay) over (order by day groups 1 preceding) from flights",
-            "GROUPS in a window",
-        ),
         ("select * from pg_catalog.pg_statistic", "system catalog pg_catalog.pg_statistic"),
         ("select ctid from flights", "system column \"ctid\""),
         ("explain (format yaml) select 1", "EXPLAIN (FORMAT YAML)"),

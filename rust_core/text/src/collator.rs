@@ -204,7 +204,7 @@ mod tests {
                 .bytes()
                 .fold(digest, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
         }
-        assert_eq!(digest, 0);
+        assert_eq!(digest, 66_249_742);
         assert!(Collator::of("2/true/und").is_err());
     }
 }

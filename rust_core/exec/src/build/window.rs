@@ -2,12 +2,14 @@
 
 use phantom_agg::{Phase, States};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::FrameMode;
 use phantom_query::bound::{Expr, FrameEnd, SortKey, Window, WindowCall};
 use phantom_query::equality::same_form;
 use phantom_query::window_functions::WINDOW_FUNCTIONS;
 use phantom_types::{Batch, TypeId};
 
 use super::{Builder, Built, aggregate_row};
+use crate::op::{Edge, INVALID_OFFSET};
 use crate::op::{Over, RowFrame, WindowComputation, WindowParts, WindowRows};
 use crate::program::{Program, Shape, Source};
 
@@ -66,41 +68,39 @@ impl Builder<'_> {
 
     fn row_frame(&self, window: &Window) -> Result<RowFrame> {
         let frame = &window.frame;
-        let offset = |end: &FrameEnd, which| {
-            Ok(match end {
-                FrameEnd::First | FrameEnd::Last => None,
-                FrameEnd::Current => Some(0),
-                FrameEnd::Preceding(offset) => Some(-self.frame_offset(offset, which)?),
-                FrameEnd::Following(offset) => Some(self.frame_offset(offset, which)?),
-            })
-        };
-        let (start, end) = (offset(&frame.start, "starting")?, offset(&frame.end, "ending")?);
-        let is_known = frame.start != FrameEnd::Last
-            && frame.end != FrameEnd::First
-            && (frame.by_rows || [start, end].iter().flatten().all(|offset| *offset == 0));
-        if !is_known {
+        if frame.start == FrameEnd::Last || frame.end == FrameEnd::First {
             return Err(Error::internal("invalid window frame"));
         }
-        Ok(RowFrame { by_rows: frame.by_rows, start, end })
+        Ok(RowFrame {
+            mode: frame.mode,
+            exclusion: frame.exclusion,
+            start: self.frame_edge(&frame.start, frame.mode, "starting")?,
+            end: self.frame_edge(&frame.end, frame.mode, "ending")?,
+        })
     }
 
-    fn frame_offset(&self, offset: &Expr, which: &str) -> Result<i64> {
+    fn frame_edge(&self, end: &FrameEnd, mode: FrameMode, which: &str) -> Result<Edge> {
+        let (offset, precedes) = match end {
+            FrameEnd::First | FrameEnd::Last => return Ok(Edge::Unbounded),
+            FrameEnd::Current => return Ok(Edge::Count(0)),
+            FrameEnd::Preceding(offset) => (offset, true),
+            FrameEnd::Following(offset) => (offset, false),
+        };
         let mut program = self.compiler().compile(offset, &Shape::default())?;
         let one = Batch::new(Vec::new(), 1);
         let value = program.run(one.columns(), one.selection(), self.eval)?.datum(0);
         let wrong =
             |code, what| Err(Error::new(code, format!("frame {which} offset must not be {what}")));
+        if mode == FrameMode::Range && !value.is_null() {
+            return Ok(Edge::Distance { offset: value, precedes });
+        }
         match value.as_i64() {
             None => wrong(sqlstate::NULL_VALUE_NOT_ALLOWED, "null"),
-            Some(offset) if offset < 0 => wrong(INVALID_PRECEDING_OR_FOLLOWING_SIZE, "negative"),
-            Some(offset) => Ok(offset),
+            Some(offset) if offset < 0 => wrong(INVALID_OFFSET, "negative"),
+            Some(offset) => Ok(Edge::Count(if precedes { -offset } else { offset })),
         }
     }
 }
-
-/// `22013`
-const INVALID_PRECEDING_OR_FOLLOWING_SIZE: phantom_base::SqlState =
-    phantom_base::SqlState(*b"22013");
 
 /// Resolves a window call, and checks its types.
 fn over(call: &WindowCall) -> Result<Over> {

@@ -54,7 +54,7 @@ pub(crate) use probe::{Count, Counts, Probe, Watch};
 pub(crate) use row_by_row::RowByRow;
 pub(crate) use scan::{Scan, ScanConditions, ScanParts};
 pub(crate) use sort::Sort;
-pub(crate) use window::{Over, RowFrame, WindowComputation, WindowParts, WindowRows};
+pub(crate) use window::{Over, WindowComputation, WindowParts, WindowRows};
 
 use phantom_base::Result;
 use phantom_types::Batch;
@@ -79,3 +79,4 @@ impl Operator for OneRow {
         Ok(Progress::Batch(Batch::new(Vec::new(), 1)))
     }
 }
+pub(crate) use window::frame::{Edge, INVALID_OFFSET, RowFrame};

@@ -39,7 +39,7 @@ pub use phantom_agg::Phase;
 pub use pure::{Pure, PureOp, PureTrigger};
 pub use shown::{Names, is_call, shown};
 pub use vector_key::converted_vector;
-pub use window::{Frame, FrameEnd, Window, WindowCall};
+pub use window::{Exclusion, Frame, FrameEnd, FrameMode, Window, WindowCall};
 
 use phantom_types::{Datum, TypeId};
 

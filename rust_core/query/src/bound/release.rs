@@ -38,7 +38,7 @@ impl Query {
 
     /// The feature bits of the additions whose types, functions, aggregates and window functions it uses.
     pub fn additions(&self) -> u64 {
-        let mut bits = 0;
+        let mut bits = self.windows.iter().fold(0, |bits, it| bits | it.frame.additions());
         for aggregate in self.grouping.iter().flat_map(|it| &it.aggregates) {
             bits |= of_function(aggregate.procedure);
         }

@@ -187,7 +187,7 @@ impl Printer<'_> {
         self.bracketed(|printer| {
             printer.inside(left, first);
             printer.put(format_args!(" {name} "));
-            printer.inside(right, second);
+            printer.inside(&right.shown_beside(left), second);
         });
     }
 

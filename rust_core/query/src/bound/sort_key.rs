@@ -1,5 +1,7 @@
 //! The calls through which a collation orders values.
 
+use std::borrow::Cow;
+
 use phantom_types::catalog::{SORT_KEY, VALUE_OF_SORT_KEY};
 use phantom_types::{Collator, Datum, TypeId};
 
@@ -18,6 +20,16 @@ impl Expr {
     pub fn uncollate(&mut self) {
         let key = std::mem::replace(self, Self::null(self.ty));
         *self = Self { typmod: key.typmod, ..Self::call(VALUE_OF_SORT_KEY, vec![key], self.ty) };
+    }
+
+    /// This operand as EXPLAIN prints it. A constant that is compared with a sort key is a folded one.
+    pub(super) fn shown_beside(&self, other: &Self) -> Cow<'_, Self> {
+        match (&self.kind, other.as_sort_key()) {
+            (ExprKind::Const(Datum::Text(key)), Some(_)) if !Collator::text_of(key).is_empty() => {
+                Cow::Owned(Self::constant(Datum::text(Collator::text_of(key)), self.ty))
+            }
+            _ => Cow::Borrowed(self),
+        }
     }
 
     /// The argument by which a call names a collator.

@@ -3,6 +3,7 @@
 //! They are computed after grouping, and before DISTINCT, ORDER BY and LIMIT. Each window is
 //! numbered like a relation, and expressions refer to its calls as columns.
 
+use minicbor::{Decode, Encode};
 use phantom_types::TypeId;
 
 use super::{Expr, SortKey};
@@ -40,12 +41,56 @@ pub struct WindowCall {
 /// A window frame: the rows of the partition that a call sees for each row.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Frame {
-    /// True for ROWS. In RANGE mode, peers in ORDER BY have the same frame.
-    pub by_rows: bool,
+    /// The unit of its offsets.
+    pub mode: FrameMode,
+    /// The rows that it leaves out.
+    pub exclusion: Exclusion,
     /// The start of the frame.
     pub start: FrameEnd,
     /// The end of the frame.
     pub end: FrameEnd,
+}
+
+/// The unit in which a frame is measured. Outside ROWS, peers in ORDER BY have the same ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FrameMode {
+    /// The difference between the values of the only sort key.
+    Range,
+    /// Rows.
+    Rows,
+    /// Groups of peers.
+    Groups,
+}
+
+/// EXCLUDE.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Exclusion {
+    /// NO OTHERS
+    #[n(0)]
+    Nothing,
+    /// CURRENT ROW
+    #[n(1)]
+    Row,
+    /// The row and its peers.
+    #[n(2)]
+    Group,
+    /// Its peers.
+    #[n(3)]
+    Ties,
+}
+
+impl Frame {
+    /// The feature bits that a node needs to run it.
+    pub fn additions(&self) -> u64 {
+        let has_offset = self.start.offset().or(self.end.offset()).is_some();
+        let is_basic = self.mode == FrameMode::Rows || self.mode == FrameMode::Range && !has_offset;
+        if is_basic && self.exclusion == Exclusion::Nothing {
+            0
+        } else {
+            phantom_types::Addition::Level(1).bit()
+        }
+    }
 }
 
 /// An end of a frame.
@@ -53,7 +98,7 @@ pub struct Frame {
 pub enum FrameEnd {
     /// UNBOUNDED PRECEDING
     First,
-    /// `n PRECEDING`, where `n` is an int8 that reads no columns.
+    /// `n PRECEDING`, where `n` reads no columns. Outside RANGE it is an int8.
     Preceding(Expr),
     /// CURRENT ROW
     Current,

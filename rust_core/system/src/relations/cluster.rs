@@ -222,4 +222,4 @@ pub fn pg_tablespace(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 /// The OID of `pg_collation`.
-const COLLATIONS: u32 = 3456;
+pub(super) const COLLATIONS: u32 = 3456;

@@ -189,6 +189,10 @@ pub fn comment(
     if let Some(of) = catalog.user_type_by_oid(oid).filter(|_| is_meant(numbers::TYPES)) {
         return of.comment.clone().filter(|_| column == 0);
     }
+    if let Some(found) = catalog.database().collations.iter().find(|it| it.collation.oid() == oid) {
+        return Some(found.comment.clone())
+            .filter(|it| !it.is_empty() && is_meant(cluster::COLLATIONS));
+    }
     if let Some(routine) = catalog.routine(oid).filter(|_| is_meant(numbers::ROUTINES)) {
         return routine.comment.clone().filter(|_| column == 0);
     }

@@ -42,7 +42,7 @@ by_row! {
     NUMERIC_DIV_TRUNC(Decimal, Decimal) -> Decimal = |a, b; cx| {
         whole_quotient(a, b, &cx.meter)
     };
-    NUMERIC_SCALE(Decimal) -> Int4 = |a| Ok(a.scale() as i32);
+    NUMERIC_SCALE(Decimal) -> Option<Int4> = |a| Ok(a.is_finite().then(|| a.scale() as i32));
     NUMERIC_TRIM_SCALE(Decimal) -> Decimal = |a| match a.min_scale() {
         Some(scale) => a.round(scale),
         None => Ok(a.clone()),
@@ -56,6 +56,9 @@ const NUMERIC_MIN_SCALE: Kernel = Kernel::scalar(|arguments, _| {
 });
 
 fn whole_quotient(a: &Numeric, b: &Numeric, meter: &Meter) -> Result<Numeric> {
+    if !a.is_finite() {
+        return a.divide_within(b, meter);
+    }
     // Without the remainder the quotient is whole, so that rounding it loses nothing.
     a.subtract(&a.remainder_within(b, meter)?)?.divide_within(b, meter)?.round(0)
 }

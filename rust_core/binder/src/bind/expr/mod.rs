@@ -10,6 +10,7 @@ pub(super) mod composites;
 pub mod domain_arrays;
 pub mod domains;
 pub(super) mod fields;
+mod frame;
 mod function;
 pub(super) mod operator;
 pub(super) mod percentile;

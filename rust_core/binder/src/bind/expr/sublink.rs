@@ -201,7 +201,12 @@ impl Binder<'_> {
     /// Passes a value into a subquery. Returns the expression to use inside and, if that is a
     /// placeholder column, its relation and value.
     pub(in crate::bind) fn handed_in(&mut self, value: Expr) -> (Expr, Option<(u16, Expr)>) {
-        if matches!(value.kind, ExprKind::Const(_) | ExprKind::Param(_) | ExprKind::Column { .. }) {
+        if value.ty == TypeId::UNKNOWN && matches!(value.kind, ExprKind::Collate(..))
+            || matches!(
+                value.kind,
+                ExprKind::Const(_) | ExprKind::Param(_) | ExprKind::Column { .. }
+            )
+        {
             return (value, None);
         }
         let relation = DERIVED + self.next_derived;

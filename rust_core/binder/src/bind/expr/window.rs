@@ -6,7 +6,7 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{DERIVED, Expr, ExprKind, Frame, FrameEnd, SortKey, Window, WindowCall};
+use phantom_query::bound::{DERIVED, Expr, ExprKind, SortKey, Window, WindowCall};
 use phantom_query::catalog::Collation;
 use phantom_query::window_functions;
 use phantom_types::{NO_TYPMOD, TypeId};
@@ -14,6 +14,7 @@ use phantom_types::{NO_TYPMOD, TypeId};
 use super::aggregate::choose_aggregate;
 use super::collation::{self, clauses};
 use super::domains::{domain_of, is_known, of_aggregate};
+use super::frame::{self, option};
 use super::location_of;
 use crate::bind::calls::CallSite;
 use crate::bind::calls::builtin::{self, Overload};
@@ -24,21 +25,6 @@ use crate::bind::{Binder, inner, words};
 
 /// The marker in `no_windows_in` while the arguments of a window function are bound.
 const ANOTHER: &str = "another";
-
-/// The bits of PostgreSQL's frame options.
-mod option {
-    pub const GIVEN: i32 = 0x1;
-    pub const ROWS: i32 = 0x4;
-    pub const GROUPS: i32 = 0x8;
-    pub const START_FIRST: i32 = 0x20;
-    pub const END_LAST: i32 = 0x100;
-    pub const START_BEFORE: i32 = 0x800;
-    pub const END_BEFORE: i32 = 0x1000;
-    pub const START_BEHIND: i32 = 0x2000;
-    pub const END_BEHIND: i32 = 0x4000;
-    pub const OFFSETS: i32 = START_BEFORE | END_BEFORE | START_BEHIND | END_BEHIND;
-    pub const EXCLUDE: i32 = 0x8000 | 0x10000 | 0x20000;
-}
 
 impl Binder<'_> {
     /// Binds `name(..) OVER ..`.
@@ -251,7 +237,6 @@ impl Binder<'_> {
             sort.push(self.at(by.location, order_of(by, target))?);
             order.push(key);
         }
-        let frame = self.frame(written)?;
 
         // A referenced window supplies the partitioning, and the order unless one is given here.
         if let Some(of) = of {
@@ -260,6 +245,7 @@ impl Binder<'_> {
                 (order, sort) = (of.order, of.sort);
             }
         }
+        let frame = frame::bind(self, written, &order)?;
         Ok(Window { relation: 0, partition, order, sort, frame, calls: Vec::new() })
     }
 
@@ -283,57 +269,5 @@ impl Binder<'_> {
             && written.frame_options & option::GIVEN == 0;
         let hint = "Omit the parentheses in this OVER clause.";
         refused(message).map_err(|error: Error| if is_bare { error.with_hint(hint) } else { error })
-    }
-
-    fn frame(&mut self, written: &protobuf::WindowDef) -> Result<Frame> {
-        let options = written.frame_options;
-        let has = |option: i32| options & option != 0;
-        let by_rows = has(option::ROWS);
-        let absent = if has(option::GROUPS) {
-            "GROUPS in a window"
-        } else if has(option::EXCLUDE) {
-            "EXCLUDE in a window"
-        } else if has(option::OFFSETS) && !by_rows {
-            "RANGE with an offset"
-        } else {
-            ""
-        };
-        if !absent.is_empty() {
-            return Err(self.unsupported(written.location, absent));
-        }
-
-        let start = if has(option::START_BEFORE) {
-            FrameEnd::Preceding(self.frame_offset(written.start_offset.as_deref())?)
-        } else if has(option::START_BEHIND) {
-            FrameEnd::Following(self.frame_offset(written.start_offset.as_deref())?)
-        } else if has(option::START_FIRST) {
-            FrameEnd::First
-        } else {
-            FrameEnd::Current
-        };
-
-        let end = if has(option::END_BEFORE) {
-            FrameEnd::Preceding(self.frame_offset(written.end_offset.as_deref())?)
-        } else if has(option::END_BEHIND) {
-            FrameEnd::Following(self.frame_offset(written.end_offset.as_deref())?)
-        } else if has(option::END_LAST) {
-            FrameEnd::Last
-        } else {
-            FrameEnd::Current
-        };
-        Ok(Frame { by_rows, start, end })
-    }
-
-    fn frame_offset(&mut self, node: Option<&protobuf::Node>) -> Result<Expr> {
-        let node = inner(node).expect("an offset has a value");
-        let (bound, location) = (self.expr(node)?, location_of(node));
-        if bound.has_subquery() {
-            return Err(self.unsupported(location, "a subquery in ROWS"));
-        }
-        if bound.reads_columns() {
-            let message = "argument of ROWS must not contain variables";
-            return Err(self.error(sqlstate::INVALID_COLUMN_REFERENCE, location, message));
-        }
-        self.row_count(bound, "ROWS", location)
     }
 }

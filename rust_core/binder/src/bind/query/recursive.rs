@@ -126,6 +126,9 @@ impl Binder<'_> {
             return Ok((self.arranged(select, arm.selected, true)?, None));
         }
         self.refuse_arrangement(select)?;
+        if !select.all {
+            crate::bind::expr::collation::clauses::check_compared("UNION", &shown)?;
+        }
         let (query, right) = self.recursive_sides(&common.ctename, &shown, (left, right))?;
 
         // A value that lacks its column's domain can reach any column in a later round.

@@ -16,6 +16,7 @@ use super::presence;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
 use crate::bind::expr::coerce::{self, can_coerce};
+use crate::bind::expr::collation;
 use crate::bind::expr::domains::{domain_of, track_variables};
 use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::column;
@@ -166,6 +167,7 @@ pub(super) fn only_value(select: &SelectStmt) -> Option<&Node> {
 impl Binder<'_> {
     /// Makes a parameter of each variable, and returns their origins.
     pub fn see_variables(&mut self, environment: &Environment) -> Result<Vec<Source>> {
+        let catalog = self.context.catalog;
         let mut sources = Vec::new();
         let mut parameter = |source, ty, typmod| {
             self.parameters.push(Some(ty));
@@ -183,7 +185,11 @@ impl Binder<'_> {
                 let presence = parameter(Source::Presence(slot), TypeId::BOOL, NO_TYPMOD);
                 let values = fields.iter().enumerate();
                 let values = values.map(|(at, it)| {
-                    (it.name.clone(), parameter(Source::Field(slot, at), it.ty, it.typmod))
+                    let mut value = parameter(Source::Field(slot, at), it.ty, it.typmod);
+                    if let Some(own) = collation::of_field(catalog, it) {
+                        value = collation::implicit(value, own);
+                    }
+                    (it.name.clone(), value)
                 });
                 VariableValue::Row(RowValue { presence, values: values.collect(), table: None })
             }

@@ -4,6 +4,7 @@ use pg_query::protobuf::FuncCall;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, SetCall};
+use phantom_query::catalog::Collation;
 use phantom_query::catalog::{CatalogSnapshot, Declared, Mode, Parameter, Routine, Volatility};
 use phantom_query::window_functions;
 use phantom_types::{Datum, KEPT_ROUTINES, NO_TYPMOD, TypeId, catalog, is_temporary};
@@ -13,6 +14,7 @@ use crate::bind::access::{check_usage, may_use};
 use crate::bind::calls::matching::Matching;
 use crate::bind::calls::{CallSite, builtin, no_overload, value_of};
 use crate::bind::expr::coerce::Context;
+use crate::bind::expr::collation;
 use crate::bind::expr::domains::result_domain;
 use crate::bind::expr::operator::{Unresolved, choose_with_domains};
 use crate::bind::expr::{domains, location_of, polymorphic};
@@ -356,6 +358,7 @@ impl Binder<'_> {
         self.assign_each(&mut arguments)?;
         let described = |(at, it): (usize, &ResultColumn)| RangeColumn {
             domain: result_domain(self.context.catalog, &callee, at),
+            collation: collation::of_field(self.context.catalog, it).unwrap_or(Collation::Default),
             ..column(&it.name, it.ty, it.typmod)
         };
         let columns = callee.columns.iter().enumerate().map(described).collect();
@@ -550,11 +553,7 @@ impl Binder<'_> {
             ArgumentValue::Value(value) => Some((*place, *ty, value)),
             ArgumentValue::Row(_) => None,
         });
-        crate::bind::expr::collation::check_routine_call(
-            self,
-            routine,
-            scalars.clone().map(|(_, _, it)| it),
-        )?;
+        collation::check_routine_call(self, routine, scalars.clone().map(|(_, _, it)| it))?;
         let domains = domains::parameter_domains(self, routine, &scalars.collect::<Vec<_>>())?;
 
         // Resolve polymorphic types, and coerce the values in declared order.

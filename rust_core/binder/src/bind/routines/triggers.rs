@@ -14,6 +14,7 @@ use super::inline::{Symbolic, either};
 use super::pure::pure_trigger;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
+use crate::bind::expr::collation::has_own_order;
 use crate::bind::expr::domains::matter_to_trigger;
 use crate::bind::stored::constants::bind_stored;
 use crate::bind::stored::generation;
@@ -294,6 +295,9 @@ impl Binder<'_> {
 
     /// The columns that the BEFORE ROW triggers change, with their values over `NEW` and `OLD`.
     fn changed_columns(&mut self, watched: &Watched) -> Option<Vec<(u16, Expr)>> {
+        if has_own_orders(self, watched) {
+            return None;
+        }
         let row = |relation| {
             let value = |it: &crate::statement::ResultColumn| {
                 let kind = ExprKind::Column { relation, attnum: it.attnum };
@@ -561,4 +565,9 @@ fn check_transition_tables(changes: &[Change], watched: &[Watched]) -> Result<()
         }
     }
     Ok(())
+}
+
+/// Whether a column sorts otherwise than the database. Only the session gives NEW and OLD such collations.
+pub(super) fn has_own_orders(binder: &Binder<'_>, watched: &Watched) -> bool {
+    watched.table.columns.iter().any(|it| has_own_order(binder.context.catalog, it.collation))
 }

@@ -11,6 +11,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, quoted};
 use super::row_scope;
 use crate::bind::access::check_usage;
 use crate::bind::expr::coerce::Context;
+use crate::bind::expr::collation;
 use crate::bind::names::qualified;
 use crate::bind::query::rows::rewrite;
 use crate::bind::scope::Range;
@@ -80,14 +81,16 @@ fn domain_arguments(binder: &mut Binder<'_>, value: Expr, domain: &UserType) -> 
         for _ in check.condition.matches("$1") {
             binder.copy(&value)?;
         }
-        let own = phantom_query::bound::Collate { collation: base.collation, location: None };
-        let checked = if base.collation.is_default() {
-            value.kind.clone()
-        } else {
-            ExprKind::Collate(own, Box::new(value.clone()))
-        };
+        // As in PostgreSQL, VALUE has the collation of the base type, whatever that of the domain or the column.
+        let mut checked = value.clone();
+        if value.ty != TypeId::NAME
+            && collation::is_collatable(value.ty)
+            && !collation::common(binder, [&mut value.clone()])?.is_default()
+        {
+            checked = collation::implicit(checked, collation::of_new_column(binder, value.ty));
+        }
         rewrite(&mut condition, &|it| {
-            matches!(it, ExprKind::Column { .. }).then(|| checked.clone())
+            matches!(it, ExprKind::Column { .. }).then(|| checked.kind.clone())
         });
         arguments.extend([text(&check.name), condition]);
     }
@@ -136,7 +139,7 @@ pub(in crate::bind) fn as_domain(
 pub(in crate::bind) fn parameter_as_domain(binder: &mut Binder<'_>, oid: u32) -> Result<Expr> {
     let mut cast = as_domain(binder, None, oid)?;
     binder.assign_each([&mut cast])?;
-    crate::bind::expr::collation::strip_from(&mut cast);
+    collation::strip_from(&mut cast);
     phantom_query::bound::depth::bound_alone(&mut cast)?;
     Ok(cast)
 }

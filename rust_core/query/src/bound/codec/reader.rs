@@ -14,6 +14,7 @@ use crate::bound::{
     SetOperation, SortKey, Subquery, SubqueryKind, Target, Test, Upsert, WaitPolicy, Window,
     WindowCall,
 };
+use crate::bound::{Exclusion, FrameMode};
 
 type Read<T> = Result<T, DecodeError>;
 
@@ -130,9 +131,7 @@ impl Reader<'_> {
         let relation = self.input.u16()?;
         let (partition, order) = (self.list(Self::expr)?, self.list(Self::expr)?);
         let sort = self.sort()?;
-        self.array_of(3)?;
-        let by_rows = self.input.bool()?;
-        let frame = Frame { by_rows, start: self.frame_end()?, end: self.frame_end()? };
+        let frame = self.frame()?;
         let calls = self.list(|r| {
             r.array_of(4)?;
             Ok(WindowCall {
@@ -143,6 +142,18 @@ impl Reader<'_> {
             })
         })?;
         Ok(Window { relation, partition, order, sort, frame, calls })
+    }
+
+    fn frame(&mut self) -> Read<Frame> {
+        let fields = self.count()?;
+        let mode = if self.input.bool()? { FrameMode::Rows } else { FrameMode::Range };
+        let (start, end) = (self.frame_end()?, self.frame_end()?);
+        let (by_groups, exclusion) = match fields {
+            3 => (false, Exclusion::Nothing),
+            5 => (self.input.bool()?, self.input.decode()?),
+            _ => return Err(wrong(format!("a frame has {fields} fields"))),
+        };
+        Ok(Frame { mode: if by_groups { FrameMode::Groups } else { mode }, exclusion, start, end })
     }
 
     fn frame_end(&mut self) -> Read<FrameEnd> {

@@ -4,6 +4,7 @@ use minicbor::Encoder;
 use phantom_types::{Datum, TypeId, format};
 
 use super::{FORMAT, tag};
+use crate::bound::FrameMode;
 use crate::bound::{
     Analysis, AnalysisMode, Checked, Command, Derived, Expr, ExprKind, FrameEnd, Grouping,
     JoinKind, JoinTree, LockStrength, Nested, Phase, Query, Rows, SetOperation, SortKey,
@@ -164,9 +165,15 @@ impl Writer {
         self.list(&window.partition, Self::expr)?;
         self.list(&window.order, Self::expr)?;
         self.sort(&window.sort)?;
-        self.out.array(3)?.bool(window.frame.by_rows)?;
+        let is_basic = window.frame.additions() == 0;
+        self.out.array(if is_basic { 3 } else { 5 })?.bool(window.frame.mode == FrameMode::Rows)?;
         self.frame_end(&window.frame.start)?;
         self.frame_end(&window.frame.end)?;
+        if !is_basic {
+            self.out
+                .bool(window.frame.mode == FrameMode::Groups)?
+                .encode(window.frame.exclusion)?;
+        }
         self.list(&window.calls, |w, call| {
             w.out.array(4)?.u32(call.procedure)?;
             w.list(&call.arguments, Self::expr)?;

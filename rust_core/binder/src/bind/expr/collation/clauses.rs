@@ -7,6 +7,7 @@ use phantom_query::bound::{
 use phantom_query::catalog::Collation;
 use phantom_types::Collator;
 
+use super::has_own_order;
 use super::operations::nondeterministic;
 use super::{collator_of, common, is_collatable, is_extreme, resolved};
 use crate::bind::Binder;
@@ -14,8 +15,31 @@ use crate::bind::calls::builtin::aggregates;
 use crate::bind::scope::RangeColumn;
 
 fn collator(binder: &mut Binder<'_>, value: &mut Expr) -> Result<Option<&'static Collator>> {
+    check_row(binder, value)?;
     let collation = common(binder, [&mut *value])?;
     Ok(collator_of(value.ty, resolved(binder, collation)))
+}
+
+/// Refuses to compare a row value whose fields have collations of their own. Its sort key would ignore them.
+fn check_row(binder: &Binder<'_>, value: &Expr) -> Result<()> {
+    let collation_of = |it: &Expr| match it.kind {
+        ExprKind::Collate(collate, _) => Some(collate.collation),
+        ExprKind::Column { relation, attnum } => {
+            Some(binder.ranges.get(&relation)?.columns.get(usize::from(attnum) - 1)?.collation)
+        }
+        _ => None,
+    };
+    if value.ty.has_rows()
+        && value.any(&mut |it| {
+            collation_of(it).is_some_and(|own| has_own_order(binder.context.catalog, own))
+        })
+    {
+        return Err(Error::unsupported(
+            "sorting or grouping by a row whose fields have collations",
+        )
+        .with_hint("List the fields instead."));
+    }
+    Ok(())
 }
 
 /// Adapts ORDER BY and DISTINCT. A visible target gets a hidden one for its sort key, unless it must be evaluated
@@ -36,6 +60,9 @@ pub(in crate::bind) fn adapt_order(
         let is_compared = query.sort.iter().any(|it| it.target == at)
             || query.distinct_on.contains(&at) && !collation.is_deterministic();
         let target = &mut query.targets[usize::from(at)];
+        if is_compared || query.distinct {
+            check_row(binder, &target.expr)?;
+        }
         let Some(collator) =
             collator_of(target.expr.ty, resolved(binder, *collation)).filter(|_| is_compared)
         else {
@@ -82,7 +109,7 @@ pub(in crate::bind) fn adapt_groups(
             ExprKind::AggregateRef(grouping.aggregates.len() as u16),
         ));
         grouping.aggregates.push(Aggregate {
-            procedure: aggregates("any_value").next().expect("the aggregate exists").oid,
+            procedure: aggregates("value of a group").next().expect("the aggregate exists").oid,
             arguments: vec![key.clone()],
             distinct: false,
             sort: Vec::new(),
@@ -219,6 +246,7 @@ pub(in crate::bind) fn pass_to_columns(
     for call in calls {
         if let ([ty], Some(column)) = (&call.types[..], columns.get_mut(at))
             && is_collatable(*ty)
+            && column.collation.is_default()
         {
             // A conflict was reported when the call was bound.
             column.collation = common(binder, &mut call.arguments).unwrap_or(column.collation);

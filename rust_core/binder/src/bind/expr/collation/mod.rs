@@ -20,7 +20,7 @@ pub(in crate::bind) use operations::check_routine_call;
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Aggregate, Collate, Expr, ExprKind, JoinTree, Query, SortKey, Target};
-use phantom_query::catalog::Collation;
+use phantom_query::catalog::{CatalogSnapshot, Collation};
 use phantom_types::{Collator, FIRST_USER_OID, TypeId, catalog};
 
 use crate::bind::calls::builtin;
@@ -101,6 +101,30 @@ pub(in crate::bind) fn common<'e>(
         common = binder.met(common, derived)?;
     }
     Ok(common.collation())
+}
+
+/// Gives a value an implicit collation.
+pub(in crate::bind) fn implicit(value: Expr, collation: Collation) -> Expr {
+    let Expr { ty, typmod, .. } = value;
+    Expr {
+        kind: ExprKind::Collate(Collate { collation, location: None }, Box::new(value)),
+        ty,
+        typmod,
+    }
+}
+
+/// Whether a collation orders otherwise than that of the database.
+pub(in crate::bind) fn has_own_order(catalog: &CatalogSnapshot, collation: Collation) -> bool {
+    !collation.is_default() && collation.collator() != catalog.database().collation.collator()
+}
+
+/// Such a collation of the table column that a field of a row comes from.
+pub(in crate::bind) fn of_field(
+    catalog: &CatalogSnapshot,
+    field: &crate::statement::ResultColumn,
+) -> Option<Collation> {
+    Some(catalog.table_by_oid(field.table)?.column(field.attnum)?.collation)
+        .filter(|it| has_own_order(catalog, *it))
 }
 
 /// Gives a value the collation of the expressions that it is computed from elsewhere.

@@ -53,6 +53,10 @@ pub(super) fn adapt(expr: &mut Expr, collation: Collation) -> Result<()> {
                 }
                 "lower" => map_case(expr, catalog::COLLATED_LOWER, collation),
                 "upper" => map_case(expr, catalog::COLLATED_UPPER, collation),
+                "initcap" if collation.locale().is_some_and(|it| it.provider == "i") => {
+                    return Err(Error::unsupported("initcap under an ICU collation")
+                        .with_hint("Give its argument COLLATE \"C.utf8\"."));
+                }
                 name => check_matching(name, collator)?,
             }
         }
@@ -93,6 +97,7 @@ fn check_matching(name: &str, collator: &Collator) -> Result<()> {
         }
         "position" | "strpos" | "replace" | "split_part" | "string_to_array" | "^@"
         | "starts_with" => "substring searches",
+        "mode of an array" => "mode",
         "array_remove" | "array_replace" | "hashtext" | "hashtextextended" => name,
         _ => return Ok(()),
     }))

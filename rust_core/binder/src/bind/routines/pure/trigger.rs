@@ -9,6 +9,7 @@ use super::{Lowering, empty, in_own_binder, not_pure, variable};
 use crate::bind::Binder;
 use crate::bind::routines::inline::expression_of;
 use crate::bind::routines::rows::RowValue;
+use crate::bind::routines::triggers::has_own_orders;
 use crate::bind::routines::triggers::when_over;
 use crate::bind::routines::variables::VariableValue;
 use crate::routine::program::{Op, Sql};
@@ -22,7 +23,10 @@ pub(in crate::bind::routines) fn pure_trigger(
     firing: &Firing,
     watched: &Watched,
 ) -> Option<Arc<PureTrigger>> {
-    let routine = firing.callee.routine().filter(|_| !watched.fields.is_empty())?;
+    let routine = firing
+        .callee
+        .routine()
+        .filter(|_| !watched.fields.is_empty() && !has_own_orders(binder, watched))?;
     in_own_binder(binder, routine, false, None, |binder| {
         binder.routines.inlining.push(routine.oid);
         let loaded = binder.load(&firing.callee, None)?;

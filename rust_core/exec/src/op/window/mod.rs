@@ -9,8 +9,11 @@
     reason = "places are numbers of rows, which have 32 bits"
 )]
 
+pub(crate) mod frame;
+
 use std::ops::Range;
 
+use self::frame::{Cursor, FrameRows, Position, RowFrame};
 use phantom_agg::{Groups, States};
 use phantom_base::{Error, Result, SqlState};
 use phantom_query::bound::SortKey;
@@ -44,14 +47,6 @@ pub(crate) struct WindowParts {
     pub calls: Vec<WindowComputation>,
 }
 
-/// The ends of a frame, as offsets from the row; `None` is the end of the partition.
-pub(crate) struct RowFrame {
-    /// True for ROWS. In RANGE mode the offsets are 0, and peers have the same frame.
-    pub by_rows: bool,
-    pub start: Option<i64>,
-    pub end: Option<i64>,
-}
-
 /// A call of a window function.
 pub(crate) struct WindowComputation {
     pub over: Over,
@@ -75,6 +70,7 @@ pub(crate) enum Over {
 struct Accumulator {
     states: Option<States>,
     rows: Range<usize>,
+    excluded: [Range<usize>; 2],
     value: Option<Datum>,
 }
 
@@ -91,6 +87,7 @@ pub(crate) struct WindowRows {
     peers: Range<usize>,
     /// The number of the current peer group within the partition.
     rank: i64,
+    cursors: [Cursor; 2],
     taken: Vec<Accumulator>,
     /// The computed values of the rows not yet returned, and the position of the first such row.
     made: Vec<Column>,
@@ -114,6 +111,7 @@ impl WindowRows {
             partition: 0..0,
             peers: 0..0,
             rank: 0,
+            cursors: Default::default(),
             taken,
             made,
             emitted: 0,
@@ -173,6 +171,7 @@ impl WindowRows {
             self.partition = self.row..self.row + 1;
             self.peers = self.row..self.row;
             self.rank = 0;
+            self.cursors = Default::default();
             self.taken.iter_mut().for_each(|taken| *taken = Accumulator::default());
         }
         let order = self.order.as_deref().unwrap_or_default();
@@ -188,25 +187,24 @@ impl WindowRows {
     }
 
     /// The frame of the current row.
-    fn frame(&self) -> Range<usize> {
-        let Range { start, end } = self.partition.clone();
-        let RowFrame { by_rows, start: first, end: last } = self.parts.frame;
-        let frame = if by_rows {
-            let beside = |offset: i64| (self.row as i64).saturating_add(offset);
-            let within = |place: i64| usize::try_from(place).unwrap_or(0).clamp(start, end);
-            let first = first.map_or(start, |offset| within(beside(offset)));
-            first..last.map_or(end, |offset| within(beside(offset).saturating_add(1)))
-        } else {
-            first.map_or(start, |_| self.peers.start)..last.map_or(end, |_| self.peers.end)
+    fn frame(&mut self, eval: &EvalContext) -> Result<FrameRows> {
+        let position = Position {
+            columns: self.rows.columns(),
+            order: self.order.as_deref().unwrap_or_default(),
+            keys: &self.parts.order,
+            row: self.row,
+            partition: self.partition.clone(),
+            peers: self.peers.clone(),
+            group: self.rank - 1,
         };
-        frame.start..frame.end.max(frame.start)
+        self.parts.frame.rows(&position, &mut self.cursors, eval)
     }
 
     /// Computes the remaining values of the current row. Returns false if the step's budget is
     /// spent.
     fn make(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let wanted = self.row + 1 - self.emitted;
-        let frame = self.frame();
+        let frame = self.frame(cx.eval)?;
         for at in 0..self.parts.calls.len() {
             if self.made.get(at).is_some_and(|made| made.len() == wanted) {
                 continue;
@@ -226,7 +224,7 @@ impl WindowRows {
     fn aggregated(
         &mut self,
         at: usize,
-        frame: &Range<usize>,
+        frame: &FrameRows,
         cx: &mut StepContext<'_>,
     ) -> Result<Option<Datum>> {
         let call = self.parts.calls.get(at).expect("the call exists");
@@ -234,11 +232,14 @@ impl WindowRows {
         let Over::Rows(fresh) = &call.over else { unreachable!("the call is an aggregate") };
 
         // Reuse the state if the frame has only grown at its end.
-        let goes_on = taken.rows.start == frame.start && taken.rows.end <= frame.end;
+        let goes_on = taken.excluded == frame.excluded
+            && taken.rows.start == frame.span.start
+            && taken.rows.end <= frame.span.end;
         let states = match &mut taken.states {
             Some(states) if goes_on => states,
             states => {
-                (taken.rows, taken.value) = (frame.start..frame.start, None);
+                (taken.rows, taken.value) = (frame.span.start..frame.span.start, None);
+                taken.excluded.clone_from(&frame.excluded);
                 let states = states.insert(fresh.clone());
                 states.grow(1);
                 states
@@ -246,14 +247,15 @@ impl WindowRows {
         };
 
         // Accumulate the rows that the state lacks.
-        while taken.rows.end < frame.end {
-            let rows = cx.take((frame.end - taken.rows.end).min(BATCH_ROWS));
+        while taken.rows.end < frame.span.end {
+            let rows = cx.take((frame.span.end - taken.rows.end).min(BATCH_ROWS));
             if rows == 0 {
                 return Ok(None);
             }
             let order = self.order.as_deref().unwrap_or_default();
-            let next = order.get(taken.rows.end..taken.rows.end + rows).expect("rows are in range");
-            take_rows(states, call, (self.rows.columns(), next), cx.eval)?;
+            let places = frame.within(&(taken.rows.end..taken.rows.end + rows));
+            let next: Vec<u32> = places.filter_map(|it| order.get(it).copied()).collect();
+            take_rows(states, call, (self.rows.columns(), &next), cx.eval)?;
             (taken.rows.end, taken.value) = (taken.rows.end + rows, None);
         }
 
@@ -275,7 +277,7 @@ impl WindowRows {
         &self,
         function: Function,
         arguments: &Range<usize>,
-        frame: &Range<usize>,
+        frame: &FrameRows,
     ) -> Result<Datum> {
         let Range { start, end } = self.partition;
         let count = end - start;
@@ -305,19 +307,18 @@ impl WindowRows {
                     None => Datum::Null,
                 }
             }
-            _ if frame.is_empty() && function != Function::NthValue => Datum::Null,
-            Function::FirstValue => at(frame.start),
-            Function::LastValue => at(frame.end - 1),
+            Function::FirstValue => frame.within(&frame.span).next().map_or(Datum::Null, at),
+            Function::LastValue => frame.within(&frame.span).next_back().map_or(Datum::Null, at),
             Function::NthValue => match second().as_i64() {
                 None => Datum::Null,
                 Some(number) if number < 1 => {
                     let message = "argument of nth_value must be greater than zero";
                     return Err(Error::new(INVALID_ARGUMENT_FOR_NTH_VALUE, message));
                 }
-                Some(number) => {
-                    let place = frame.start + usize::try_from(number - 1).unwrap_or(usize::MAX / 2);
-                    if place < frame.end { at(place) } else { Datum::Null }
-                }
+                Some(number) => frame
+                    .within(&frame.span)
+                    .nth(usize::try_from(number - 1).unwrap_or(usize::MAX))
+                    .map_or(Datum::Null, at),
             },
         })
     }
