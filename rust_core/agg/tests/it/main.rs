@@ -240,7 +240,7 @@ proptest! {
         let expected = merged_value_of(aggregate.oid, &rows);
         prop_assert!(adds_floats(aggregate) || same(&value_of(aggregate.oid, &rows), &expected));
         let mut random = SeededRandom::new(seed);
-        let shows_order = aggregate.function.shows_order();
+        let shows_order = aggregate.function.shows_order() || aggregate.function == Function::First;
         if !shows_order {
             for at in (1..rows.len()).rev() {
                 rows.swap(at, random.below(at as u64 + 1) as usize);
