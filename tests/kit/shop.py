@@ -10,6 +10,7 @@ DEFINITIONS = """
 CREATE SCHEMA shop AUTHORIZATION views_owner;
 CREATE SCHEMA shop_2;
 GRANT USAGE ON SCHEMA shop TO PUBLIC;
+CREATE COLLATION shop.plain FROM "C";
 SET ROLE views_owner;
 SET search_path = shop;
 CREATE TYPE mood AS ENUM ('sad', 'glad');
@@ -47,6 +48,9 @@ CREATE VIEW sales AS SELECT p.name, twice(twice(o.total)) AS sum, o.id, o.price
     FROM people p JOIN orders o ON o.person = p.id;
 CREATE VIEW large AS SELECT DISTINCT name FROM sales JOIN orders USING (id, name) WHERE sum > 9;
 CREATE VIEW counted AS SELECT count(*) FROM events;
+CREATE TRIGGER d INSTEAD OF INSERT ON sales FOR EACH ROW EXECUTE FUNCTION noted();
+CREATE TABLE labels (size int CHECK (twice(size) > 0), words text[] COLLATE plain);
+CREATE FUNCTION drawn() RETURNS int[] RETURN ARRAY[twice()];
 CREATE MATERIALIZED VIEW names AS SELECT name FROM people;
 CREATE POLICY own ON orders FOR UPDATE TO views_reader, views_owner USING (price > 1);
 CREATE POLICY open ON orders AS RESTRICTIVE WITH CHECK (price > 2);
@@ -58,9 +62,12 @@ GRANT SELECT ON people, sales, tickets TO views_reader WITH GRANT OPTION;
 GRANT UPDATE ON orders TO "views=""writer/";
 GRANT DELETE ON events TO PUBLIC;
 REVOKE ALL ON FUNCTION twice FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION drawn TO views_reader WITH GRANT OPTION;
+GRANT USAGE ON tickets TO "views=""writer/";
 ALTER DEFAULT PRIVILEGES IN SCHEMA shop GRANT SELECT ON TABLES TO views_reader;
 RESET ROLE;
 RESET search_path;
+GRANT pg_checkpoint TO views_reader WITH ADMIN OPTION;
 CREATE TABLE shop_2.orders (
     id int PRIMARY KEY REFERENCES shop.people, code shop.code, mood shop.mood
 )

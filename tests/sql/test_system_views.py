@@ -9,15 +9,20 @@ from psycopg.errors import InsufficientPrivilege
 #: The views, by their column that names a schema.
 VIEWS = {
     "table_schema": """tables columns column_column_usage column_domain_usage column_udt_usage
-        table_privileges role_table_grants view_table_usage view_column_usage view_routine_usage""",
+        table_privileges role_table_grants view_table_usage view_column_usage view_routine_usage
+        column_privileges role_column_grants""",
     "constraint_schema": """table_constraints check_constraints key_column_usage domain_constraints
-        constraint_table_usage constraint_column_usage referential_constraints""",
-    "specific_schema": "routines parameters",
+        constraint_table_usage constraint_column_usage referential_constraints
+        check_constraint_routine_usage""",
+    "specific_schema": """routines parameters routine_privileges role_routine_grants
+        routine_routine_usage""",
+    "object_schema": "usage_privileges role_usage_grants data_type_privileges element_types",
+    "collation_schema": "collations collation_character_set_applicability",
     "trigger_schema": "triggers triggered_update_columns",
     "schema_name": "schemata",
     "sequence_schema": "sequences",
-    "domain_schema": "domains",
-    "udt_schema": "attributes",
+    "domain_schema": "domains domain_udt_usage",
+    "udt_schema": "attributes udt_privileges role_udt_grants",
     "user_defined_type_schema": "user_defined_types",
     "schemaname": "pg_tables pg_indexes pg_policies",
 }
@@ -77,6 +82,10 @@ QUERIES = {
         SELECT rolname, rolpassword, rolconfig, usename, passwd, cardinality(grolist) FROM pg_roles
         LEFT JOIN pg_user ON usesysid = oid LEFT JOIN pg_group ON grosysid = oid
         WHERE rolname ~ '^(views.|postgres$)'""",
+    "enabled_roles": "SELECT * FROM enabled_roles WHERE role_name ~ '^(views.|pg_)'",
+    "applicable_roles": "SELECT * FROM applicable_roles WHERE grantee ~ '^(views.|pg_|postgres$)'",
+    "administrable": "SELECT * FROM administrable_role_authorizations WHERE grantee ~ '^views.'",
+    "extended_statistics": "SELECT EXISTS (TABLE pg_stats_ext), EXISTS (TABLE pg_stats_ext_exprs)",
     "usage": "SELECT schemaname, relname FROM pg_stat_user_tables",
     "correlated": """
         SELECT table_name, (
@@ -142,3 +151,12 @@ def test_a_users_view_reads_a_system_view_with_the_readers_privileges(both):
 def test_passwords_stay_hidden(both, query):
     with pytest.raises(InsufficientPrivilege, match="view pg_shadow"):
         answer(both[1], query, "views_reader")
+
+
+@pytest.mark.parametrize("view", ["pg_ident_file_mappings", "pg_replication_origin_status"])
+def test_only_superusers_read_a_restricted_view(both, view):
+    wanted, found = (answer(db, f"TABLE {view}") for db in both)
+    assert found == wanted
+    for db in both:
+        with pytest.raises(InsufficientPrivilege):
+            answer(db, f"TABLE {view}", "views_reader")

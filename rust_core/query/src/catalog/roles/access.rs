@@ -187,12 +187,17 @@ impl CatalogSnapshot {
         all.into_iter().map(|(_, shown)| shown).collect()
     }
 
-    /// The access of a table. PUBLIC may read the system relations, except those for passwords or sampled values.
+    /// The access of a table. PUBLIC may read the system relations, except those that PostgreSQL keeps from it.
     pub fn access_of(&self, table: &Table) -> Access {
         let is_shown = table.colocation == NO_COLOCATION
             && !matches!(
                 &*table.name,
-                "pg_authid" | "pg_shadow" | "pg_user_mapping" | "pg_statistic_ext_data"
+                "pg_authid"
+                    | "pg_shadow"
+                    | "pg_user_mapping"
+                    | "pg_statistic_ext_data"
+                    | "pg_ident_file_mappings"
+                    | "pg_replication_origin_status"
             );
         let reads = Grant {
             grantee: PUBLIC_ROLE,

@@ -13,7 +13,9 @@
 
 const FILES: &[&str] = &[
     include_str!("constraints.sql"),
+    include_str!("dependencies.sql"),
     include_str!("pg_catalog.sql"),
+    include_str!("privileges.sql"),
     include_str!("routines.sql"),
     include_str!("shared.sql"),
     include_str!("tables.sql"),

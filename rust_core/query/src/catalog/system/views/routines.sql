@@ -87,7 +87,7 @@ CROSS JOIN unnest(
 ) WITH ORDINALITY a (type, mode, name, number)
 LEFT JOIN _declared_types t ON t.oid = a.type;
 
--- A row for each event but TRUNCATE. The two low bits of tgtype are the level and the timing.
+-- A row for each event but TRUNCATE. In tgtype, 1 is the level, and 2 and 64 are the timing.
 CREATE VIEW information_schema.triggers WITH (oid = 13440) AS
 SELECT
     current_database()::name AS trigger_catalog,
@@ -97,14 +97,14 @@ SELECT
     current_database()::name AS event_object_catalog,
     r.schema::name AS event_object_schema,
     r.name::name AS event_object_table,
-    (row_number() OVER (PARTITION BY r.schema, r.name, event.mask, t.tgtype & 3 ORDER BY t.tgname))::int4 AS action_order,
+    (row_number() OVER (PARTITION BY r.schema, r.name, event.mask, t.tgtype & 67 ORDER BY t.tgname))::int4 AS action_order,
     CASE WHEN r.is_owned THEN pg_get_expr(t.tgqual, r.oid) END::varchar AS action_condition,
     substring(
         -- The keywords may also occur in a quoted name or a literal.
         pg_get_triggerdef(t.oid) FROM $$^(?:"[^"]*"|'[^']*'|[^"'])* (EXECUTE FUNCTION .*)$$
     )::varchar AS action_statement,
     CASE t.tgtype & 1 WHEN 0 THEN 'STATEMENT' ELSE 'ROW' END::varchar AS action_orientation,
-    CASE t.tgtype & 2 WHEN 0 THEN 'AFTER' ELSE 'BEFORE' END::varchar AS action_timing,
+    CASE t.tgtype & 66 WHEN 0 THEN 'AFTER' WHEN 2 THEN 'BEFORE' ELSE 'INSTEAD OF' END::varchar AS action_timing,
     t.tgoldtable::name AS action_reference_old_table,
     t.tgnewtable::name AS action_reference_new_table,
     NULL::name AS action_reference_old_row, NULL::name AS action_reference_new_row, NULL::timestamptz(2) AS created

@@ -92,8 +92,8 @@ SELECT
         WHEN t.data_type = 'interval' THEN upper(substring(format_type(t.oid, a.modifier) FROM ' (.*)'))
     END::text AS interval_type,
     CASE WHEN c.oid IS NOT NULL THEN current_database() END::name AS collation_catalog,
-    CASE WHEN c.oid IS NOT NULL THEN 'pg_catalog' END::name AS collation_schema,
-    c.collname::name AS collation_name
+    c.schema::name AS collation_schema,
+    c.name::name AS collation_name
 FROM (
     SELECT a.*, declared.*, nullif(greatest(a.atttypmod, declared.base_modifier), -1) AS modifier
     FROM (
@@ -106,7 +106,7 @@ FROM (
     JOIN _types declared ON declared.oid = a.atttypid
 ) a
 JOIN _types t ON t.oid = coalesce(a.base, a.atttypid)
-LEFT JOIN pg_collation c ON c.oid = a.attcollation AND c.collname <> 'default';
+LEFT JOIN _collations c ON c.oid = a.attcollation AND (c.schema, c.name) <> ('pg_catalog', 'default');
 
 -- The standard counts NOT NULL as a CHECK constraint, which needs a name.
 CREATE VIEW information_schema._not_null_constraints WITH (oid = 13704) AS
@@ -133,8 +133,8 @@ JOIN pg_rewrite w ON w.ev_class = v.oid
 JOIN pg_depend d ON d.objid = w.oid
 WHERE v.kind = 'v' AND d.deptype = 'n';
 
--- The routines of users that the reader owns or may call. The OID in the specific name tells overloads apart.
-CREATE VIEW information_schema._routines WITH (oid = 13706) AS
+-- The routines of users. The OID in the specific name tells overloads apart.
+CREATE VIEW information_schema._all_routines WITH (oid = 13709) AS
 SELECT
     p.oid::oid AS oid,
     n.nspname::name AS schema,
@@ -143,34 +143,14 @@ SELECT
     pg_has_role(p.proowner, 'USAGE')::bool AS is_owned
 FROM pg_proc p
 JOIN pg_namespace n ON n.oid = p.pronamespace
-WHERE p.oid >= 16384 AND (pg_has_role(p.proowner, 'USAGE') OR has_function_privilege(p.oid, 'EXECUTE'));
+WHERE p.oid >= 16384;
 
--- Each privilege on a user's table or view. An ACL item reads grantee=letters/grantor; PUBLIC has no name.
-CREATE VIEW information_schema._table_grants WITH (oid = 13707) AS
-SELECT
-    g.schema::name AS schema,
-    g.name::name AS name,
-    pg_get_userbyid(g.grantor)::name AS grantor,
-    coalesce(pg_get_userbyid(g.grantee), 'PUBLIC')::name AS grantee,
-    privilege.name::text AS privilege,
-    (strpos(g.letters, privilege.letter || '*') > 0 OR pg_has_role(g.grantee, g.owner, 'USAGE'))::bool AS is_grantable,
-    (g.grantee IS NULL)::bool AS is_public,
-    (pg_has_role(g.grantor, 'USAGE') OR pg_has_role(g.grantee, 'USAGE'))::bool AS concerns_reader
-FROM (
-    SELECT
-        r.schema, r.name, r.owner,
-        to_regrole(nullif(parts[1], ''))::oid AS grantee, parts[2] AS letters, to_regrole(parts[3])::oid AS grantor
-    FROM (
-        -- Only a quoted name can contain a separator.
-        SELECT r.*, CASE
-            WHEN strpos(item, '"') = 0 THEN string_to_array(replace(item, '=', '/'), '/')
-            ELSE regexp_match(item, '^((?:"[^"]*"|[^"=])*)=([^/]*)/(.*)$')
-        END AS parts
-        FROM _relations r, unnest(coalesce(r.acl, ARRAY[format('%1$I=arwdDxt/%1$I', pg_get_userbyid(r.owner))])) item
-        WHERE r.kind IN ('r', 'p', 'v') AND r.oid >= 16384
-    ) r
-) g
-JOIN (
-    VALUES ('a', 'INSERT'), ('r', 'SELECT'), ('w', 'UPDATE'), ('d', 'DELETE'), ('D', 'TRUNCATE'), ('x', 'REFERENCES'),
-        ('t', 'TRIGGER')
-) privilege (letter, name) ON strpos(g.letters, privilege.letter) > 0;
+-- Those that the reader owns or may call.
+CREATE VIEW information_schema._routines WITH (oid = 13706) AS
+SELECT * FROM _all_routines WHERE is_owned OR has_function_privilege(oid, 'EXECUTE');
+
+-- Each collation. All suit UTF8, the only encoding of databases.
+CREATE VIEW information_schema._collations WITH (oid = 13710) AS
+SELECT c.oid::oid AS oid, n.nspname::name AS schema, c.collname::name AS name, c.collowner::oid AS owner
+FROM pg_collation c
+JOIN pg_namespace n ON n.oid = c.collnamespace;

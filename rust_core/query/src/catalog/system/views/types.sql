@@ -1,4 +1,4 @@
--- The views of information_schema on domains and composite types. Every role may use every type.
+-- The views of information_schema on domains, composite types, arrays and collations. Every role may use every type.
 
 CREATE VIEW information_schema.domains WITH (oid = 13320) AS
 SELECT
@@ -86,7 +86,7 @@ SELECT
     NULL::int4 AS numeric_precision, NULL::int4 AS numeric_precision_radix, NULL::int4 AS numeric_scale,
     NULL::int4 AS datetime_precision, NULL::varchar AS interval_type, NULL::int4 AS interval_precision,
     NULL::name AS source_dtd_identifier, NULL::name AS ref_dtd_identifier
-FROM _types t
+FROM _relations t
 WHERE t.kind = 'c';
 
 CREATE VIEW information_schema.attributes WITH (oid = 13245) AS
@@ -121,3 +121,95 @@ SELECT
 FROM _columns c
 JOIN _relations r ON r.oid = c.parent
 WHERE r.kind = 'c';
+
+CREATE VIEW information_schema.domain_udt_usage WITH (oid = 13315) AS
+SELECT
+    current_database()::name AS udt_catalog,
+    base.schema::name AS udt_schema,
+    base.name::name AS udt_name,
+    current_database()::name AS domain_catalog,
+    t.schema::name AS domain_schema,
+    t.name::name AS domain_name
+FROM _types t
+JOIN _types base ON base.oid = t.base
+WHERE base.is_owned;
+
+-- Each place in which an object that the reader may see declares a type.
+CREATE VIEW information_schema._type_uses WITH (oid = 13711) AS
+SELECT
+    table_schema::name AS schema,
+    table_name::name AS name,
+    'TABLE'::text AS kind,
+    dtd_identifier::name AS place,
+    coalesce(domain_schema, udt_schema)::name AS type_schema,
+    coalesce(domain_name, udt_name)::name AS type_name,
+    collation_schema::name AS collation_schema,
+    collation_name::name AS collation_name
+FROM columns
+UNION ALL
+SELECT
+    udt_schema, udt_name, 'USER-DEFINED TYPE', dtd_identifier, attribute_udt_schema, attribute_udt_name,
+    collation_schema, collation_name
+FROM attributes
+UNION ALL
+SELECT domain_schema, domain_name, 'DOMAIN', dtd_identifier, udt_schema, udt_name, collation_schema, collation_name
+FROM domains
+UNION ALL
+SELECT specific_schema, specific_name, 'ROUTINE', dtd_identifier, udt_schema, udt_name, NULL, NULL
+FROM parameters
+UNION ALL
+SELECT specific_schema, specific_name, 'ROUTINE', dtd_identifier, type_udt_schema, type_udt_name, NULL, NULL
+FROM routines;
+
+CREATE VIEW information_schema.data_type_privileges WITH (oid = 13488) AS
+SELECT
+    current_database()::name AS object_catalog,
+    u.schema::name AS object_schema,
+    u.name::name AS object_name,
+    u.kind::varchar AS object_type,
+    u.place::name AS dtd_identifier
+FROM _type_uses u;
+
+CREATE VIEW information_schema.element_types WITH (oid = 13493) AS
+SELECT
+    current_database()::name AS object_catalog,
+    u.schema::name AS object_schema,
+    u.name::name AS object_name,
+    u.kind::varchar AS object_type,
+    u.place::name AS collection_type_identifier,
+    element.data_type::varchar AS data_type,
+    NULL::int4 AS character_maximum_length, NULL::int4 AS character_octet_length,
+    NULL::name AS character_set_catalog, NULL::name AS character_set_schema, NULL::name AS character_set_name,
+    CASE WHEN u.collation_name IS NOT NULL THEN current_database() END::name AS collation_catalog,
+    u.collation_schema::name AS collation_schema,
+    u.collation_name::name AS collation_name,
+    NULL::int4 AS numeric_precision, NULL::int4 AS numeric_precision_radix, NULL::int4 AS numeric_scale,
+    NULL::int4 AS datetime_precision, NULL::varchar AS interval_type, NULL::int4 AS interval_precision,
+    NULL::varchar AS domain_default,
+    current_database()::name AS udt_catalog,
+    element.schema::name AS udt_schema,
+    element.name::name AS udt_name,
+    NULL::name AS scope_catalog, NULL::name AS scope_schema, NULL::name AS scope_name,
+    NULL::int4 AS maximum_cardinality,
+    ('a' || u.place)::name AS dtd_identifier
+FROM _type_uses u
+JOIN pg_type t ON t.typname = u.type_name AND t.typcategory = 'A'
+JOIN pg_namespace n ON n.oid = t.typnamespace AND n.nspname = u.type_schema
+JOIN _types element ON element.oid = t.typelem;
+
+CREATE VIEW information_schema.collations WITH (oid = 13265) AS
+SELECT
+    current_database()::name AS collation_catalog,
+    c.schema::name AS collation_schema,
+    c.name::name AS collation_name,
+    'NO PAD'::varchar AS pad_attribute
+FROM _collations c;
+
+CREATE VIEW information_schema.collation_character_set_applicability WITH (oid = 13270) AS
+SELECT
+    current_database()::name AS collation_catalog,
+    c.schema::name AS collation_schema,
+    c.name::name AS collation_name,
+    NULL::name AS character_set_catalog, NULL::name AS character_set_schema,
+    'UTF8'::name AS character_set_name
+FROM _collations c;
