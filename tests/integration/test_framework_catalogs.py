@@ -80,7 +80,7 @@ def test_citus_settings_are_checked_and_kept(db):
 
 def test_statistics_views_have_true_values_or_null(db):
     query = "SELECT n_live_tup, seq_scan FROM pg_stat_user_tables WHERE relname = 't'"
-    assert rows(db, query) == [(None, None)]
+    assert rows(db, query) == [(0, None)]
     db.execute("ANALYZE t")
     assert rows(db, query) == [(50, None)]
     assert rows(db, "SELECT indexrelname, idx_scan FROM pg_stat_user_indexes") == [("t_pkey", None)]

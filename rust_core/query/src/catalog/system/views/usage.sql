@@ -1,6 +1,6 @@
 -- The pg_stat_* and pg_statio_* views of tables, indexes, sequences and conflicts.
 --
--- They list the objects, and the row count of the last ANALYZE. Scans, writes and blocks are not counted by
+-- They list the objects, and the row count of the last ANALYZE, or 0. Scans, writes and blocks are not counted by
 -- object, so those columns are NULL.
 
 CREATE VIEW pg_catalog.pg_stat_all_tables WITH (oid = 12142) AS
@@ -10,7 +10,7 @@ SELECT
     c.relname::name AS relname,
     NULL::int8 AS seq_scan, NULL::int8 AS seq_tup_read, NULL::int8 AS idx_scan, NULL::int8 AS idx_tup_fetch,
     NULL::int8 AS n_tup_ins, NULL::int8 AS n_tup_upd, NULL::int8 AS n_tup_del, NULL::int8 AS n_tup_hot_upd,
-    nullif(c.reltuples, -1)::int8 AS n_live_tup,
+    greatest(c.reltuples, 0)::int8 AS n_live_tup,
     NULL::int8 AS n_dead_tup, NULL::int8 AS n_mod_since_analyze, NULL::int8 AS n_ins_since_vacuum,
     NULL::timestamptz AS last_vacuum, NULL::timestamptz AS last_autovacuum, NULL::timestamptz AS last_analyze,
     NULL::timestamptz AS last_autoanalyze, NULL::int8 AS vacuum_count, NULL::int8 AS autovacuum_count,
