@@ -62,6 +62,7 @@ SCRIPTS = {
     "synapse": "synapse_rooms.py",
     "superset": "superset_migrations.py",
     "prefect": "prefect_flows.py",
+    "liquibase": "liquibase_changelog.py",
 }
 #: The packages whose own tests are run. Only their source distributions have those.
 SOURCES = {
@@ -72,7 +73,7 @@ SOURCES = {
     "SQLAlchemy": "sqlalchemy",
 }
 #: These print the schema that they find, which must be the same on both servers.
-COMPARED = {"typeorm", "drizzle", "active_record"}
+COMPARED = {"typeorm", "drizzle", "active_record", "liquibase"}
 #: These need Citus or pgvector.
 NOT_ON_POSTGRESQL = {"langchain", "llama-index", "pgvector", "multitenant"}
 
@@ -98,6 +99,8 @@ def install(name: str, top: Path) -> str | Path:
         return "node"
     if SCRIPTS[name].endswith(".rb"):
         return "ruby"
+    if name == "liquibase":
+        offline.install(offline.FETCH_JARS, cwd=top)
     if not (top / f"{name}.txt").exists():
         return sys.executable
     return install_python(name, top)
