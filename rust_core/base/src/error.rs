@@ -124,6 +124,8 @@ pub mod sqlstate {
     pub const IN_FAILED_SQL_TRANSACTION: SqlState = SqlState(*b"25P02");
     /// `25P03`: a client was idle for too long in a transaction block.
     pub const IDLE_IN_TRANSACTION_TIMEOUT: SqlState = SqlState(*b"25P03");
+    /// `25P04`
+    pub const TRANSACTION_TIMEOUT: SqlState = SqlState(*b"25P04");
     /// `3B001`: there is no savepoint of that name.
     pub const INVALID_SAVEPOINT_SPECIFICATION: SqlState = SqlState(*b"3B001");
     /// `26000`

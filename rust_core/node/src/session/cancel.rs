@@ -154,6 +154,17 @@ impl Sessions {
                 self.end_idle(services, id);
                 continue;
             }
+            if self
+                .live
+                .get(id)
+                .and_then(|it| it.transaction_deadline)
+                .is_some_and(|it| it.at == deadline)
+            {
+                let message = "terminating connection due to transaction timeout";
+                let error = Error::new(sqlstate::TRANSACTION_TIMEOUT, message);
+                self.cancel(services, id, error.with_severity(Severity::Fatal));
+                continue;
+            }
             let running = self.live.running(id);
             if let Some(why) = running.and_then(|running| running.cancelled.clone()) {
                 self.fail_with_unknown_outcome(services, id, &why);

@@ -125,7 +125,8 @@ impl Sessions {
             self.temporary.adopt_locks(&mut session, services.now);
             session.leave_locks(services);
             let pending_login = session.pending_login.as_ref().and_then(PendingLogin::waits_until);
-            for end in session.idle_until.into_iter().chain(pending_login) {
+            let of_transaction = session.transaction_deadline.map(|it| it.at);
+            for end in session.idle_until.into_iter().chain(pending_login).chain(of_transaction) {
                 self.deadlines.remove(&(end, id));
             }
 

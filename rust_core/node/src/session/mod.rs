@@ -326,6 +326,7 @@ impl Sessions {
             let progress = session.pg.step(services.wall_us);
             self.metrics.tally.follow(&mut session.pg, &mut session.counted);
             session.list_role(&self.directory);
+            session.watch_transaction(services.now, id, &mut self.deadlines);
             let is_answered =
                 session.timing.stepped(services.now, progress, session.running.is_some());
             if is_answered {

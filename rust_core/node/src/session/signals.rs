@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Severity, sqlstate};
 use phantom_txn::front::FrontId;
 use phantom_wire::pg::Identity;
 
@@ -14,6 +15,17 @@ use super::{PID_NODES, SLOT_BITS, SessionId};
 pub(super) fn pid_of(node: u32, id: SessionId) -> u32 {
     let slot = (id & ((1 << SLOT_BITS) - 1)) as u32;
     (node % PID_NODES) << SLOT_BITS | slot
+}
+
+/// The error with which a signal ends a session, or else only its statement.
+pub(super) fn interruption(ends: bool) -> Error {
+    let error = if ends {
+        let message = "terminating connection due to administrator command";
+        Error::new(sqlstate::ADMIN_SHUTDOWN, message).with_severity(Severity::Fatal)
+    } else {
+        Error::new(sqlstate::QUERY_CANCELED, "canceling statement due to user request")
+    };
+    error.with_routine("ProcessInterrupts")
 }
 
 /// The cancel requests and signals that leave a front.
@@ -65,9 +77,20 @@ impl Signals {
     }
 
     /// Queues the signals that a statement has sent, and warns of pids that match no session.
-    pub(super) fn send(&mut self, sender: &mut Session, signals: &[(u32, bool)]) {
+    ///
+    /// # Errors
+    /// `57014` if the statement has cancelled itself.
+    pub(super) fn send(&mut self, sender: &mut Session, signals: &[(u32, bool)]) -> Result<()> {
         for (pid, ends) in signals {
-            if pid >> SLOT_BITS == self.pid_node && self.directory.listed.lock().contains_key(pid) {
+            if *pid == sender.pg.identity().pid {
+                if *ends {
+                    sender.cancel(interruption(true));
+                    self.post_signal(*pid, true);
+                }
+                return Err(interruption(false));
+            } else if pid >> SLOT_BITS == self.pid_node
+                && self.directory.listed.lock().contains_key(pid)
+            {
                 self.post_signal(*pid, *ends);
             } else if pid >> SLOT_BITS != self.pid_node && pid >> SLOT_BITS > 0 {
                 self.forwarded.push((pid >> SLOT_BITS, *pid, *ends));
@@ -76,6 +99,7 @@ impl Signals {
                 sender.warn(format!("PID {pid} is not a PostgreSQL backend process"));
             }
         }
+        Ok(())
     }
 
     /// Passes a signal to the front of a session on this node.

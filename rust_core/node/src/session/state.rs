@@ -67,6 +67,8 @@ pub struct Session {
     pub pending_login: Option<PendingLogin>,
     /// The deadline of the idle timeout.
     pub idle_until: Option<Nanos>,
+    /// Set while `transaction_timeout` limits its transaction.
+    pub transaction_deadline: Option<TransactionDeadline>,
     /// The id of the event that awaits the control plane's answer.
     pub asked: Option<u64>,
     /// Whether it has changed a table with key prefixes, which all nodes must apply before the commit is reported.
@@ -341,6 +343,14 @@ impl Running {
     }
 }
 
+/// The time at which `transaction_timeout` ends a session.
+#[derive(Clone, Copy)]
+pub struct TransactionDeadline {
+    /// See `timed_transaction`.
+    transaction: i64,
+    pub at: Nanos,
+}
+
 impl Session {
     /// A request of the running statement to a group's leader, outside any transaction.
     pub fn request(&self, group: GroupId, work: Work) -> Start {
@@ -380,6 +390,7 @@ impl Session {
             has_changed_prefixes: false,
             pending_login: None,
             idle_until: None,
+            transaction_deadline: None,
             asked: None,
             closing: false,
             leaves_input: false,
@@ -463,6 +474,29 @@ impl Session {
         }
         if let Err(error) = self.kept.resize(bytes) {
             self.cancel(error);
+        }
+    }
+
+    /// Starts or stops the timer of `transaction_timeout`. A new value does not restart a running timer.
+    pub fn watch_transaction(
+        &mut self,
+        now: Nanos,
+        id: super::SessionId,
+        deadlines: &mut phantom_base::Set<(Nanos, super::SessionId)>,
+    ) {
+        let timeout_ms = self.pg.settings().transaction_timeout_ms();
+        let timed = phantom_wire::pg::timed_transaction(&self.pg).filter(|_| timeout_ms > 0);
+        if timed == self.transaction_deadline.map(|it| it.transaction) {
+            return;
+        }
+        if let Some(former) = self.transaction_deadline.take() {
+            deadlines.remove(&(former.at, id));
+        }
+        if let Some(transaction) = timed {
+            // The nanosecond keeps it apart from, and ahead of, another timeout of the same length.
+            let at = now + timeout_ms * 1_000_000 - 1;
+            deadlines.insert((at, id));
+            self.transaction_deadline = Some(TransactionDeadline { transaction, at });
         }
     }
 

@@ -359,7 +359,7 @@ impl Body {
                 )
                 .into());
             }
-            Op::Raise(raise) => self.raise(raise, cx)?,
+            Op::Raise(raise) => self.raise(raise, reply, cx)?,
             Op::Reraise { error } => {
                 let message =
                     "RAISE without parameters cannot be used outside an exception handler";
@@ -413,11 +413,14 @@ impl Body {
             .for_each(|slot| self.variables.set(slot, Datum::Bool(is_found)));
     }
 
-    fn raise(&self, raise: &Raise, cx: &mut Context<'_>) -> Step {
+    fn raise(&self, raise: &Raise, reply: Reply, cx: &mut Context<'_>) -> Step {
         let texts = self.operands.values.iter().map(|value| value.shown(cx)).collect();
         match errors::raised(raise, texts)? {
             Some(error) if raise.level == "exception" => return Err(error.into()),
-            Some(notice) => cx.host.notice(notice),
+            Some(notice) => {
+                let Reply::Trace(trace) = reply else { return Err(Stop::Trace) };
+                cx.host.notice(notice.with_context(trace));
+            }
             None => {}
         }
         Ok(())

@@ -27,6 +27,7 @@ pub fn description(name: &str) -> &'static str {
         "integer_datetimes" => "Whether times are stored as integers.",
         "IntervalStyle" => "How intervals are printed.",
         "lc_collate" | "lc_ctype" => "The database's locale.",
+        "transaction_timeout" => "How long a transaction may last.",
         "lock_timeout" => "How long a statement may wait for a lock.",
         "max_connections" => "The most sessions that this node admits.",
         "max_identifier_length" => "The most bytes of a name.",

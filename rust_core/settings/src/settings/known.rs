@@ -367,6 +367,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("transaction_deferrable", Kind::Bool, "off"),
     setting("transaction_isolation", Kind::Word(ISOLATIONS), "read committed"),
     setting("transaction_read_only", Kind::Bool, "off"),
+    setting("transaction_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
     setting("wal_level", Kind::Fixed, "logical"),
     setting("work_mem", Kind::Integer(64, INT_MAX, Unit::Kilobytes), "4096"),
     setting("xmloption", Kind::Word(&["content", "document"]), "content"),

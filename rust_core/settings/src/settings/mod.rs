@@ -109,6 +109,8 @@ pub struct Settings {
     sessions_max: usize,
     /// The number of SECURITY DEFINER routines that are running.
     definers: u32,
+    /// The number of times that SET without LOCAL has changed each setting while `lasting` was kept.
+    lasting_changes: Map<String, u64>,
     /// See `enter_restricted`.
     is_restricted: bool,
 }
@@ -138,6 +140,7 @@ struct Timeouts {
     lock: u64,
     idle_session: u64,
     idle_in_transaction: u64,
+    transaction: u64,
 }
 
 impl Settings {
@@ -165,6 +168,7 @@ impl Settings {
 
             sessions_max: 0,
             definers: 0,
+            lasting_changes: Map::new(),
             is_restricted: false,
         };
         settings.read_path();
@@ -290,6 +294,7 @@ impl Settings {
     fn keep(&mut self, lower: String, value: String) {
         if let Some(lasting) = &mut self.lasting {
             lasting.insert(lower.clone(), value.clone());
+            *self.lasting_changes.entry(lower.clone()).or_default() += 1;
         }
         self.values.insert(lower, value);
     }
@@ -313,6 +318,7 @@ impl Settings {
             lasting.entry(name.clone()).or_default();
         }
         self.values = lasting;
+        self.lasting_changes.clear();
         self.read_again();
     }
 
@@ -389,6 +395,7 @@ impl Settings {
         Timeouts {
             statement: ms("statement_timeout"),
             lock: ms("lock_timeout"),
+            transaction: ms("transaction_timeout"),
             idle_session: ms("idle_session_timeout"),
             idle_in_transaction: ms("idle_in_transaction_session_timeout"),
         }
@@ -540,6 +547,11 @@ impl Settings {
     pub fn chain_transaction(&mut self) {
         self.transaction.course = TransactionProgress::default();
         self.transaction.constraints = Constraints::default();
+    }
+
+    /// `transaction_timeout` in milliseconds; 0 is none.
+    pub fn transaction_timeout_ms(&self) -> u64 {
+        self.timeouts.transaction
     }
 
     /// `idle_in_transaction_session_timeout` in milliseconds; 0 is none.

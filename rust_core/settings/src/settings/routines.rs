@@ -1,6 +1,6 @@
 //! The settings of a running routine: SECURITY DEFINER and `SET` clauses, and the role for triggers.
 
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Map, Result, sqlstate};
 
 use super::Settings;
 use super::known::APPLIES_CHANGES;
@@ -13,6 +13,8 @@ pub(super) const REPLICATION_ROLE: &str = "session_replication_role";
 pub struct Replaced {
     values: Vec<(String, Option<String>)>,
     is_definer: bool,
+    /// `Settings::lasting_changes` when the routine began.
+    lasting_changes: Map<String, u64>,
 }
 
 impl Settings {
@@ -29,7 +31,11 @@ impl Settings {
         if self.lasting.is_none() {
             self.lasting = Some(self.values.clone());
         }
-        let mut replaced = Replaced { values: Vec::new(), is_definer: definer.is_some() };
+        let mut replaced = Replaced {
+            values: Vec::new(),
+            is_definer: definer.is_some(),
+            lasting_changes: self.lasting_changes.clone(),
+        };
         if let Some(role) = definer {
             let before = self.values.insert("role".to_owned(), role.to_owned());
             replaced.values.push(("role".to_owned(), before));
@@ -67,10 +73,16 @@ impl Settings {
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
     }
 
-    /// Restores what `enter_routine` has replaced.
+    /// Restores what `enter_routine` has replaced. A SET without LOCAL outlasts the routine.
     pub fn leave_routine(&mut self, replaced: Replaced) {
         self.definers -= u32::from(replaced.is_definer);
         for (name, value) in replaced.values.into_iter().rev() {
+            let is_identity = matches!(name.as_str(), "role" | "session_authorization");
+            if !is_identity
+                && self.lasting_changes.get(&name) != replaced.lasting_changes.get(&name)
+            {
+                continue;
+            }
             match value {
                 Some(value) => self.values.insert(name, value),
                 None => self.values.remove(&name),

@@ -254,12 +254,16 @@ impl PgSession {
 
     pub(super) fn execute(&mut self, name: String, rows_max: u32) {
         let Some(portal) = self.portals.get(&name) else {
-            self.fail_extended(&no_portal(&name));
+            let was_open = self.transaction.failed_portals.contains(&name);
+            let refusal = self.transaction.refusal_of_failed(None).filter(|_| was_open);
+            self.fail_extended(&refusal.unwrap_or_else(|| no_portal(&name)));
             return;
         };
         let statement = portal.statement.clone();
         let is_blocked = portal.starts_query() && self.portals.running_before(&statement).is_some();
-        if portal.rest.is_some() && !is_blocked {
+        if let Some(error) = self.transaction.refusal_of_failed(Some(&statement)) {
+            self.fail_extended(&error);
+        } else if portal.rest.is_some() && !is_blocked {
             let formats = portal.result_formats.clone();
             self.go_on_fetching(for_execute(name, rows_max, formats));
         } else if let Some(error) = self.refusal(&statement) {

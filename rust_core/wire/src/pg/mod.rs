@@ -50,6 +50,8 @@ pub use replication::ReplicationMode;
 pub use session::{Identity, PgSession};
 pub use startup::Admission;
 pub use steps::{note_call, note_retry, runs_steps};
-pub use transaction::{has_deferred_check, owes_unique_check, tables_of_deferred_triggers};
+pub use transaction::{
+    has_deferred_check, owes_unique_check, tables_of_deferred_triggers, timed_transaction,
+};
 pub use two_phase::cannot_prepare;
 pub use utility::Notified;

@@ -20,7 +20,7 @@ use phantom_sql::statement::{Body, Prepared, TransactionVerb, TwoPhaseVerb, Util
 use phantom_system::Usage;
 use phantom_types::Datum;
 
-use super::activity::After;
+use super::activity::{Activity, After};
 use super::buffers::Output;
 use super::codec;
 use super::message::{Outcome, Request};
@@ -64,6 +64,8 @@ pub(super) struct Transaction {
     pub firing_rounds: u64,
     /// The statement that ends it in place of a commit, and the name in that statement.
     pub two_phase: Option<(TwoPhaseVerb, String)>,
+    /// The names of the portals that were open when the block failed.
+    pub failed_portals: Vec<String>,
     pub lone_change: Option<LoneChange>,
     pub split: Option<SplitCall>,
     /// The settings at the start of the transaction; `None` until it changes one.
@@ -454,6 +456,8 @@ impl PgSession {
             Block::Failed => {}
             Block::Open => {
                 self.transaction.block = Block::Failed;
+                self.transaction.failed_portals =
+                    self.portals.iter().map(|(name, _)| name.to_owned()).collect();
                 match self.transaction.savepoints.len().checked_sub(1) {
                     // A running portal that outlives the savepoint must be buffered first, which ROLLBACK TO does.
                     Some(innermost)
@@ -602,4 +606,13 @@ pub(super) fn lone_command(statement: &Prepared) -> Option<String> {
     }
     let call = statement.cluster_call.as_ref()?;
     call.function.name.ends_with(" SUBSCRIPTION").then(|| call.function.shown())
+}
+
+/// The number of a session's open transaction, unless `transaction_timeout` must not interrupt it.
+pub fn timed_transaction(session: &PgSession) -> Option<i64> {
+    let is_exempt = matches!(session.activity, Activity::Committing { .. })
+        || session.replication == super::replication::ReplicationMode::Streaming
+        || session.transaction.is_undone;
+    let is_timed = session.times.transaction.is_some() && !is_exempt;
+    is_timed.then_some(session.usage.commits + session.usage.rollbacks)
 }

@@ -5,7 +5,7 @@
 //! another node is forwarded there.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Result, Set, Severity, sqlstate};
+use phantom_base::{Map, Result, Set};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::system::{LOCKS, numbers};
@@ -21,6 +21,7 @@ use crate::health::time_of;
 use crate::session::census::Census;
 use crate::session::decisions::replication::view_rows;
 use crate::session::roles::rights::role_of;
+use crate::session::signals::interruption;
 use crate::session::state::Session;
 use crate::session::{SessionId, Sessions, TxnServices, progress};
 
@@ -165,13 +166,7 @@ impl Sessions {
         ends: bool,
     ) {
         let Some(id) = self.live.id_of_pid(pid) else { return };
-        let error = if ends {
-            let message = "terminating connection due to administrator command";
-            Error::new(sqlstate::ADMIN_SHUTDOWN, message).with_severity(Severity::Fatal)
-        } else {
-            Error::new(sqlstate::QUERY_CANCELED, "canceling statement due to user request")
-        };
-        self.cancel(services, id, error.with_routine("ProcessInterrupts"));
+        self.cancel(services, id, interruption(ends));
     }
 }
 

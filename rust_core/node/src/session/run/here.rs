@@ -185,7 +185,9 @@ impl Sessions {
             }
             Ok(LocalEnd::Finished(finished)) => {
                 let Finished { count, side_effects, .. } = *finished;
-                self.signals.send(session, &side_effects.signals);
+                if let Err(error) = self.signals.send(session, &side_effects.signals) {
+                    return self.fail_running(services, id, error);
+                }
                 let running = session.running.as_mut().expect("a statement is running");
                 session.pg.note_sequences(&side_effects);
                 running.sets = side_effects.set;

@@ -251,8 +251,10 @@ impl Sessions {
         }
         let side_effects = eval.draws.side_effects();
         let session = &mut self.live[id];
-        if !eval.meter.ran_out() {
-            self.signals.send(session, &side_effects.signals);
+        if !eval.meter.ran_out()
+            && let Err(error) = self.signals.send(session, &side_effects.signals)
+        {
+            return self.fail_running(services, id, error);
         }
         session.pg.note_sequences(&side_effects);
         if eval.meter.ran_out() {
