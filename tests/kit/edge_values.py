@@ -46,6 +46,7 @@ SCALARS = {
     "inet": ["0.0.0.0/0", "255.255.255.255", "::/0", "ffff::ffff/1"],
     "cidr": ["0.0.0.0/0", "255.255.255.255", "::/0", "ffff::ffff"],
     "macaddr": ["000000000000", "ffffffffffff"],
+    "refcursor": ["", "<unnamed portal 1>"],
     "jsonpath": ["$", "strict $.**[last]", "-$ / 0 > $x"],
     "int4range": ["empty", "(,)", "[-2147483648,2147483647)"],
     "numrange": ["empty", "[-Infinity,NaN]"],

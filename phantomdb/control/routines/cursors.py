@@ -25,13 +25,14 @@ def open_cursor(program: Program, line: int) -> None:
     """Compile OPEN."""
     place, slot = Place(line, "OPEN"), _read_cursor(program)
     if slot in program.cursors:
+        scroll = program.cursors[slot].scroll
         query = bound_query(program, place, slot)
         program.reader.expect(";")
     else:
-        read_scroll(program)
+        scroll = read_scroll(program)
         program.reader.expect("for", message='syntax error, expected "FOR"')
         query = program.read_query(";")
-    program.emit(place, "open", slot=slot, query=query)
+    program.emit(place, "open", slot=slot, query=query, scroll=scroll)
 
 
 def bound_query(program: Program, place: Place, slot: int) -> Json:

@@ -109,7 +109,7 @@ def _copied_type(program: Program, names: list[str]) -> Json:
 
 def _cursor(program: Program, name: Token) -> None:
     reader, place = program.reader, Place(name.line, "initialization")
-    read_scroll(program)
+    scroll = read_scroll(program)
     reader.expect("cursor")
     with program.scope(Scope(name.value, "block")) as scope:
         if reader.accept("("):
@@ -123,13 +123,15 @@ def _cursor(program: Program, name: Token) -> None:
         query = program.static_query(reader.text_until({";"}, ";", "statement"))
     reader.expect(";")
     slot = program.declare(name.value, "cursor")
-    program.cursors[slot] = BoundCursor(query, scope.slots)
+    program.cursors[slot] = BoundCursor(query, scope.slots, scroll)
     # A bound cursor's portal has the name of its variable.
     literal = "'" + name.value.replace("'", "''") + "'"
     program.emit(place, "init", slot=slot, value=program.sql(literal))
 
 
-def read_scroll(program: Program) -> None:
-    """Consume `SCROLL` or `NO SCROLL`. Neither matters, since every cursor can move backward."""
-    if program.reader.accept("no", "scroll") == "no":
+def read_scroll(program: Program) -> bool | None:
+    """Read `SCROLL` as true, `NO SCROLL` as false, and neither as None."""
+    word = program.reader.accept("no", "scroll")
+    if word == "no":
         program.reader.expect("scroll")
+    return word == "scroll" if word else None

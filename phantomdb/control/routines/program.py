@@ -52,6 +52,7 @@ class BoundCursor(NamedTuple):
 
     query: Json
     arguments: dict[str, int]
+    scroll: bool | None
 
 
 @dataclass(slots=True)

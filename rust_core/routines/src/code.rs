@@ -1,7 +1,8 @@
 //! A loaded routine, with the texts that each instruction evaluates before it acts.
 
+use phantom_base::Set;
 use phantom_base::sync::Arc;
-use phantom_statements::routine::program::{Op, Over, Query, Sql, Target};
+use phantom_statements::routine::program::{Kind, Op, Over, Query, Sql, Target};
 use phantom_statements::routine::staged::Firing;
 use phantom_statements::routine::{Loaded, Shape, Usage};
 use phantom_types::{TypeId, always_quoted, format};
@@ -31,6 +32,8 @@ pub(crate) struct Code {
     pub operands: Vec<Vec<Operand>>,
     /// The number of all operands.
     pub count: usize,
+    /// The slots of the opened cursor variables whose values may leave the routine.
+    pub shared_cursors: Set<usize>,
     /// The slot of `found`.
     pub found: Option<usize>,
     /// The slots of `Firing::VARIABLES`.
@@ -105,6 +108,29 @@ fn temporal_type(target: &Target, loaded: &Loaded) -> Option<(TypeId, i32)> {
     (format::depends_on_session(ty) && !ty.has_rows() && !names_objects).then_some((ty, typmod))
 }
 
+/// Finds `Code::shared_cursors`: the parameters, and the variables whose names occur in a text.
+fn shared_cursors(loaded: &Loaded, operands: &[Vec<Operand>]) -> Set<usize> {
+    let program = &loaded.program;
+    let opened = program
+        .code
+        .iter()
+        .filter_map(|it| if let Op::Open { slot, .. } = it.op { Some(slot) } else { None });
+    let mut opened: Set<usize> = opened.collect();
+    if opened.is_empty() {
+        return opened;
+    }
+
+    let is_separator = |it: char| !it.is_ascii_alphanumeric() && it != '_';
+    let words = operands.iter().flatten().flat_map(|it| it.text.split(is_separator));
+    let words: Set<String> = words.map(str::to_ascii_lowercase).collect();
+    let read = program.names.iter().filter(|it| {
+        it.name.contains(is_separator) || words.contains(&it.name.to_ascii_lowercase())
+    });
+    let read: Set<usize> = read.filter_map(|it| it.slot).collect();
+    opened.retain(|slot| program.variables[*slot].kind != Kind::Cursor || read.contains(slot));
+    opened
+}
+
 impl Code {
     pub fn new(loaded: Arc<Loaded>) -> Self {
         let mut count = 0;
@@ -144,6 +170,14 @@ impl Code {
             });
         }
         let trigger_slots = Firing::VARIABLES.map(|name| loaded.program.special(name));
-        Self { found: loaded.program.special("found"), trigger_slots, loaded, operands, count }
+        let shared_cursors = shared_cursors(&loaded, &operands);
+        Self {
+            shared_cursors,
+            found: loaded.program.special("found"),
+            trigger_slots,
+            loaded,
+            operands,
+            count,
+        }
     }
 }

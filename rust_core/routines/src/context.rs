@@ -111,6 +111,8 @@ pub(crate) enum Stop {
     Fetch(Continuation, usize),
     /// It has the rows that were fetched, and leaves the stack until the next fetch.
     Suspend(Rows),
+    /// It has opened or moved a cursor that may outlive it, which counts as an effect.
+    CountEffect,
     /// It waits for the lines of the call stack.
     Trace,
     /// It has ended.

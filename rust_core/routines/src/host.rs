@@ -4,9 +4,9 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_exec::{CallRequest, CallResults};
 use phantom_statements::routine::view::{Suspension, ViewUse};
-use phantom_statements::routine::{Binding, Bound};
+use phantom_statements::routine::{Binding, Bound, Fields};
 use phantom_statements::settings::{Replaced, Settings};
-use phantom_statements::statement::Prepared;
+use phantom_statements::statement::{FetchRows, Prepared};
 use phantom_types::{Datum, EvalContext, RowEvent};
 
 use crate::deferred::DeferredTriggers;
@@ -38,10 +38,32 @@ pub trait Host {
     fn abandon(&mut self, query: u64);
     /// Keeps a paused query for a later FETCH.
     fn suspend(&mut self, suspension: Suspension);
+    /// Adds a cursor to the session, and returns its name.
+    fn open_cursor(&mut self, cursor: OpenedCursor) -> Result<String>;
+    /// The columns of one of the session's cursors.
+    fn cursor_fields(&self, name: &str) -> Result<Fields>;
+    /// Closes one of the session's cursors.
+    fn close_cursor(&mut self, name: &str) -> Result<()>;
+    /// Records that no variable has the generated name of a cursor any longer.
+    fn orphan_cursor(&mut self, name: &str);
+    /// Fails the cursors that have moved since the innermost restart point, since a rollback does not move them back.
+    fn fail_moved_cursors(&mut self);
     /// See `Settings::enter_routine`.
     fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced>;
     /// See `Settings::leave_routine`.
     fn leave(&mut self, replaced: Replaced);
+}
+
+/// The result of OPEN.
+pub struct OpenedCursor {
+    /// Its name; `None` if the session chooses one.
+    pub name: Option<String>,
+    /// Its query.
+    pub statement: Arc<Prepared>,
+    /// The rows so far.
+    pub rows: Rows,
+    /// True for SCROLL, and false for NO SCROLL.
+    pub scroll: Option<bool>,
 }
 
 /// The next step that the machine needs. The session answers with an `Input`, or with `Input::Failed`.
@@ -64,6 +86,8 @@ pub enum Action {
         /// Its relation to the last of `Machine::open_views`.
         view: ViewUse,
     },
+    /// Move a cursor; answered with `Input::Ran`.
+    Fetch(FetchRows),
     /// Continue a paused query; answered like `Run`.
     Resume {
         /// See `PausedQuery::number`.

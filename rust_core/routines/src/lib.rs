@@ -30,7 +30,7 @@ mod triggers;
 
 pub use context::Cache;
 pub use deferred::{DeferredMark, DeferredTriggers};
-pub use host::{Action, Finished, Host, Input, PausedQuery};
+pub use host::{Action, Finished, Host, Input, OpenedCursor, PausedQuery};
 pub use large_cast::LargeCast;
 pub use machine::Machine;
 pub use rows::{Continuation, Rows, failed_portal};

@@ -286,6 +286,10 @@ impl Machine {
                 let rows_max = if rows_max == OPEN { usize::MAX } else { rows_max };
                 return Err(Action::Run { statement, parameters, rows_max, view });
             }
+            Stop::CountEffect => {
+                self.effects += 1;
+                Reply::None
+            }
             Stop::Trace => Reply::Trace(self.trace(false)),
             Stop::Return(rows) => return Ok(self.returned(rows, cx)),
             Stop::Fail(error) if is_outdated(&error) => {

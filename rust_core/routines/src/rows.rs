@@ -67,7 +67,7 @@ impl Rows {
 
     /// Removes the first rows as a batch; `None` if there are none.
     pub fn pop_batch(&mut self, types: &[TypeId]) -> Option<Batch> {
-        let mut batch = Batch::with_types(types);
+        let mut batch = Batch::with_room(types, self.len().min(BATCH_ROWS));
         std::iter::from_fn(|| self.pop()).take(BATCH_ROWS).for_each(|row| batch.push_row(&row));
         (batch.rows() > 0).then_some(batch)
     }

@@ -332,7 +332,6 @@ fn errors_name_the_unsupported_feature() {
         ("drop text search parser p", "DROP TEXT SEARCH PARSER"),
         ("create aggregate a (int4) (sfunc = f, stype = int4)", "CREATE AGGREGATE"),
         ("create type t as range (subtype = int4)", "CREATE TYPE .. AS RANGE"),
-        ("move absolute 3 in c", "MOVE ABSOLUTE"),
         (
             "execute p (repeat('x', 1000000))",
             "EXECUTE with a large computed value or a sequence call",

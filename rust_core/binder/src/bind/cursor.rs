@@ -4,36 +4,54 @@ use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, FetchDirection};
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::CursorLocks;
+use phantom_base::{Error, Result, SqlState, sqlstate};
+use phantom_query::bound::{CursorLocks, Query};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, format};
 
 use super::expr::location_of;
 use super::{Binder, Bound, BoundStatement, inner, words};
 use crate::parse;
-use crate::statement::{Declared, FetchRows, Utility};
+use crate::statement::{Declared, Direction, FetchRows, Utility};
 
 /// Bits of DECLARE's options, as the grammar sets them.
 const BINARY: i32 = 0x01;
 const SCROLL: i32 = 0x02;
+const NO_SCROLL: i32 = 0x04;
+const INSENSITIVE: i32 = 0x08;
+const ASENSITIVE: i32 = 0x10;
 const HOLD: i32 = 0x20;
-/// The row count that the grammar produces for ALL.
-const ALL: i64 = i64::MAX;
+
+/// `42P11`
+const INVALID_CURSOR_DEFINITION: SqlState = SqlState(*b"42P11");
 
 /// Binds DECLARE as its query, and keeps the cursor's options separately.
 pub(super) fn declare_cursor(
     binder: &mut Binder<'_>,
     declare: &protobuf::DeclareCursorStmt,
 ) -> Result<BoundStatement> {
-    if declare.options & SCROLL != 0 {
-        return Err(Error::unsupported("DECLARE .. SCROLL CURSOR"));
+    let has = |options: i32| declare.options & options == options;
+    for (both, words) in [
+        (SCROLL | NO_SCROLL, "SCROLL and NO SCROLL"),
+        (ASENSITIVE | INSENSITIVE, "ASENSITIVE and INSENSITIVE"),
+    ] {
+        if has(both) {
+            return Err(Error::new(
+                INVALID_CURSOR_DEFINITION,
+                format!("cannot specify both {words}"),
+            ));
+        }
     }
+
     let query = inner(declare.query.as_deref());
     let Some(Node::SelectStmt(select)) = query else {
         return Err(Error::unsupported(format!("a cursor for {}", words::of(query))));
     };
     let bound = binder.select_statement(select)?;
+    if let Bound::Query(query) = &bound.0 {
+        check_read_only(query, declare.options)?;
+    }
+
     let locking = match &bound.0 {
         Bound::Query(query) if declare.options & HOLD == 0 && !binder.routines.has_variables() => {
             binder.locking_cursor(select, query)
@@ -44,11 +62,30 @@ pub(super) fn declare_cursor(
     binder.declared = Some(Declared {
         locking: locking.map(Arc::new),
         name: declare.portalname.clone(),
+        scroll: (has(SCROLL) || has(NO_SCROLL)).then(|| has(SCROLL)),
         is_binary: declare.options & BINARY != 0,
         outlives: declare.options & HOLD != 0,
         query: text_of(query.expect("DECLARE has a query"))?,
     });
     Ok(bound)
+}
+
+/// Refuses a query that writes, and the options that a cursor with a locking clause cannot have.
+fn check_read_only(query: &Query, options: i32) -> Result<()> {
+    if query.is_write() {
+        let message = "DECLARE CURSOR must not contain data-modifying statements in WITH";
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+    let Some(clause) = query.locks.first().map(|it| it.strength) else { return Ok(()) };
+    let (error, kind) = if options & SCROLL != 0 {
+        (Error::unsupported(format!("DECLARE SCROLL CURSOR ... {clause}")), "Scrollable")
+    } else if options & INSENSITIVE != 0 {
+        let message = format!("DECLARE INSENSITIVE CURSOR ... {clause} is not valid");
+        (Error::new(INVALID_CURSOR_DEFINITION, message), "Insensitive")
+    } else {
+        return Ok(());
+    };
+    Err(error.with_detail(format!("{kind} cursors must be READ ONLY.")))
 }
 
 /// Binds PREPARE. The prepared statement itself is bound when it runs.
@@ -119,31 +156,16 @@ pub(super) fn execute_statement(
     Ok(Utility::Execute { name: execute.name.clone(), values })
 }
 
-/// Binds FETCH and MOVE. Only forward movement is supported.
-///
-/// # Errors
-/// `0A000` for a direction that selects a single row, `55000` for moving backward.
-pub(super) fn fetch(fetch: &protobuf::FetchStmt) -> Result<Utility> {
-    let word = if fetch.ismove { "MOVE" } else { "FETCH" };
-    let count = match (fetch.direction(), fetch.how_many) {
-        (FetchDirection::FetchForward, ALL) => None,
-        (FetchDirection::FetchForward, count @ 1..) => Some(count.cast_unsigned()),
-        (FetchDirection::FetchForward | FetchDirection::FetchBackward, 0) => {
-            return Err(Error::unsupported(format!("{word} of a cursor's current row")));
-        }
-        (FetchDirection::FetchForward | FetchDirection::FetchBackward, _) => {
-            let message = "cursor can only scan forward";
-            return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-        }
-        (FetchDirection::FetchAbsolute, _) => {
-            return Err(Error::unsupported(format!("{word} ABSOLUTE")));
-        }
-        (FetchDirection::FetchRelative | FetchDirection::Undefined, _) => {
-            return Err(Error::unsupported(format!("{word} RELATIVE")));
-        }
+/// Binds FETCH and MOVE.
+pub(super) fn fetch(fetch: &protobuf::FetchStmt) -> Utility {
+    let direction = match fetch.direction() {
+        FetchDirection::FetchForward | FetchDirection::Undefined => Direction::Forward,
+        FetchDirection::FetchBackward => Direction::Backward,
+        FetchDirection::FetchAbsolute => Direction::Absolute,
+        FetchDirection::FetchRelative => Direction::Relative,
     };
     let cursor = fetch.portalname.clone();
-    Ok(Utility::Fetch(FetchRows { cursor, count, is_move: fetch.ismove }))
+    Utility::Fetch(FetchRows { cursor, direction, count: fetch.how_many, is_move: fetch.ismove })
 }
 
 /// Prints a syntax tree as SQL.

@@ -66,7 +66,7 @@ pub(super) fn utility_statement(binder: &mut Binder<'_>, node: &Node) -> Result<
         Node::DeallocateStmt(stmt) => {
             Utility::Deallocate((!stmt.isall && !stmt.name.is_empty()).then(|| stmt.name.clone()))
         }
-        Node::FetchStmt(fetch) => super::cursor::fetch(fetch)?,
+        Node::FetchStmt(fetch) => super::cursor::fetch(fetch),
         Node::ClosePortalStmt(close) => {
             Utility::Close((!close.portalname.is_empty()).then(|| close.portalname.clone()))
         }

@@ -11,14 +11,15 @@ use phantom_statements::routine::{self, Shape};
 use phantom_statements::statement;
 use phantom_types::{Datum, TypeId};
 
+use super::cursors::{self, Cursors};
 use super::errors::{self, matches};
-use super::loops::{Cursor, Loop, rows_of};
+use super::loops::{Loop, rows_of};
 use super::operands::{Answer, Operands};
 use super::result;
 use super::variables::{Value, Variables};
 use crate::code::{Code, query_of};
 use crate::context::{Context, Invocation, Reply, Step, Stop};
-use crate::host::Action;
+use crate::host::{Action, OpenedCursor};
 use crate::rows::Rows;
 use crate::shortcut::{Shortcut, datum_of};
 
@@ -32,7 +33,7 @@ pub(super) struct Body {
     variables: Variables,
     operands: Operands,
     loops: Map<usize, Loop>,
-    cursors: Map<usize, Cursor>,
+    pub cursors: Cursors,
     /// The positions of the `Try` instructions whose blocks are running, innermost last.
     blocks: Vec<usize>,
     /// The errors that handlers have caught, by the numbers of their blocks.
@@ -96,7 +97,7 @@ impl Body {
             at: 0,
             variables,
             loops: Map::new(),
-            cursors: Map::new(),
+            cursors: Cursors::default(),
             blocks: Vec::new(),
             caught: Map::new(),
             row_count: 0,
@@ -136,8 +137,7 @@ impl Body {
     pub fn size_bytes(&self) -> usize {
         let variables = self.variables.values.iter().map(Value::size_bytes);
         let loops = self.loops.values().map(Loop::size_bytes);
-        let cursors = self.cursors.values().map(|it| it.answer.rows.size_bytes());
-        self.result.size_bytes() + variables.chain(loops).chain(cursors).sum::<usize>()
+        self.result.size_bytes() + variables.chain(loops).sum::<usize>()
     }
 
     pub fn trace(&self, is_waiting: bool) -> Vec<String> {
@@ -164,7 +164,7 @@ impl Body {
     pub fn catch(&mut self, error: &Error, cx: &mut Context<'_>) -> bool {
         let code = Arc::clone(&self.code);
         while let Some(block) = self.blocks.pop() {
-            self.cursors.retain(|_, it| it.depth <= self.blocks.len());
+            self.cursors.end_instruction();
             cx.host.end_savepoint(false);
             cx.refresh();
             let Op::Try { error: number, sqlstate, sqlerrm, handlers } =
@@ -187,13 +187,10 @@ impl Body {
         false
     }
 
-    /// Releases the savepoint of the innermost block, whose cursors pass to the block around it.
+    /// Releases the savepoint of the innermost block.
     fn leave_block(&mut self, cx: &mut Context<'_>) {
         if self.blocks.pop().is_some() {
             cx.host.end_savepoint(true);
-        }
-        for cursor in self.cursors.values_mut() {
-            cursor.depth = cursor.depth.min(self.blocks.len());
         }
     }
 
@@ -536,64 +533,47 @@ impl Body {
         let (Op::Open { slot, .. } | Op::Fetch { slot, .. } | Op::Close { slot }) = op else {
             unreachable!("the caller matched the variant");
         };
-        let name = self.variables.values[*slot].shown(cx);
-        match (op, self.cursors.get_mut(slot), name) {
-            (Op::Open { .. }, Some(_), Some(name)) => {
-                return Err(Error::new(
-                    sqlstate::DUPLICATE_CURSOR,
-                    format!("cursor \"{name}\" already in use"),
-                )
-                .into());
+        let name = cursors::name_in(&self.variables, *slot, cx)?;
+        let is_private = !self.code.shared_cursors.contains(slot);
+        match (op, name) {
+            (&Op::Open { scroll, .. }, name) => {
+                let is_private = is_private && name.is_none();
+                self.cursors.count_effect(!is_private)?;
+                let Answer { plan, rows } = rows_of(&mut self.operands.answer)?;
+                let statement = Arc::clone(&plan.statement);
+                let name = self.cursors.open(
+                    OpenedCursor { name, statement, rows, scroll },
+                    is_private,
+                    cx,
+                )?;
+                self.variables.set(*slot, Datum::Packed(TypeId::REFCURSOR, name.as_bytes().into()));
             }
-            (Op::Open { .. }, _, name) => {
-                let answer = rows_of(&mut self.operands.answer)?;
-                self.cursors.insert(*slot, Cursor::new(answer, self.blocks.len(), cx));
-                let name =
-                    name.unwrap_or_else(|| format!("<unnamed portal {}>", self.cursors.len()));
-                self.variables.set(*slot, Datum::text(&name));
-            }
-            (_, _, None) => {
+            (_, None) => {
                 let message = format!("cursor variable \"{}\" is null", self.variables.name(*slot));
                 return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message).into());
             }
-            (_, None, Some(name)) => {
-                return Err(Error::new(
-                    sqlstate::INVALID_CURSOR_NAME,
-                    format!("cursor \"{name}\" does not exist"),
-                )
-                .into());
+            (Op::Fetch { targets, direction, .. }, Some(cursor)) => {
+                let fields = cx.host.cursor_fields(&cursor)?;
+                let count = cursors::count_of(self.operands.values.first(), cx)?;
+                let fetch = statement::FetchRows {
+                    cursor,
+                    direction: *direction,
+                    count,
+                    is_move: targets.is_empty(),
+                };
+                let rows = self.cursors.fetch(fetch, reply)?;
+                self.variables.assign_row(targets, (&fields, rows.get(0)), cx)?;
+                self.row_count = rows.count;
+                self.set_found(self.row_count > 0);
             }
-            (Op::Fetch { targets, direction, .. }, Some(cursor), Some(name)) => {
-                let count = self
-                    .operands
-                    .values
-                    .first()
-                    .map_or(Ok(Datum::Int8(1)), |it| it.to(TypeId::INT8, cx))?;
-                let message = "relative or absolute cursor position is null";
-                let count = count
-                    .as_i64()
-                    .ok_or_else(|| Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message))?;
-                cursor.settings_read.iter().try_for_each(|it| it.check(cx.host.settings()))?;
-                cursor.settings_read = None;
-                cursor.fill(&name, direction, count, reply)?;
-                cursor.note_settings(cx);
-                let (position, count) = cursor.moved(direction, count);
-                self.variables.assign_row(
-                    targets,
-                    (&cursor.answer.plan.fields, cursor.row(position)),
-                    cx,
-                )?;
-                (cursor.position, self.row_count) = (position, count);
-                self.set_found(count > 0);
-            }
-            _ => drop(self.cursors.remove(slot)),
+            (_, Some(name)) => self.cursors.close(&name, cx)?,
         }
+        self.cursors.end_instruction();
         Ok(())
     }
 
     fn end_transaction(&mut self, commits: bool, chain: bool, cx: &Context<'_>) -> Step {
         if std::mem::take(&mut self.is_ending) {
-            self.cursors.clear();
             return Ok(());
         }
         let message = if !cx.may_commit {

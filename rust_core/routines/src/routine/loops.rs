@@ -1,15 +1,14 @@
-//! The state of FOR loops and of cursors. Both hold all rows of their query, unless its calls have effects.
+//! The state of FOR loops. A loop holds all rows of its query, unless its calls have effects.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_statements::routine::program::{Over, Target};
-use phantom_statements::statement::SettingsRead;
 use phantom_types::{Array, Datum, TypeId};
 
 use super::operands::Answer;
 use super::variables::{Value, Variables};
 use crate::context::{Context, Reply, Step, Stop};
-use crate::rows::{Rows, failed_portal};
+use crate::rows::Rows;
 
 /// The rows that a loop fetches at first and later, as in PostgreSQL.
 const FIRST_ROWS: usize = 10;
@@ -95,7 +94,11 @@ impl Loop {
             (true, false) => FIRST_ROWS,
             (true, true) => LATER_ROWS,
         };
-        fill(&mut answer.rows, reply, |held| if held == 0 { ahead } else { 0 })
+        if let Reply::Rows(fetched, _) = reply {
+            answer.rows.append(fetched);
+        }
+        let is_empty = answer.rows.is_empty();
+        answer.rows.rest.take_if(|_| is_empty).map_or(Ok(()), |rest| Err(Stop::Fetch(rest, ahead)))
     }
 
     /// Assigns the next value, and returns whether there was one.
@@ -154,15 +157,6 @@ impl Loop {
     }
 }
 
-/// Appends the rows that a fetch has returned, and fetches those that are still `missing`, given the number of all.
-fn fill(rows: &mut Rows, reply: Reply, missing: impl Fn(usize) -> usize) -> Step {
-    if let Reply::Rows(fetched, _) = reply {
-        rows.append(fetched);
-    }
-    let wanted = missing(rows.len());
-    rows.rest.take_if(|_| wanted > 0).map_or(Ok(()), |rest| Err(Stop::Fetch(rest, wanted)))
-}
-
 /// Takes the result of a statement that must return rows.
 pub(super) fn rows_of(answer: &mut Option<Answer>) -> Result<Answer> {
     let tag = answer.as_ref().map_or_else(String::new, |it| it.plan.statement.tag(0));
@@ -197,68 +191,5 @@ fn array_of(value: &Value, slice: usize) -> Result<Arc<Array>> {
                 format!("FOREACH expression must yield an array, not type {ty}"),
             ))
         }
-    }
-}
-
-/// An open cursor.
-pub(super) struct Cursor {
-    pub answer: Answer,
-    /// The number of the current row from 1 on; 0 is before the first row, and one more than the last is after it.
-    pub position: i64,
-    /// Whether a fetch is under way, or has failed.
-    pub is_fetching: bool,
-    /// The number of running exception blocks whose rollback closes it.
-    pub depth: usize,
-    /// Set while it waits for a fetch.
-    pub settings_read: Option<SettingsRead>,
-}
-
-impl Cursor {
-    pub fn new(answer: Answer, depth: usize, cx: &Context<'_>) -> Self {
-        let settings_read = Some(SettingsRead::of(&answer.plan.statement, cx.host.settings()));
-        Self { answer, position: 0, is_fetching: false, depth, settings_read }
-    }
-
-    /// Records the settings at the end of a fetch.
-    pub fn note_settings(&mut self, cx: &Context<'_>) {
-        self.settings_read =
-            SettingsRead::after_fetch(&self.answer.plan.statement, cx.host.settings());
-    }
-
-    /// Fetches the rows up to the one that a FETCH or MOVE reaches.
-    pub fn fill(&mut self, name: &str, direction: &str, count: i64, reply: Reply) -> Step {
-        if std::mem::replace(&mut self.is_fetching, true) && !matches!(reply, Reply::Rows(..)) {
-            return Err(failed_portal(name).into());
-        }
-        let last = usize::try_from(self.target(direction, count).unwrap_or(i64::MAX)).unwrap_or(0);
-        fill(&mut self.answer.rows, reply, |held| last.saturating_sub(held))?;
-        self.is_fetching = false;
-        Ok(())
-    }
-
-    /// The position that a FETCH or MOVE asks for; `None` if it counts from the end.
-    fn target(&self, direction: &str, count: i64) -> Option<i64> {
-        match direction {
-            "absolute" => (count >= 0).then_some(count),
-            "backward" => Some(self.position.saturating_sub(count)),
-            _ => Some(self.position.saturating_add(count)),
-        }
-    }
-
-    /// The position after a FETCH or MOVE, and the number of rows that it counts.
-    pub fn moved(&self, direction: &str, count: i64) -> (i64, u64) {
-        let rows = i64::try_from(self.answer.rows.len()).unwrap_or(i64::MAX);
-        let position = self.target(direction, count).unwrap_or((rows + 1).saturating_add(count));
-        let position = position.clamp(0, rows + 1);
-        let is_on_row = (1..=rows).contains(&position);
-        if !matches!(direction, "forward" | "backward") || count == 0 {
-            return (position, is_on_row.into());
-        }
-        (position, position.abs_diff(self.position).saturating_sub((!is_on_row).into()))
-    }
-
-    /// The row at a position.
-    pub fn row(&self, position: i64) -> Option<&[Datum]> {
-        self.answer.rows.get(usize::try_from(position - 1).ok()?)
     }
 }

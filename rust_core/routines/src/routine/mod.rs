@@ -3,11 +3,12 @@
 //! ```text
 //! body       the instructions                  operands   the evaluation of their texts
 //! code       the texts of each instruction     variables  values and assignments
-//! loops      FOR loops and cursors             result     the returned rows
-//! errors     RAISE and handlers
+//! loops      FOR loops                         result     the returned rows
+//! errors     RAISE and handlers                cursors    OPEN, FETCH, MOVE and CLOSE
 //! ```
 
 mod body;
+mod cursors;
 mod errors;
 mod loops;
 mod operands;
@@ -97,7 +98,10 @@ impl RoutineFrame {
 
     /// Releases its savepoints, and restores the caller's role and settings.
     pub fn leave(self, cx: &mut Context<'_>) {
-        self.body.into_iter().for_each(|mut body| body.release(cx));
+        if let Some(mut body) = self.body {
+            body.release(cx);
+            body.cursors.leave(cx);
+        }
         if let Some(replaced) = self.replaced {
             cx.host.leave(replaced);
             cx.refresh();

@@ -6,7 +6,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
 use phantom_statements::needs;
 use phantom_statements::routine::{Binding, Bound, Environment, Fields, Shape, Source, Usage};
-use phantom_statements::statement::Prepared;
+use phantom_statements::statement::{Body, Prepared, Utility};
 use phantom_types::Datum;
 
 use super::variables::{Value, Variables};
@@ -83,7 +83,7 @@ impl Operands {
             return Some(format!("SQL statement \"{text}\""));
         }
         // Only a call of a routine keeps an expression waiting long enough to appear in a trace.
-        matches!(plan.statement.body, phantom_statements::statement::Body::Staged(_))
+        matches!(plan.statement.body, Body::Staged(_))
             .then(|| format!("SQL expression \"{}\"", text.strip_prefix("SELECT ").unwrap_or(text)))
     }
 
@@ -274,7 +274,7 @@ impl Operands {
                             |source: &Source| value_of(*source, &self.values[1..], &self.tables);
                         let parameters = sources(&statement).iter().map(using).collect();
                         self.run(
-                            new_plan(statement, stamp, Vec::new(), cx)?,
+                            new_plan(described(statement, cx)?, stamp, Vec::new(), cx)?,
                             parameters,
                             rows_max,
                             cx,
@@ -333,6 +333,17 @@ fn environment_of(code: &Code, operand: &Operand, variables: &Variables) -> Envi
     }
 }
 
+/// Gives a FETCH the columns of its cursor.
+fn described(statement: Arc<Prepared>, cx: &Context<'_>) -> Step<Arc<Prepared>> {
+    match &statement.body {
+        Body::Utility(Utility::Fetch(fetch)) if !fetch.is_move => {
+            let columns = cx.host.cursor_fields(&fetch.cursor)?.to_vec();
+            Ok(Arc::new(Prepared { columns, ..Prepared::clone(&statement) }))
+        }
+        _ => Ok(statement),
+    }
+}
+
 fn sources(statement: &Prepared) -> &[Source] {
     statement.nested.as_ref().map_or(&[], |it| &it.sources)
 }
@@ -364,9 +375,7 @@ fn new_plan(
     cx: &Context<'_>,
 ) -> Step<Arc<Plan>> {
     // The session checks those of the statements that it runs. The stamp changes with any privilege.
-    if statement.is_inline()
-        || matches!(statement.body, phantom_statements::statement::Body::Staged(_))
-    {
+    if statement.is_inline() || matches!(statement.body, Body::Staged(_)) {
         needs::check(&statement.needs, &cx.host.settings().format().names)?;
     }
     let (fields, is_inline) = (statement.columns.as_slice().into(), statement.is_inline());

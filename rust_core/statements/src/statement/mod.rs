@@ -40,7 +40,7 @@ pub use session_calls::{Fact, SessionRequest};
 pub use session_calls::{RAW, SessionUse, is_asked};
 pub use settings_read::SettingsRead;
 pub use shared_plan::SharedPlan;
-pub use utility::{Discard, FetchRows, TransactionVerb, TwoPhaseVerb, Utility};
+pub use utility::{Direction, Discard, FetchRows, TransactionVerb, TwoPhaseVerb, Utility};
 
 /// The OID of `pg_blocking_pids`, which needs the holders of locks.
 const BLOCKING: u32 = 2561;
@@ -204,6 +204,8 @@ pub struct Declare {
     pub is_binary: bool,
     /// WITH HOLD: whether it lasts as long as its session, once its transaction has committed.
     pub outlives: bool,
+    /// True for SCROLL, and false for NO SCROLL.
+    pub scroll: Option<bool>,
     /// The query, as if it stood alone.
     pub query: Arc<Prepared>,
     /// The queries that run instead, if it locks rows as they are fetched.
@@ -572,9 +574,10 @@ impl Prepared {
     /// The DECLARE of a cursor for this query.
     #[must_use]
     pub fn declared(self, declared: Declared) -> Self {
-        let Declared { name, is_binary, outlives, query, locking } = declared;
+        let Declared { name, is_binary, outlives, scroll, query, locking } = declared;
         let query = Arc::new(Self { text: query.into(), ..self.clone() });
-        let body = Body::Declare(Arc::new(Declare { name, is_binary, outlives, query, locking }));
+        let body =
+            Body::Declare(Arc::new(Declare { name, is_binary, outlives, scroll, query, locking }));
         Self { body, columns: Vec::new(), cursor: None, ..self }
     }
 
@@ -781,6 +784,8 @@ pub struct Declared {
     pub name: String,
     /// BINARY.
     pub is_binary: bool,
+    /// See `Declare::scroll`.
+    pub scroll: Option<bool>,
     /// WITH HOLD.
     pub outlives: bool,
     /// The statements that lock its rows, if the query has a locking clause.

@@ -82,15 +82,31 @@ pub enum Utility {
     },
 }
 
-/// A forward FETCH or MOVE.
+/// A FETCH or MOVE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchRows {
     /// The cursor's name.
     pub cursor: String,
-    /// The number of rows; `None` means all remaining ones.
-    pub count: Option<u64>,
+    /// The meaning of `count`.
+    pub direction: Direction,
+    /// A number of rows or a position. ALL is the greatest number.
+    pub count: i64,
     /// True for MOVE, which discards the rows.
     pub is_move: bool,
+}
+
+/// The direction of a FETCH or MOVE. A negative count reverses it.
+#[derive(Clone, Copy, Debug, serde::Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "snake_case")]
+pub enum Direction {
+    /// The next rows.
+    Forward,
+    /// The previous rows, nearest first.
+    Backward,
+    /// One row, counted from the start.
+    Absolute,
+    /// One row, counted from the current one.
+    Relative,
 }
 
 /// A transaction control command.

@@ -63,7 +63,7 @@ pub use live::replicas::{
     REPLICATION, SLOT_STATISTICS, SLOT_VIEWS, SLOTS, ShownReplica, replication, slots,
 };
 pub use live::{ACTIVITY, Activity, LockedBy, ShownLock, activity, is_live, locks};
-pub use live::{progress, shards};
+pub use live::{CURSORS, PREPARED_STATEMENTS, progress, shards};
 
 use classes::{ShownIndex, indexes_of};
 use selection::Selection;

@@ -92,6 +92,8 @@ const CITEXT: Forms = Forms {
     sort_key: Some(|bytes| lower(&String::from_utf8_lossy(bytes)).into()),
 };
 
+const REFCURSOR: Forms = Forms { sort_key: None, ..CITEXT };
+
 const HSTORE: Forms = Forms {
     is_valid: hstore::is_whole,
     read_text: |text, _| hstore::read_text(text),

@@ -79,6 +79,7 @@ macro_rules! builtin_types { ($derive:ident) => { $derive! {
     INT8RANGE = 3926, INT8RANGE_ARRAY = 3927: "int8range", "int8range", range_of(T::INT8).since(RangesAndPaths);
     INT2VECTOR = 22: "int2vector", "int2vector", array_of(T::INT2);
     TIMETZ = 1266, TIMETZ_ARRAY = 1270: "timetz", "time with time zone", base(DateTime, 12).styleless().with_modifiers().zoned().btree(10_041, "timetz_ops", 2000, 1358).since(Level(1)), forms super::datetime::TIMETZ;
+    REFCURSOR = 1790, REFCURSOR_ARRAY = 2201: "refcursor", "refcursor", base(User, -1).sent_as_text().plain_input().since(Level(1)), forms REFCURSOR;
 } } }
 
 pub(crate) use builtin_types;

@@ -333,6 +333,7 @@ fn packed(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::MACADDR => "[0f]{12}",
         TypeId::CITEXT => "[aAbB]{0,3}",
         TypeId::HSTORE => "([ab]=>(NULL|x),){0,3}",
+        TypeId::REFCURSOR => "[a-z <>]{0,4}",
         TypeId::JSONPATH => "[$]([.][ab*]){0,2}",
         TypeId::INT4RANGE | TypeId::INT8RANGE | TypeId::NUMRANGE => {
             r"empty|[(\[][1-3]?,[3-5]?[)\]]"

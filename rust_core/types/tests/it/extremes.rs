@@ -360,6 +360,7 @@ fn packed(ty: TypeId) -> Vec<Datum> {
         TypeId::MACADDR => &["000000000000", "ffffffffffff"],
         TypeId::CITEXT => &["", "A", "\u{130}a"],
         TypeId::HSTORE => &["", "a=>NULL", "\"\"=>1, f1=>t"],
+        TypeId::REFCURSOR => &["", "<unnamed portal 1>"],
         TypeId::JSONPATH => &["$", "strict $.a[last]", "-$[*].size() / 0 > $x", "$.keyvalue()"],
         TypeId::INT4RANGE => &["empty", "(,)", "[-2147483648,2147483647)", "[0,1)"],
         _ if ty.is_range() => &["empty", "(,)"],

@@ -12,13 +12,13 @@ use phantom_sql::needs;
 use phantom_sql::routine::Bound;
 use phantom_sql::routine::view::{OpenView, ViewUse};
 use phantom_sql::settings::Settings;
-use phantom_sql::statement::{Body, Declare, Discard, Prepared, Utility};
+use phantom_sql::statement::{Body, Discard, Prepared, Utility};
 use phantom_types::{Datum, RowEvent, TypeId};
 
 use super::activity::{Activity, After};
 use super::conversion::{LARGE_BYTES, convert};
 use super::message::{Outcome, Request};
-use super::portals::{ByName, Portal, Portals};
+use super::portals::{ByName, FetchCommand, Lifetime, Origin, Portal, Portals};
 use super::routine_host::RoutineHost;
 use super::savepoints::Savepoints;
 use super::session::PgSession;
@@ -44,6 +44,8 @@ pub(super) struct Calls {
     /// Whether the session gives up its turn.
     pub is_yielding: bool,
     views: ViewNumbers,
+    /// The number of cursor names that the session has generated.
+    cursor_names: u64,
 }
 
 /// Numbers the views at which a session's machines read.
@@ -85,7 +87,7 @@ struct Call {
     rows: Rows,
     rows_max: usize,
     /// The cursor that takes those rows, if the nested statement is a DECLARE.
-    cursor: Option<Arc<Declare>>,
+    cursor: Option<(String, Portal)>,
     /// The relation of the nested statement to the innermost view.
     view: ViewUse,
     /// The session's portals, which a procedure's COMMIT must not close.
@@ -120,7 +122,9 @@ impl Calls {
 
     /// The innermost call, if it waits for the query of a cursor that ends with its transaction.
     fn declaring(&mut self) -> Option<&mut Call> {
-        self.running.last_mut().filter(|it| it.cursor.as_ref().is_some_and(|it| !it.outlives))
+        self.running.last_mut().filter(|it| {
+            it.cursor.as_ref().is_some_and(|(_, portal)| portal.life == Lifetime::Transaction)
+        })
     }
 
     /// Whether a routine is running.
@@ -271,13 +275,13 @@ impl PgSession {
                 let cursor = call.cursor.take();
                 self.notices(&notices);
                 match cursor {
-                    Some(cursor) => self
+                    Some((name, portal)) => self
                         .portals
                         .add(
                             &mut self.requests,
                             self.transaction.depth(),
-                            &cursor.name,
-                            Portal::filled(&cursor, rows, &self.settings),
+                            &name,
+                            portal.filled(rows),
                         )
                         .map_or_else(Input::Failed, |()| Input::Ran(Rows::default(), Vec::new())),
                     None => Input::Ran(rows, std::mem::take(&mut self.calls.events)),
@@ -322,6 +326,7 @@ impl PgSession {
             savepoints,
             out: &mut self.out,
             views: &mut self.calls.views,
+            cursor_names: &mut self.calls.cursor_names,
             times: self.times,
             catalog_version: self.catalog_version,
         };
@@ -349,6 +354,9 @@ impl PgSession {
             Action::Resume { query, results, .. } => {
                 call.rows_max = usize::MAX;
                 self.ask(Request::Resume(query, results), Activity::Calling);
+            }
+            Action::Fetch(fetch) => {
+                self.move_cursor(&fetch, None, FetchCommand::Routine { is_move: fetch.is_move })
             }
             Action::EndTransaction { commits, chain } => self.end_in_procedure(commits, chain),
             Action::Convert(cast) => {
@@ -403,7 +411,10 @@ impl PgSession {
         self.calls.check_under_steps(&statement, &self.settings)?;
         if let Body::Declare(declare) = &statement.body {
             let call = self.calls.running.last_mut().expect("a routine is running");
-            call.cursor = Some(Arc::clone(declare));
+            let origin =
+                Origin { command: Some(Arc::clone(&statement.text)), time: self.times.statement };
+            call.cursor =
+                Some((declare.name.clone(), Portal::of_cursor(declare, origin, &self.settings)));
             return self.run_nested(Arc::clone(&declare.query), parameters, usize::MAX);
         }
 
@@ -425,6 +436,13 @@ impl PgSession {
         let done = |rows| Outcome::Done { rows, notices: Vec::new() };
         match &statement.body {
             Body::Empty => self.answer_later(done(0), Activity::Calling),
+            Body::Utility(Utility::Fetch(fetch)) => {
+                self.move_cursor(fetch, None, FetchCommand::Routine { is_move: fetch.is_move })
+            }
+            Body::Utility(Utility::Close(name)) => {
+                self.portals.close_inactive(name.as_deref())?;
+                self.answer_later(done(0), Activity::Calling);
+            }
             Body::Utility(utility) => {
                 let (rows, steps) = (
                     self.run_utility(utility)?,
@@ -450,6 +468,7 @@ impl PgSession {
 
     /// Runs a procedure's COMMIT or ROLLBACK.
     fn end_in_procedure(&mut self, commits: bool, chain: bool) {
+        self.portals.close_in_procedure();
         let portals = std::mem::replace(&mut self.portals, ByName::new());
         self.calls.running.last_mut().expect("a routine is running").portals = Some(portals);
         self.transaction.chains = chain;
@@ -488,12 +507,7 @@ fn check_nested(statement: &Prepared) -> Result<()> {
             sqlstate::FEATURE_NOT_SUPPORTED,
             "unsupported transaction command in PL/pgSQL".to_owned(),
         ),
-        Body::Utility(
-            Utility::Prepare { .. }
-            | Utility::Execute { .. }
-            | Utility::Fetch(_)
-            | Utility::Close(_),
-        ) => {
+        Body::Utility(Utility::Prepare { .. } | Utility::Execute { .. }) => {
             return Err(Error::unsupported(format!(
                 "the SQL command {} in a routine",
                 statement.tag(0)

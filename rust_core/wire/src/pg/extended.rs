@@ -15,8 +15,8 @@ use super::conversion::convert;
 use super::encoding::decode_value;
 use super::message::{Outcome, Request};
 use super::portals::{
-    Fetch, FetchCommand, Portal, Statement, Statements, SuspendedWork, UnsentRows,
-    as_locking_cursor,
+    Fetch, FetchCommand, Movement, Origin, Portal, Statement, Statements, SuspendedWork,
+    UnsentRows, as_locking_cursor,
 };
 use super::session::PgSession;
 
@@ -85,6 +85,11 @@ fn add_portal(session: &mut PgSession, bind: Bind, bound: Result<Portal>) {
         return session.renew(name, SuspendedWork::Message(Frontend::Bind(bind)));
     }
     session.statements.get_mut(&bind.statement).into_iter().for_each(Statement::mark_used);
+    if session.is_execute
+        && let Ok(execute) = session.statements.prepared(&bind.statement).cloned()
+    {
+        session.statements.count_execute(&execute);
+    }
     let planned = bound.and_then(|bound| match &bound.statement.plan_error {
         Some(error) => Err(error.clone()),
         None => Ok(bound),
@@ -128,7 +133,8 @@ impl PgSession {
                     self.fail_extended(&error);
                     return;
                 }
-                self.statements.insert(name, Statement { prepared, catalog_version });
+                let origin = Origin { command: None, time: self.times.statement };
+                self.statements.insert(name, Statement::new(prepared, catalog_version, origin));
                 codec::write_message(&mut self.out.bytes, b'1', |_| {});
             }
             Outcome::Failed(error) => {
@@ -167,6 +173,7 @@ impl PgSession {
                     statement,
                     of_execute.unwrap_or(parameters),
                     bind.result_formats.clone(),
+                    session.times.statement,
                 ))
             });
             add_portal(session, bind, portal);
@@ -287,6 +294,7 @@ impl PgSession {
         let (statement, formats) = (portal.statement.clone(), portal.result_formats.clone());
         let parameters = portal.parameters.clone();
         self.portals.guard_unnamed(&statement);
+        self.command = Some(Arc::clone(&statement.text));
         match &statement.body {
             Body::Empty => codec::write_message(&mut self.out.bytes, b'I', |_| {}),
             Body::Copy(copy) => self.begin_copy(copy.clone(), After::Message),
@@ -369,8 +377,8 @@ impl PgSession {
 
 /// The fetch for an Execute message. A `rows_max` of 0 means all rows.
 fn for_execute(portal: String, rows_max: u32, formats: Vec<i16>) -> Fetch {
-    let wanted = (rows_max != 0).then(|| rows_max.into());
-    Fetch { portal, wanted, formats, by: FetchCommand::Execute, got: 0 }
+    let movement = Movement::forward(if rows_max == 0 { u64::MAX } else { rows_max.into() });
+    Fetch { portal, movement, formats, by: FetchCommand::Execute, got: 0 }
 }
 
 /// The format code of a value: none is text, one is for all.

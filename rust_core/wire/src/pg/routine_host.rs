@@ -1,7 +1,8 @@
-//! The part of a session that a running routine may use: settings, savepoints and notices.
+//! The part of a session that a running routine may use: settings, savepoints, cursors and notices.
 
-use phantom_base::{Error, Result};
-use phantom_routines::{DeferredTriggers, Host, StatementShare};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_routines::{DeferredTriggers, Host, OpenedCursor, StatementShare};
+use phantom_sql::routine::Fields;
 use phantom_sql::routine::view::Suspension;
 use phantom_sql::settings::{Replaced, Settings};
 use phantom_sql::statement::Prepared;
@@ -10,6 +11,7 @@ use phantom_types::EvalContext;
 use super::buffers::Output;
 use super::calls::ViewNumbers;
 use super::message::Request;
+use super::portals::Portal;
 use super::savepoints::Savepoints;
 use super::session::Times;
 
@@ -18,6 +20,7 @@ pub(super) struct RoutineHost<'a> {
     pub savepoints: Savepoints<'a>,
     pub out: &'a mut Output,
     pub views: &'a mut ViewNumbers,
+    pub cursor_names: &'a mut u64,
     pub times: Times,
     pub catalog_version: u64,
 }
@@ -78,6 +81,42 @@ impl Host for RoutineHost<'_> {
 
     fn suspend(&mut self, suspension: Suspension) {
         self.savepoints.requests.send(Request::Suspend(suspension));
+    }
+
+    fn open_cursor(&mut self, mut cursor: OpenedCursor) -> Result<String> {
+        let Savepoints { transaction, settings, portals, requests, .. } = &mut self.savepoints;
+        let name = cursor.name.take().filter(|it| !it.is_empty()).unwrap_or_else(|| {
+            loop {
+                *self.cursor_names += 1;
+                let name = format!("<unnamed portal {}>", self.cursor_names);
+                if !portals.contains_key(&name) {
+                    break name;
+                }
+            }
+        });
+        if portals.contains_key(&name) {
+            let message = format!("cursor \"{name}\" already in use");
+            return Err(Error::new(sqlstate::DUPLICATE_CURSOR, message));
+        }
+        let portal = Portal::opened(cursor, self.times.statement, settings);
+        portals.add(requests, transaction.depth(), &name, portal)?;
+        Ok(name)
+    }
+
+    fn cursor_fields(&self, name: &str) -> Result<Fields> {
+        self.savepoints.portals.fields_of(name)
+    }
+
+    fn close_cursor(&mut self, name: &str) -> Result<()> {
+        self.savepoints.portals.close_inactive(Some(name))
+    }
+
+    fn orphan_cursor(&mut self, name: &str) {
+        self.savepoints.portals.orphan(name);
+    }
+
+    fn fail_moved_cursors(&mut self) {
+        self.savepoints.portals.fail_moved(self.savepoints.transaction.depth());
     }
 
     fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced> {

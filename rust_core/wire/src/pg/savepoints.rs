@@ -66,6 +66,8 @@ impl Savepoints<'_> {
             let message = format!("a transaction can have at most {SAVEPOINTS_MAX} savepoints");
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
+        let depth = self.transaction.depth();
+        self.portals.values_mut().for_each(|it| it.moved_at_depth = it.moved_at_depth.min(depth));
         let (name, notified) = (name.to_owned(), self.notifications.mark());
         let deferred = self.transaction.deferred_triggers.mark();
         self.transaction.savepoints.push(Savepoint { name, settings: None, notified, deferred });

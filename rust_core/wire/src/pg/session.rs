@@ -105,6 +105,8 @@ pub struct PgSession {
     /// The characters of a query string that precede its running statement, for error positions.
     pub(super) piece_offset: u32,
     pub(super) portals: Portals,
+    /// The text of the client's query string, or of the portal that it has started last.
+    pub(super) command: Option<Arc<str>>,
     /// The last value of each sequence (`currval`), and the last sequence used (`lastval`).
     pub(super) drawn: (Map<u32, i64>, Option<u32>),
     /// The COPY FROM STDIN in progress.
@@ -149,6 +151,7 @@ impl PgSession {
             catalog_version: 0,
             is_execute: false,
             piece_offset: 0,
+            command: None,
             portals: ByName::new(),
             drawn: (Map::new(), None),
             incoming: None,
@@ -428,7 +431,7 @@ impl PgSession {
             | Activity::Running { .. }) => self.simple_outcome(activity, outcome),
             Activity::Parsing { name } => self.parse_outcome(name, outcome),
             Activity::Opening(fetch) => cursor_bound(self, fetch, outcome),
-            Activity::Renewing { name, then } => self.renew_outcome(name, then, outcome),
+            Activity::Renewing { name, then } => self.renew_outcome(&name, then, outcome),
             Activity::Naming { name, after } => self.prepare_outcome(name, after, outcome),
             Activity::Executing(fetch) => self.fetch_outcome(fetch, outcome),
             Activity::Keeping { portal, then } => self.keep_outcome(portal, then, outcome),

@@ -23,6 +23,7 @@ impl PgSession {
             self.portals.close_with_transaction(&mut self.requests); // They would end with this query's transaction, and none can be used.
         }
         self.piece_offset = 0;
+        self.command = Some(Arc::clone(&text));
         self.ask(Request::Split(text), Activity::Splitting);
     }
 
@@ -124,6 +125,7 @@ impl PgSession {
             return run_with_literals(self, Arc::clone(statement), read, rest);
         }
         self.is_execute = matches!(statement.body, Body::Utility(Utility::Execute { .. }));
+        self.statements.count_execute(statement);
         let (statement, values) = match self.runnable(statement, values) {
             Ok(runnable) => runnable,
             Err(error) => {

@@ -513,6 +513,7 @@ impl PgSession {
     /// Ends the transaction unless a block is open, and sends ReadyForQuery.
     pub(super) fn ready(&mut self) {
         self.skipping = false;
+        self.command = None;
         if !self.is_in_block() {
             self.end_transaction();
             self.notifications.write(&self.settings, &mut self.out);

@@ -195,7 +195,7 @@ impl Binder<'_> {
         };
         Ok(Some(match &variable.kind {
             Kind::Parameter | Kind::Record | Kind::Inferred => return Ok(None),
-            Kind::Cursor => Shape::of(TypeId::TEXT),
+            Kind::Cursor => Shape::of(TypeId::REFCURSOR),
             Kind::Special => special_shape(&variable.name, callee),
             Kind::Type { text } => self.shape_named(text)?,
             Kind::RowType { names } => Shape::Row(fields_of(&*self.declared_table(names)?)),

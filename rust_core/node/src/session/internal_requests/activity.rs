@@ -106,6 +106,8 @@ impl Sessions {
                     &census.usage(&self.catalog.snapshot()),
                     self.started,
                 )?,
+                system::CURSORS => phantom_wire::pg::cursor_rows(&session.pg)?,
+                system::PREPARED_STATEMENTS => phantom_wire::pg::statement_rows(&session.pg)?,
                 system::ARCHIVER | system::BACKGROUND_WRITER => {
                     system::idle_process(table.oid, self.started)?
                 }

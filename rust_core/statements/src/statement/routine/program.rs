@@ -6,6 +6,8 @@
 use phantom_base::{Error, Map, Result};
 use serde::Deserialize;
 
+use crate::statement::Direction;
+
 /// The newest format of programs.
 const FORMAT: u32 = 1;
 
@@ -252,10 +254,10 @@ pub enum Op {
     EndTry,
     /// GET DIAGNOSTICS of one item; with `error`, GET STACKED DIAGNOSTICS.
     Diagnostics { target: Target, item: String, error: Option<usize> },
-    /// OPEN.
-    Open { slot: usize, query: Query },
-    /// FETCH, or MOVE without targets. `direction` is `relative`, `absolute`, `forward` or `backward`.
-    Fetch { slot: usize, targets: Vec<Target>, direction: String, count: Option<Sql> },
+    /// OPEN. `scroll` is true for SCROLL, and false for NO SCROLL.
+    Open { slot: usize, query: Query, scroll: Option<bool> },
+    /// FETCH, or MOVE without targets.
+    Fetch { slot: usize, targets: Vec<Target>, direction: Direction, count: Option<Sql> },
     /// CLOSE.
     Close { slot: usize },
     /// COMMIT or ROLLBACK, with or without AND CHAIN.

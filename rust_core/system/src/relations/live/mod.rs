@@ -17,6 +17,10 @@ use phantom_sql::statement::internal_requests::AdvisoryKey;
 
 /// The OID of `pg_stat_activity`.
 pub const ACTIVITY: u32 = 12_222;
+/// The OID of `pg_cursors`.
+pub const CURSORS: u32 = 12_077;
+/// The OID of `pg_prepared_statements`.
+pub const PREPARED_STATEMENTS: u32 = 12_095;
 
 /// A lock that is held or awaited.
 pub struct ShownLock {
@@ -104,7 +108,7 @@ pub struct Activity<'a> {
 
 /// Whether a relation shows live state.
 pub fn is_live(table: &Table) -> bool {
-    [ACTIVITY, LOCKS, databases::DATABASES].contains(&table.oid)
+    [ACTIVITY, CURSORS, LOCKS, PREPARED_STATEMENTS, databases::DATABASES].contains(&table.oid)
         || replicas::SLOT_VIEWS.contains(&table.oid)
         || [databases::ARCHIVER, databases::BACKGROUND_WRITER].contains(&table.oid)
         || progress::VIEWS.contains(&table.oid)

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{CursorLocks, Expr, ExprKind};
-use phantom_routines::Rows;
+use phantom_query::bound::{CursorLocks, Expr, ExprKind, JoinTree};
+use phantom_routines::failed_portal;
 use phantom_sql::needs;
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{
@@ -14,7 +14,10 @@ use phantom_sql::statement::{
 };
 use phantom_types::Datum;
 
-use super::{Candidates, Fetch, FetchCommand, Lifetime, Portal, Portals, UnsentRows};
+use super::buffer::{History, RowBuffer};
+use super::{
+    Candidates, Fetch, FetchCommand, Lifetime, Movement, Origin, Portal, Portals, UnsentRows,
+};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec::Frontend;
 use crate::pg::message::{Outcome, Piece, Request};
@@ -36,24 +39,15 @@ pub(in crate::pg) enum SuspendedWork {
 }
 
 impl Portal {
-    /// The portal of a cursor that a routine has declared, with its rows so far.
-    pub(in crate::pg) fn filled(declare: &Declare, mut rows: Rows, settings: &Settings) -> Self {
-        let types: Vec<_> = declare.query.columns.iter().map(|column| column.ty).collect();
-        let mut rest = UnsentRows {
-            end: Some(Ok(rows.count)),
-            continuation: rows.rest.take(),
-            ..UnsentRows::default()
+    /// A cursor whose query is about to start.
+    pub(in crate::pg) fn of_cursor(declare: &Declare, origin: Origin, settings: &Settings) -> Self {
+        let Declare { is_binary, outlives, scroll, query, .. } = declare;
+        let is_scrollable = scroll.unwrap_or_else(|| scrolls_by_default(query));
+        let history = match scroll {
+            Some(true) => History::All,
+            None if is_scrollable => History::Recent,
+            _ => History::None,
         };
-        while let Some(batch) = rows.pop_batch(&types) {
-            rest.put_last(batch);
-        }
-        Self { rest: Some(rest), ..Self::of_cursor(declare, settings) }
-    }
-
-    fn of_cursor(
-        Declare { is_binary, outlives, query, .. }: &Declare,
-        settings: &Settings,
-    ) -> Self {
         let formats = if *is_binary { vec![1] } else { Vec::new() };
         let life = if *outlives { Lifetime::SessionOnceCommitted } else { Lifetime::Transaction };
         let is_locking_cursor =
@@ -63,9 +57,23 @@ impl Portal {
             life,
             is_locking_cursor,
             settings_read,
-            ..Self::new(query.clone(), Vec::new(), formats)
+            is_scrollable,
+            origin,
+            rest: Some(UnsentRows { rows: RowBuffer::new(history), ..UnsentRows::default() }),
+            ..Self::new(query.clone(), Vec::new(), formats, 0)
         }
     }
+}
+
+/// Whether a cursor without SCROLL may move backward. PostgreSQL allows that for a sort, and for a scan of one relation.
+fn scrolls_by_default(statement: &Prepared) -> bool {
+    let Some(planned) = statement.main_query() else { return true };
+    let query = &planned.query;
+    let is_scan = matches!(query.from.as_slice(), [JoinTree::Relation(_) | JoinTree::Derived(_)])
+        && query.grouping.is_none()
+        && query.windows.is_empty()
+        && !query.distinct;
+    !planned.takes_locks() && (is_scan || !query.sort.is_empty())
 }
 
 /// If a locking query may have more rows than an Execute takes: the statement to bind as a cursor instead.
@@ -102,7 +110,7 @@ impl Portals {
     /// run as a cursor, so it could not skip the changed rows.
     pub(in crate::pg) fn guard_unnamed(&mut self, next: &Prepared) {
         if let Some(Portal { statement, rest: Some(rest), .. }) = self.get_mut("").map(Box::as_mut)
-            && !rest.batches.is_empty()
+            && rest.rows.has_rows_ahead()
             && statement.takes_locks()
             && !statement.is_write()
             && may_change_rows(next, statement)
@@ -197,7 +205,7 @@ impl PgSession {
                 let is_declared = matches!(then, SuspendedWork::Declare(_, Lifetime::Transaction));
                 match rest.listed() {
                     Some(candidates) => candidates.add(batch),
-                    None => rest.put_last(batch),
+                    None => rest.rows.push(batch),
                 }
                 if !is_declared || rest.candidates.is_some() {
                     self.keep_rest(name, then);
@@ -266,8 +274,7 @@ impl PgSession {
         }
         let candidates =
             locking.clone().map(|it| Box::new(Candidates::new(it, parameters.clone())));
-        let rest = Some(UnsentRows { candidates, ..UnsentRows::default() });
-        let portal = Portal { rest, ..Portal::of_cursor(declare, &self.settings) };
+        let portal = Portal::of_cursor(declare, self.origin(), &self.settings);
         let life = portal.life;
         if let Err(error) =
             self.portals.add(&mut self.requests, self.transaction.depth(), name, portal)
@@ -275,6 +282,7 @@ impl PgSession {
             self.fail(&error, &after);
             return;
         }
+        self.portals.rest_of(name).candidates = candidates;
         let query = locking.as_ref().map_or(query, |locking| &locking.listing);
         let request = self.run_request(query.clone(), parameters, false);
         let then = SuspendedWork::Declare(after, life);
@@ -288,23 +296,42 @@ impl PgSession {
         formats: Option<Vec<i16>>,
         after: After,
     ) {
-        let FetchRows { cursor, count, is_move } = fetch;
-        let Some(portal) = self.portals.get(cursor) else {
-            self.fail(&no_cursor(cursor), &after);
-            return;
+        let by = if fetch.is_move { FetchCommand::Move(after) } else { FetchCommand::Fetch(after) };
+        self.move_cursor(fetch, formats, by);
+    }
+
+    /// Begins a FETCH or MOVE of the client or of a routine.
+    pub(in crate::pg) fn move_cursor(
+        &mut self,
+        fetch: &FetchRows,
+        formats: Option<Vec<i16>>,
+        by: FetchCommand,
+    ) {
+        let cursor = &fetch.cursor;
+        let Some(portal) = self.portals.get_mut(cursor) else {
+            return self.fail_fetch(&no_cursor(cursor), &by);
         };
-        let formats = formats.unwrap_or_else(|| portal.result_formats.clone());
-        let (statement, parameters) = (portal.statement.clone(), portal.parameters.clone());
+        if matches!(by, FetchCommand::Routine { .. }) {
+            if portal.is_running() {
+                return self.fail_fetch(&failed_portal(cursor), &by);
+            }
+            portal.moved_at_depth = self.transaction.depth();
+        }
         let is_new = portal.rest.is_none();
         if is_new && !portal.reads_rows() {
-            self.fail(&Error::unsupported("FETCH from a portal that is not a query"), &after);
-            return;
+            return self
+                .fail_fetch(&Error::unsupported("FETCH from a portal that is not a query"), &by);
         }
-        if !is_move && matches!(after, After::Pieces(_)) {
+
+        let formats = formats.unwrap_or_else(|| portal.result_formats.clone());
+        let (statement, parameters) = (portal.statement.clone(), portal.parameters.clone());
+        let start = RowBuffer::default();
+        let (movement, got) =
+            Movement::of(fetch, portal.rest.as_ref().map_or(&start, |it| &it.rows));
+        if matches!(by, FetchCommand::Fetch(After::Pieces(_))) {
             self.row_description(&statement, &formats);
         }
-        let by = if *is_move { FetchCommand::Move(after) } else { FetchCommand::Fetch(after) };
-        let fetch = Fetch { portal: cursor.clone(), wanted: *count, formats, by, got: 0 };
+        let fetch = Fetch { portal: cursor.clone(), movement, formats, by, got };
         if is_new {
             // The portal was bound by a message and has not run: a driver may skip rows before it
             // fetches any.
@@ -338,6 +365,6 @@ fn may_change_rows(statement: &Prepared, query: &Prepared) -> bool {
         && write.tables.iter().any(|it| read.tables.iter().any(|other| other.oid == it.oid))
 }
 
-fn no_cursor(name: &str) -> Error {
+pub(in crate::pg) fn no_cursor(name: &str) -> Error {
     Error::new(sqlstate::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
 }

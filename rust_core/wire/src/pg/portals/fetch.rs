@@ -1,9 +1,11 @@
-//! Sends a portal's rows to the client, for Execute, FETCH and MOVE.
+//! Sends a portal's rows to the client or a routine, for Execute, FETCH and MOVE.
 
 use phantom_base::Error;
 use phantom_sql::statement::SettingsRead;
+use phantom_types::Batch;
 
-use super::{Lifetime, Portal, Portals, SuspendedWork, UnsentRows};
+use super::buffer::RowBuffer;
+use super::{Lifetime, Movement, Portal, Portals, SuspendedWork, UnsentRows};
 use crate::pg::activity::{Activity, After};
 use crate::pg::message::{Outcome, Request};
 use crate::pg::session::PgSession;
@@ -13,8 +15,7 @@ use crate::pg::{codec, conversion};
 #[derive(Debug)]
 pub(in crate::pg) struct Fetch {
     pub portal: String,
-    /// The row limit; `None` means all rows.
-    pub wanted: Option<u64>,
+    pub movement: Movement,
     pub formats: Vec<i16>,
     pub by: FetchCommand,
     /// The number of rows fetched so far.
@@ -27,6 +28,38 @@ pub(in crate::pg) enum FetchCommand {
     Execute,
     Fetch(After),
     Move(After),
+    /// A FETCH or MOVE of the running routine.
+    Routine {
+        is_move: bool,
+    },
+}
+
+impl Fetch {
+    /// Moves through the buffered rows, until it has a batch to return.
+    fn advance(&mut self, rows: &mut RowBuffer) -> Result<Option<Batch>, Error> {
+        let is_move =
+            matches!(self.by, FetchCommand::Move(_) | FetchCommand::Routine { is_move: true });
+        let left = &mut self.movement;
+        while left.skipped > 0 {
+            match rows.skip(left.skipped) {
+                0 => return Ok(None),
+                count => left.skipped -= count,
+            }
+        }
+        if left.back > 0 {
+            rows.go_back(std::mem::take(&mut left.back))?;
+        }
+        if left.taken == 0 {
+            return Ok(None);
+        }
+
+        let batch =
+            if left.is_backward { rows.take_backward(left.taken)? } else { rows.take(left.taken) };
+        let count = batch.as_ref().map_or(0, Batch::len) as u64;
+        self.got += count;
+        left.taken = if left.is_backward && count == 0 { 0 } else { left.taken - count };
+        Ok(batch.filter(|_| !is_move))
+    }
 }
 
 impl Portals {
@@ -42,9 +75,7 @@ impl Portals {
         let (name, wanted) = match activity {
             Activity::Keeping { portal, then: SuspendedWork::Declare(..) } => (portal, 0),
             Activity::Keeping { portal, then: SuspendedWork::Commit(..) } => (portal, u64::MAX),
-            Activity::Executing(Fetch { portal, wanted, got, .. }) => {
-                (portal, wanted.map_or(u64::MAX, |wanted| wanted - got))
-            }
+            Activity::Executing(Fetch { portal, movement, .. }) => (portal, movement.rows_ahead()),
             _ => return None,
         };
         let rest = self
@@ -66,10 +97,10 @@ impl PgSession {
     pub(in crate::pg) fn fetch_outcome(&mut self, fetch: Fetch, outcome: Outcome) {
         let rest = self.portals.rest_of(&fetch.portal);
         match outcome {
-            // The buffer is empty, because all rows are sent before more are requested.
+            Outcome::Rows(batch) if batch.is_empty() => {}
             Outcome::Rows(batch) => match rest.listed() {
                 Some(candidates) => candidates.add(batch),
-                None => rest.put_first(batch),
+                None => rest.rows.push(batch),
             },
             Outcome::Done { rows, notices } => {
                 rest.end = Some(Ok(rows));
@@ -81,6 +112,12 @@ impl PgSession {
                 return;
             }
             outcome => panic!("a portal was answered with {outcome:?}"),
+        }
+        // A routine goes on to other statements, so it leaves no query running.
+        if matches!(fetch.by, FetchCommand::Routine { .. })
+            && self.portals.portal(&fetch.portal).is_running()
+        {
+            return self.ask(Request::More, Activity::Executing(fetch));
         }
         self.go_on_fetching(fetch);
     }
@@ -96,29 +133,26 @@ impl PgSession {
 
         // Send buffered rows, up to the requested count.
         let rest = self.portals.rest_of(&fetch.portal);
-        if let Some(batch) = rest.pop() {
-            let from = std::mem::take(&mut rest.sent);
-            let left = (batch.len() - from) as u64;
-            let count = fetch.wanted.map_or(left, |wanted| left.min(wanted - fetch.got));
-            let to = from + count as usize;
-            fetch.got += count;
-            if to < batch.len() {
-                rest.sent = to;
-                rest.put_first(batch.clone());
-            }
-            if !matches!(fetch.by, FetchCommand::Move(_)) {
-                return conversion::write_rows(
-                    self,
-                    batch,
-                    fetch,
-                    move |fetch, out, settings, batch| {
-                        out.data_rows(settings, batch, from..to, &fetch.formats, &statement)
-                    },
-                    after_rows,
-                );
-            }
+        if let Some(Err(error)) = rest.end.clone() {
+            *rest = UnsentRows::failed(&fetch.portal);
+            return self.fail_fetch(&error, &fetch.by);
         }
-        after_rows(self, fetch, Ok(()));
+        match fetch.advance(&mut rest.rows) {
+            Ok(Some(batch)) if matches!(fetch.by, FetchCommand::Routine { .. }) => {
+                self.calls.add_row(&batch);
+                after_rows(self, fetch, Ok(()));
+            }
+            Ok(Some(batch)) => conversion::write_rows(
+                self,
+                batch,
+                fetch,
+                move |fetch, out, settings, batch| {
+                    out.data_rows(settings, batch, 0..batch.len(), &fetch.formats, &statement)
+                },
+                after_rows,
+            ),
+            moved => after_rows(self, fetch, moved.map(drop)),
+        }
     }
 
     /// Completes a fetch. `all` is the total row count if the portal is exhausted.
@@ -136,12 +170,17 @@ impl PgSession {
                 self.out.command_complete(&statement, if is_silent { rows } else { got });
             }
             (FetchCommand::Fetch(after), _) => self.command_done(format!("FETCH {got}"), after),
+            (FetchCommand::Routine { .. }, _) => self
+                .answer_later(Outcome::Done { rows: got, notices: Vec::new() }, Activity::Calling),
             (FetchCommand::Move(after), _) => self.command_done(format!("MOVE {got}"), after),
         }
     }
 
-    fn fail_fetch(&mut self, error: &Error, by: &FetchCommand) {
+    pub(super) fn fail_fetch(&mut self, error: &Error, by: &FetchCommand) {
         match by {
+            FetchCommand::Routine { .. } => {
+                self.answer_later(Outcome::Failed(error.clone()), Activity::Calling)
+            }
             FetchCommand::Execute => self.fail_extended(error),
             FetchCommand::Fetch(after) | FetchCommand::Move(after) => self.fail(error, after),
         }
@@ -149,15 +188,15 @@ impl PgSession {
 }
 
 /// Continues a fetch after it has written the rows of a batch, if there was one.
-fn after_rows(session: &mut PgSession, fetch: Fetch, written: Result<(), Error>) {
+fn after_rows(session: &mut PgSession, mut fetch: Fetch, written: Result<(), Error>) {
     if let Err(error) = written {
         if session.portals.portal(&fetch.portal).is_running() {
             session.requests.send(Request::Stop);
         }
-        *session.portals.rest_of(&fetch.portal) = UnsentRows::ended();
+        *session.portals.rest_of(&fetch.portal) = UnsentRows::failed(&fetch.portal);
         return session.fail_fetch(&error, &fetch.by);
     }
-    if fetch.wanted == Some(fetch.got) {
+    if fetch.movement.is_complete() {
         if let Some(portal) =
             session.portals.get_mut(&fetch.portal).filter(|it| it.life != Lifetime::Session)
         {
@@ -168,14 +207,14 @@ fn after_rows(session: &mut PgSession, fetch: Fetch, written: Result<(), Error>)
     }
     let statement = session.portals.portal(&fetch.portal).statement.clone();
     let rest = session.portals.rest_of(&fetch.portal);
-    if let Some(batch) = rest.pop() {
-        // Treat it as newly arrived: like all rows, it waits while the client does not read.
-        session.answer_later(Outcome::Rows(batch), Activity::Executing(fetch));
+    let wanted = fetch.movement.rows_ahead();
+    if rest.rows.has_rows_ahead() || wanted == 0 {
+        // Like arriving rows, buffered ones wait while the client does not read.
+        session.answer_later(Outcome::Rows(Batch::default()), Activity::Executing(fetch));
         return;
     }
 
     // A locking cursor locks only as many candidates as the client requests.
-    let wanted = fetch.wanted.map_or(u64::MAX, |wanted| wanted - fetch.got);
     if let (Some(Ok(_)), Some(candidates)) = (&rest.end, &mut rest.candidates)
         && let Some((locking, parameters)) = candidates.take(wanted)
     {
@@ -191,15 +230,15 @@ fn after_rows(session: &mut PgSession, fetch: Fetch, written: Result<(), Error>)
     }
 
     // Request more rows, or report the end.
-    match rest.end.clone() {
-        None => session.ask(Request::More, Activity::Executing(fetch)),
-        Some(end) => {
-            *rest =
-                if end.is_ok() { UnsentRows::ended() } else { UnsentRows::failed(&fetch.portal) };
-            match end {
-                Ok(rows) => session.fetched(fetch, Some(rows)),
-                Err(error) => session.fail_fetch(&error, &fetch.by),
-            }
-        }
+    let Some(Ok(count)) = &mut rest.end else {
+        return session.ask(Request::More, Activity::Executing(fetch));
+    };
+    let count = std::mem::take(count);
+    rest.rows.is_past_end = true;
+    if fetch.movement.is_backward {
+        fetch.movement.skipped = 0;
+        session.go_on_fetching(fetch);
+    } else {
+        session.fetched(fetch, Some(count));
     }
 }

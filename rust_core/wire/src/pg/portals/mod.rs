@@ -8,22 +8,31 @@
 //! ```text
 //! fetch    sending a portal's rows
 //! cursor   DECLARE, FETCH, MOVE, CLOSE, and buffering a running portal
+//! buffer   the rows that a portal holds
+//! movement the directions of FETCH
+//! routines the cursors of routines
+//! views    `pg_cursors` and `pg_prepared_statements`
 //! candidates the keys of a cursor that locks rows as it fetches them
 //! prepared PREPARE, EXECUTE
 //! named    the map that holds statements or portals
 //! ```
 
+mod buffer;
 mod candidates;
 mod cursor;
 mod fetch;
+mod movement;
 mod named;
 mod prepared;
+mod routines;
+mod views;
 
-use std::collections::VecDeque;
+use std::sync::OnceLock;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_routines::{Continuation, failed_portal};
+use phantom_sql::routine::Fields;
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared, SettingsRead};
 use phantom_types::{Batch, Datum};
@@ -31,10 +40,14 @@ use phantom_types::{Batch, Datum};
 use super::message::Request;
 use super::requests::Requests;
 use super::session::PgSession;
+use buffer::RowBuffer;
 use candidates::Candidates;
+pub(super) use cursor::no_cursor;
 pub(super) use cursor::{SuspendedWork, as_locking_cursor, cursor_bound};
 pub(super) use fetch::{Fetch, FetchCommand};
+pub(super) use movement::Movement;
 pub(super) use named::ByName;
+pub use views::{cursor_rows, statement_rows};
 
 /// A session's prepared statements.
 pub(super) type Statements = ByName<Statement>;
@@ -48,11 +61,28 @@ pub(super) struct Statement {
     pub prepared: Arc<Prepared>,
     /// The catalog version against which it was last validated.
     pub catalog_version: u64,
+    origin: Origin,
+    /// The number of times that it was bound or executed.
+    pub uses: i64,
+}
+
+/// The creation of a statement or a portal.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Origin {
+    /// The text of its PREPARE or DECLARE; `None` if a message of the protocol created it.
+    pub command: Option<Arc<str>>,
+    /// Microseconds since 2000-01-01 UTC.
+    pub time: i64,
 }
 
 impl Statement {
+    pub fn new(prepared: Arc<Prepared>, catalog_version: u64, origin: Origin) -> Self {
+        Self { prepared, catalog_version, origin, uses: 0 }
+    }
+
     /// Records that a portal was bound to it.
     pub fn mark_used(&mut self) {
+        self.uses += 1;
         if self.prepared.is_bound_for_one_run() {
             self.catalog_version = u64::MAX;
         }
@@ -80,6 +110,23 @@ pub(super) struct Portal {
     pub is_locking_cursor: bool,
     /// Set while it waits for a fetch.
     settings_read: Option<SettingsRead>,
+    origin: Origin,
+    holder: Holder,
+    /// Whether `pg_cursors` shows it as scrollable.
+    is_scrollable: bool,
+    /// The savepoint depth at which a routine last moved it.
+    pub moved_at_depth: usize,
+    /// Its columns, once a routine has needed them.
+    fields: OnceLock<Fields>,
+}
+
+/// The party that knows a portal's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Holder {
+    Client,
+    Routine,
+    /// A routine has left it open under a generated name. It gives way to new portals.
+    Nobody,
 }
 
 /// A portal's lifetime.
@@ -96,12 +143,7 @@ pub(super) enum Lifetime {
 /// The rows of a portal that were not sent.
 #[derive(Debug, Default)]
 pub(super) struct UnsentRows {
-    /// The buffered batches.
-    batches: VecDeque<Batch>,
-    /// The number of rows of the first batch that were already sent.
-    sent: usize,
-    /// The size of the buffered batches.
-    bytes: usize,
+    rows: RowBuffer,
     /// Set once the query has ended: the total row count, or its error.
     end: Option<Result<u64>>,
     /// For a locking cursor, the rows that follow once the running query has ended.
@@ -121,34 +163,25 @@ impl UnsentRows {
         Self { end: Some(Err(failed_portal(name))), ..Self::default() }
     }
 
-    /// Takes the first buffered batch.
-    fn pop(&mut self) -> Option<Batch> {
-        let batch = self.batches.pop_front()?;
-        self.bytes -= batch.size_bytes();
-        Some(batch)
-    }
-
-    /// Buffers a batch at the front.
-    pub(in crate::pg) fn put_first(&mut self, batch: Batch) {
-        self.bytes += batch.size_bytes();
-        self.batches.push_front(batch);
+    /// Buffers the next rows.
+    pub fn push(&mut self, batch: Batch) {
+        self.rows.push(batch);
     }
 
     /// The candidates, if the running query lists them.
     fn listed(&mut self) -> Option<&mut Candidates> {
         self.candidates.as_deref_mut().filter(|it| it.is_listing)
     }
-
-    /// Buffers a batch at the back.
-    fn put_last(&mut self, batch: Batch) {
-        self.bytes += batch.size_bytes();
-        self.batches.push_back(batch);
-    }
 }
 
 impl Portal {
     /// Creates a portal that has not run, and that lasts until its transaction ends.
-    pub fn new(statement: Arc<Prepared>, parameters: Vec<Datum>, result_formats: Vec<i16>) -> Self {
+    pub fn new(
+        statement: Arc<Prepared>,
+        parameters: Vec<Datum>,
+        result_formats: Vec<i16>,
+        time: i64,
+    ) -> Self {
         let (rest, depth, life) = (None, 0, Lifetime::Transaction);
         Self {
             statement,
@@ -159,6 +192,11 @@ impl Portal {
             life,
             is_locking_cursor: false,
             settings_read: None,
+            origin: Origin { command: None, time },
+            holder: Holder::Client,
+            is_scrollable: false,
+            moved_at_depth: 0,
+            fields: OnceLock::new(),
         }
     }
 
@@ -200,13 +238,20 @@ impl Portals {
     ) -> Result<()> {
         /// The maximum number of portals per session.
         const PORTALS_MAX: usize = 256;
+        /// The same for the cursors that routines have opened.
+        const ROUTINE_CURSORS_MAX: usize = 4_096;
         if !name.is_empty() && self.contains_key(name) {
             let message = format!("cursor \"{name}\" already exists");
             return Err(Error::new(sqlstate::DUPLICATE_CURSOR, message));
         }
         if self.len() >= PORTALS_MAX {
-            let message = format!("a session can keep at most {PORTALS_MAX} portals");
-            return Err(Error::new(sqlstate::CONFIGURATION_LIMIT_EXCEEDED, message));
+            self.retain(|it| it.holder != Holder::Nobody || it.is_running());
+            let limit =
+                if portal.holder == Holder::Client { PORTALS_MAX } else { ROUTINE_CURSORS_MAX };
+            if self.values().filter(|it| it.holder == portal.holder).count() >= limit {
+                let message = format!("a session can keep at most {limit} portals");
+                return Err(Error::new(sqlstate::CONFIGURATION_LIMIT_EXCEEDED, message));
+            }
         }
         self.close(requests, name);
         portal.depth = depth;
@@ -283,8 +328,9 @@ impl PgSession {
 
     /// The size of all rows buffered for portals and routines, in bytes.
     pub fn kept_bytes(&self) -> usize {
-        let bytes =
-            |rest: &UnsentRows| rest.bytes + rest.candidates.as_ref().map_or(0, |it| it.bytes);
+        let bytes = |rest: &UnsentRows| {
+            rest.rows.size_bytes() + rest.candidates.as_ref().map_or(0, |it| it.bytes)
+        };
         let of_portals: usize =
             self.portals.values().filter_map(|it| it.rest.as_ref()).map(bytes).sum();
         of_portals

@@ -7,7 +7,7 @@ use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared, Utility};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, format};
 
-use super::{Portals, Statement, Statements, SuspendedWork};
+use super::{Origin, Portals, Statement, Statements, SuspendedWork};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec::Frontend;
 use crate::pg::conversion::LARGE_BYTES;
@@ -48,6 +48,15 @@ impl Statements {
             Some(name.to_owned())
         } else {
             self.outdated_target(settings, catalog_version, &statement.prepared)
+        }
+    }
+
+    /// Counts a use of the statement that an EXECUTE names.
+    pub(in crate::pg) fn count_execute(&mut self, statement: &Prepared) {
+        if let Body::Utility(Utility::Execute { name, .. }) = &statement.body
+            && let Some(target) = self.get_mut(name)
+        {
+            target.uses += 1;
         }
     }
 
@@ -128,6 +137,11 @@ impl Statements {
 }
 
 impl PgSession {
+    /// The origin of the running command's statement or cursor.
+    pub(super) fn origin(&self) -> Origin {
+        Origin { command: self.command.clone(), time: self.times.statement }
+    }
+
     /// PREPARE.
     pub(in crate::pg) fn prepare(&mut self, name: &str, text: &str, types: &[u32], after: After) {
         if let Err(error) = self.statements.check_new(name) {
@@ -142,7 +156,8 @@ impl PgSession {
     pub(in crate::pg) fn prepare_outcome(&mut self, name: String, after: After, outcome: Outcome) {
         match outcome {
             Outcome::Prepared(prepared, catalog_version) => {
-                self.statements.insert(name, Statement { prepared, catalog_version });
+                self.statements
+                    .insert(name, Statement::new(prepared, catalog_version, self.origin()));
                 self.command_done("PREPARE".into(), after);
             }
             // The error's position does not refer to the client's text.
@@ -162,14 +177,17 @@ impl PgSession {
 
     pub(in crate::pg) fn renew_outcome(
         &mut self,
-        name: String,
+        name: &str,
         then: SuspendedWork,
         outcome: Outcome,
     ) {
         match outcome {
             Outcome::Prepared(prepared, catalog_version) => {
                 // If the catalog has changed again, the resumed work revalidates the statement again.
-                self.statements.insert(name, Statement { prepared, catalog_version });
+                if let Some(statement) = self.statements.get_mut(name) {
+                    statement.prepared = prepared;
+                    statement.catalog_version = catalog_version;
+                }
                 self.resume_waiting(then);
             }
             Outcome::Failed(error) => {

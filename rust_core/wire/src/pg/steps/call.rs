@@ -54,8 +54,8 @@ impl PgSession {
                 let written = self.out.data_rows(&self.settings, &row, 0..1, &[], statement);
                 written.expect("every encoding holds ASCII");
             }
-            Activity::Executing(fetch) => self.portals.rest_of(&fetch.portal).put_first(row),
-            Activity::Keeping { portal, .. } => self.portals.rest_of(portal).put_first(row),
+            Activity::Executing(fetch) => self.portals.rest_of(&fetch.portal).push(row),
+            Activity::Keeping { portal, .. } => self.portals.rest_of(portal).push(row),
             Activity::Calling => self.calls.add_row(&row),
             // The call has started again after its row was sent.
             Activity::PreCommit { .. } => {}
