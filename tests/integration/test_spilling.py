@@ -1,4 +1,4 @@
-"""Sorts, joins and aggregates that exceed `--sql-memory` spill to disk, and leave nothing there."""
+"""Operators that exceed `--sql-memory` spill to disk, and leave nothing there."""
 
 import hashlib
 from concurrent.futures import ThreadPoolExecutor
@@ -25,6 +25,20 @@ QUERIES = {
     "groups": f"SELECT pad, count(*), sum(i), array_agg(k ORDER BY i) FROM {ROWS} t GROUP BY pad",
     "distinct": f"SELECT DISTINCT pad FROM {ROWS} t",
     "distinct arguments": f"SELECT i % 3, count(DISTINCT pad), count(*) FROM {ROWS} t GROUP BY 1",
+    "window": f"""SELECT i, rank() OVER w, lag(pad, 5000) OVER w, sum(i) OVER w, max(pad) OVER (),
+        count(k) OVER (w GROUPS BETWEEN 3000 PRECEDING AND 70 FOLLOWING)
+        FROM {ROWS} t WINDOW w AS (ORDER BY k, i)""",
+    "partitions": f"SELECT pad, sum(i) OVER (PARTITION BY k / 7 ORDER BY k) FROM {ROWS} t",
+    "with": f"WITH t AS {ROWS} SELECT * FROM t UNION ALL SELECT * FROM t WHERE k > 8000",
+    "recursive": f"""WITH RECURSIVE t AS ({ROWS}
+        UNION ALL SELECT i + 12000, k, pad FROM t WHERE i < 13000) SELECT * FROM t""",
+    "distinct on": f"SELECT DISTINCT ON (pad) pad, i FROM {ROWS} t ORDER BY pad, i DESC",
+    "distinct on more": f"SELECT DISTINCT ON (k, pad) k FROM {ROWS} t ORDER BY k",
+    "except few": f"SELECT pad FROM {ROWS} t EXCEPT SELECT pad FROM {ROWS} t WHERE i < 9",
+    **{
+        word: f"SELECT k, pad FROM {ROWS} t {word} SELECT k, pad FROM {ROWS} t WHERE i % 11 > 0"
+        for word in ("INTERSECT", "INTERSECT ALL", "EXCEPT", "EXCEPT ALL")
+    },
     "inner join": JOIN.format(""),
     "full join": JOIN.format("FULL"),
     "anti join": f"""SELECT i FROM {ROWS} a

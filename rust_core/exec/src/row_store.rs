@@ -131,3 +131,16 @@ pub(crate) fn compare_across(
     }
     Ordering::Equal
 }
+
+/// For each row of a batch, whether its keys differ from those of the row before. `previous` is the one row before the batch.
+pub(crate) fn first_of_runs(
+    keys: &[SortKey],
+    previous: Option<&[Column]>,
+    batch: &Batch,
+) -> impl Iterator<Item = bool> {
+    (0..batch.rows()).map(move |row| {
+        let before =
+            if row == 0 { previous.map(|it| (it, 0)) } else { Some((batch.columns(), row - 1)) };
+        before.is_none_or(|before| compare_across(keys, before, (batch.columns(), row)).is_ne())
+    })
+}

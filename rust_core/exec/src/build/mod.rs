@@ -263,7 +263,7 @@ impl Builder<'_> {
             operator = self.sorted((operator, &types), bound, sorted)?;
         }
         if has_on {
-            operator = self.distinct_on(operator)?;
+            operator = self.distinct_on(operator, &types)?;
         }
         if cuts_late {
             operator = self.limited(operator, skipped, limit);
@@ -278,13 +278,13 @@ impl Builder<'_> {
     }
 
     /// Adds DISTINCT ON over sorted rows.
-    fn distinct_on(&self, input: Box<dyn Operator>) -> Result<Box<dyn Operator>> {
+    fn distinct_on(&self, input: Box<dyn Operator>, types: &[TypeId]) -> Result<Box<dyn Operator>> {
         let query = self.query;
         let on: Vec<usize> = query.distinct_on.iter().copied().map(usize::from).collect();
         if !query.distinct || on.iter().any(|at| *at >= query.targets.len()) {
             return Err(Error::internal("DISTINCT ON key is not in the target list"));
         }
-        Ok(self.counted(Role::Unique, Box::new(Distinct::in_order(input, on))))
+        Ok(self.counted(Role::Unique, Distinct::in_order(input, on, types, &query.sort)))
     }
 
     /// Adds ORDER BY. With a bound, only so many rows are needed.

@@ -55,7 +55,7 @@ impl Aggregator {
         let ordered = (!sort.is_empty()).then(|| OrderedRows::new(&types, sort));
         // Its rows are the operands followed by the group.
         let over = (0..arguments).chain([operands.len()]);
-        let seen = is_distinct.then(|| SeenRows::new(over.collect(), true));
+        let seen = is_distinct.then(|| SeenRows::new(over.collect()));
         Self { states, operands, arguments, filter, seen, ordered }
     }
 

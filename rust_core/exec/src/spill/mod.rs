@@ -5,16 +5,18 @@
 //!
 //! ```text
 //! partitions  runs by the hash of a key     merge  sorted runs into one order
-//! seen        duplicate elimination
+//! seen        duplicate elimination         spool  rows that are read again, by position
 //! ```
 
 mod merge;
 mod partitions;
 mod seen;
+mod spool;
 
 pub(crate) use merge::SortedRuns;
 pub(crate) use partitions::{Partition, Partitions};
 pub(crate) use seen::SeenRows;
+pub(crate) use spool::Spool;
 
 use std::collections::VecDeque;
 

@@ -15,7 +15,6 @@ use crate::operator::{Operator, Progress, StepContext};
 pub(crate) struct SeenRows {
     /// The positions of the key columns.
     over: Vec<usize>,
-    may_spill: bool,
     keys: KeyTable,
     overflow: Option<Partitions>,
     /// The partition that is being read, and its level.
@@ -25,10 +24,10 @@ pub(crate) struct SeenRows {
 }
 
 impl SeenRows {
-    /// If it may spill, first rows can come out of order.
-    pub fn new(over: Vec<usize>, may_spill: bool) -> Self {
+    /// Once it spills, first rows can come out of order.
+    pub fn new(over: Vec<usize>) -> Self {
         let (keys, held) = (KeyTable::default(), Reservation::new("Distinct"));
-        Self { over, may_spill, keys, overflow: None, current: None, pending: Vec::new(), held }
+        Self { over, keys, overflow: None, current: None, pending: Vec::new(), held }
     }
 
     /// The selected rows that are the first of their keys, except those that are left to `rest`.
@@ -39,8 +38,7 @@ impl SeenRows {
         memory: &mut Memory,
     ) -> Result<Vec<u32>> {
         let keys: Vec<&Column> = self.over.iter().filter_map(|at| columns.get(*at)).collect();
-        let bytes_max =
-            if self.may_spill { memory.bytes_before_spilling(&self.held) } else { usize::MAX };
+        let bytes_max = memory.bytes_before_spilling(&self.held);
         let (mut first, mut spilled, mut key) = (Vec::new(), Vec::new(), Vec::with_capacity(32));
         for row in selection.iter() {
             row_key(keys.iter().copied(), row, &mut key);
@@ -61,6 +59,11 @@ impl SeenRows {
             overflow.push((columns, &keys), spilled, memory)?;
         }
         Ok(first)
+    }
+
+    /// Whether rows may be left to `rest`.
+    pub fn has_spilled(&self) -> bool {
+        self.overflow.is_some()
     }
 
     /// The first rows among those that were spilled. The input must have ended.

@@ -4,6 +4,7 @@
 //! that were already produced are discarded.
 
 use phantom_base::Result;
+use phantom_base::sync::Arc;
 use phantom_query::bound::Query;
 use phantom_types::{Batch, TypeId};
 
@@ -12,7 +13,6 @@ use crate::key_table::{KeyTable, row_key};
 use crate::memory::{Memory, Reservation};
 use crate::op::{Append, CommonRows};
 use crate::operator::{Operator, Progress, StepContext};
-use crate::row_store::RowStore;
 
 /// The configuration of a `Recursive`.
 pub(crate) struct RecursiveParts {
@@ -36,7 +36,7 @@ pub(crate) struct Recursive {
     inputs: Inputs,
     types: Vec<TypeId>,
     /// The rows of the current iteration.
-    made: RowStore,
+    made: Arc<CommonRows>,
     /// The keys of all rows so far, unless it is UNION ALL.
     seen: Option<KeyTable>,
     /// The account of the inner operators, which are rebuilt for each iteration.
@@ -52,7 +52,7 @@ impl Recursive {
             running: Some(first),
             number,
             query,
-            made: RowStore::new(&types),
+            made: CommonRows::empty(&types, &inputs.memory),
             types,
             seen: (!all).then(KeyTable::default),
             memory: Memory::new(&inputs.memory),
@@ -69,8 +69,8 @@ impl Recursive {
             return Ok(false);
         }
         self.memory.forget();
-        let made = std::mem::replace(&mut self.made, RowStore::new(&self.types));
-        let working = CommonRows::known(made, &self.inputs.memory)?;
+        let next = CommonRows::empty(&self.types, &self.inputs.memory);
+        let working = std::mem::replace(&mut self.made, next);
         let mut inputs = self.inputs.clone();
         inputs.common.insert(self.number, (working, self.types.clone()));
         let builder = Builder { query: &self.query, inputs: &inputs, eval: cx.eval };
@@ -106,14 +106,14 @@ impl Operator for Recursive {
             };
             match cx.within(&mut self.memory, |cx| running.step(cx))? {
                 Progress::Yield => return Ok(Progress::Yield),
-                Progress::Done if self.made.len() == 0 => return Ok(Progress::Done),
+                Progress::Done if self.made.is_empty() => return Ok(Progress::Done),
                 Progress::Done => self.running = None,
                 Progress::Batch(batch) => {
                     let batch = self.new_rows(batch);
-                    self.made.push(&batch);
                     let seen = self.seen.as_ref().map_or(0, KeyTable::size_bytes);
-                    cx.memory.resize(&mut self.held, self.made.size_bytes() + seen)?;
+                    cx.memory.resize(&mut self.held, seen)?;
                     if batch.rows() > 0 {
+                        self.made.append(batch.clone())?;
                         return Ok(Progress::Batch(batch));
                     }
                 }

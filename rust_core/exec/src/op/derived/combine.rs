@@ -2,13 +2,19 @@
 //!
 //! The right side is read first, into a count per distinct row. With ALL, each left row consumes
 //! one equal right row. Without ALL, only the first of equal left rows is considered.
+//!
+//! Once the counts fill the memory, the rows with other keys are partitioned on both sides. Each pair of partitions is
+//! then combined in the same way.
 
 use phantom_base::Result;
 use phantom_query::bound::SetOperation;
+use phantom_types::Batch;
 
+use super::Append;
 use crate::key_table::{KeyTable, row_key};
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
+use crate::spill::{Partition, Partitions};
 
 /// The operator of INTERSECT and EXCEPT.
 pub(crate) struct Combine {
@@ -20,7 +26,16 @@ pub(crate) struct Combine {
     /// How many rows of each key are left on the right.
     counts: Vec<u64>,
     is_read: bool,
+    overflow: Option<Sides<Partitions>>,
+    /// The level at which the inputs would be partitioned.
+    level: u32,
+    pending: Vec<Sides<Partition>>,
     held: Reservation,
+}
+
+struct Sides<T> {
+    left: T,
+    right: T,
 }
 
 impl Combine {
@@ -39,83 +54,116 @@ impl Combine {
             keys: KeyTable::default(),
             counts: Vec::new(),
             is_read: false,
+            overflow: None,
+            level: 0,
+            pending: Vec::new(),
             held: Reservation::new("SetOperation"),
         }
     }
 
-    fn reserve(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
-        let counts = self.counts.capacity() * size_of::<u64>();
-        cx.memory.resize(&mut self.held, self.keys.size_bytes() + counts)
+    fn size_bytes(&self) -> usize {
+        self.keys.size_bytes() + size_of_val(self.counts.as_slice())
     }
 
-    /// Whether a row of the left side with this key is kept.
-    fn keeps(&mut self, key: &[u8]) -> bool {
+    /// The number of a key, which is added if it is needed and may fit.
+    fn number_of(&mut self, key: &[u8], bytes_max: usize) -> Option<usize> {
+        // Of the left side, only EXCEPT without ALL must remember keys.
+        if self.overflow.is_some() || self.is_read && (self.all || self.intersects) {
+            return self.keys.find(key).map(|it| it as usize);
+        }
+        let (number, _) = self.keys.insert(key);
+        self.counts.resize(self.keys.len(), 0);
+        if self.size_bytes() > bytes_max {
+            self.overflow = Some(Sides {
+                left: Partitions::new(self.level),
+                right: Partitions::new(self.level),
+            });
+        }
+        Some(number as usize)
+    }
+
+    /// Whether a row of the left side with the key of this number is kept.
+    fn keeps(&mut self, number: usize) -> bool {
         /// Without ALL: marks a key that was already seen on the left.
         const MET: u64 = u64::MAX;
-        let number = if self.all {
-            self.keys.find(key)
-        } else {
-            let (number, is_new) = self.keys.insert(key);
-            if is_new {
-                self.counts.push(0);
+        let count = &mut self.counts[number];
+        let before = *count;
+        *count = if self.all { before.saturating_sub(1) } else { MET };
+        before != MET && (before > 0) == self.intersects
+    }
+
+    /// Counts a batch of the right side, or filters one of the left side. Returns the rows of the result.
+    fn absorb(&mut self, batch: &Batch, cx: &mut StepContext<'_>) -> Result<Vec<u32>> {
+        let bytes_max = cx.memory.bytes_before_spilling(&self.held);
+        let mut key = Vec::new();
+        let mut kept = Vec::new();
+        let mut spilled = Vec::new();
+        for row in 0..batch.rows() as u32 {
+            row_key(batch.columns(), row as usize, &mut key);
+            match self.number_of(&key, bytes_max) {
+                Some(number) if self.is_read => kept.extend(self.keeps(number).then_some(row)),
+                Some(number) => self.counts[number] += 1,
+                None if self.overflow.is_some() => spilled.push(row),
+                None => kept.extend((!self.intersects).then_some(row)),
             }
-            Some(number)
-        };
-        let count = number.and_then(|number| self.counts.get_mut(number as usize));
-        let Some(count) = count else { return !self.intersects };
-        if !self.all {
-            let before = std::mem::replace(count, MET);
-            return before != MET && (before > 0) == self.intersects;
         }
-        let is_there = *count > 0;
-        *count = count.saturating_sub(1);
-        is_there == self.intersects
+
+        let bytes = self.size_bytes();
+        cx.memory.resize(&mut self.held, bytes)?;
+        if let Some(Sides { left, right }) = &mut self.overflow {
+            let side = if self.is_read { left } else { right };
+            side.push((batch.columns(), batch.columns()), spilled, cx.memory)?;
+        }
+        Ok(kept)
+    }
+
+    /// Drops the counts, and makes the next pair of partitions the inputs; false if there is none.
+    fn next_partition(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
+        if let Some(Sides { left, right }) = self.overflow.take() {
+            let pairs = left.finish(cx.memory)?.into_iter().zip(right.finish(cx.memory)?);
+            self.pending.extend(
+                pairs
+                    .filter(|(left, _)| left.run.is_some())
+                    .map(|(left, right)| Sides { left, right }),
+            );
+        }
+        self.keys = KeyTable::default();
+        self.counts = Vec::new();
+        cx.memory.resize(&mut self.held, 0)?;
+
+        let Some(Sides { left, right }) = self.pending.pop() else { return Ok(false) };
+        self.level = left.level;
+        self.left = rows_of(left);
+        self.right = rows_of(right);
+        self.is_read = false;
+        Ok(true)
+    }
+}
+
+fn rows_of(partition: Partition) -> Box<dyn Operator> {
+    match partition.run {
+        Some(run) => Box::new(run),
+        None => Box::new(Append::new(Vec::new(), Vec::new())),
     }
 }
 
 impl Operator for Combine {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
-        let mut key = Vec::new();
-
-        // Count the occurrences of each row of the right side.
-        while !self.is_read {
-            cx.eval.meter.settle(held);
-            match self.right.step(cx)? {
-                Progress::Batch(batch) => {
-                    for row in 0..batch.rows() {
-                        row_key(batch.columns(), row, &mut key);
-                        let (number, is_new) = self.keys.insert(&key);
-                        if is_new {
-                            self.counts.push(0);
-                        }
-                        *self.counts.get_mut(number as usize).expect("each key has a count") += 1;
-                    }
-                    self.reserve(cx)?;
-                }
-                Progress::Yield => return Ok(Progress::Yield),
-                Progress::Done => self.is_read = true,
-            }
-        }
-
-        // Stream the left side, and filter it by those counts.
         loop {
             cx.eval.meter.settle(held);
-            let mut batch = match self.left.step(cx)? {
-                Progress::Batch(batch) => batch,
-                other => return Ok(other),
-            };
-            let mut kept = Vec::with_capacity(batch.rows());
-            for row in 0..batch.rows() {
-                row_key(batch.columns(), row, &mut key);
-                if self.keeps(&key) {
-                    kept.push(row as u32);
+            let input = if self.is_read { &mut self.left } else { &mut self.right };
+            match input.step(cx)? {
+                Progress::Batch(mut batch) => {
+                    let kept = self.absorb(&batch, cx)?;
+                    if !kept.is_empty() {
+                        batch.select(kept);
+                        return Ok(Progress::Batch(batch.compact()));
+                    }
                 }
-            }
-            self.reserve(cx)?;
-            if !kept.is_empty() {
-                batch.select(kept);
-                return Ok(Progress::Batch(batch.compact()));
+                Progress::Done if !self.is_read => self.is_read = true,
+                Progress::Done if self.next_partition(cx)? => {}
+                other => return Ok(other),
             }
         }
     }

@@ -7,9 +7,9 @@ use phantom_base::Result;
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_types::{BATCH_ROWS, Batch, QueryMemory, TypeId};
 
-use crate::memory::{Memory, Reservation};
+use crate::memory::Memory;
 use crate::operator::{Operator, Progress, StepContext};
-use crate::row_store::RowStore;
+use crate::spill::Spool;
 
 /// The rows of a WITH query, computed on demand.
 pub(crate) struct CommonRows(JobMutex<State>);
@@ -17,53 +17,40 @@ pub(crate) struct CommonRows(JobMutex<State>);
 struct State {
     /// The producer of the remaining rows.
     input: Option<Box<dyn Operator>>,
-    rows: RowStore,
+    rows: Spool,
     memory: Memory,
-    held: Reservation,
 }
 
 impl CommonRows {
     /// The rows of `input`, whose columns have these types.
     pub fn new(input: Box<dyn Operator>, types: &[TypeId], memory: &QueryMemory) -> Arc<Self> {
-        Arc::new(Self(JobMutex::new(State {
-            input: Some(input),
-            rows: RowStore::new(types),
-            memory: Memory::new(memory),
-            held: Reservation::new("WITH"),
-        })))
+        let common = Self::empty(types, memory);
+        common.0.lock().input = Some(input);
+        common
     }
 
-    /// The rows of a write, which appends all of them before any is read.
+    /// The rows of a write or of a round of a recursion, which appends all of them before any is read.
     pub fn empty(types: &[TypeId], memory: &QueryMemory) -> Arc<Self> {
-        let (memory, held) = (Memory::new(memory), Reservation::new("WITH"));
-        Arc::new(Self(JobMutex::new(State {
-            input: None,
-            rows: RowStore::new(types),
-            memory,
-            held,
-        })))
+        let rows = Spool::new(types, "WITH");
+        Arc::new(Self(JobMutex::new(State { input: None, rows, memory: Memory::new(memory) })))
     }
 
-    /// Appends rows of such a write.
+    /// Appends such rows.
     ///
     /// # Errors
-    /// `53200` if they exceed the query's memory.
+    /// Errors from the memory account and the disk.
     pub fn append(&self, batch: Batch) -> Result<()> {
         let mut state = self.0.lock();
-        let State { rows, memory, held, .. } = &mut *state;
-        let (count, columns) = (batch.rows(), batch.into_columns().into_iter().zip(rows.types()));
-        rows.push(&Batch::new(columns.map(|(column, ty)| column.relabel(ty)).collect(), count));
-        memory.resize(held, rows.size_bytes())
+        let State { rows, memory, .. } = &mut *state;
+        let count = batch.rows();
+        let columns = batch.into_columns().into_iter().zip(rows.types());
+        let columns = columns.map(|(column, ty)| column.relabel(*ty)).collect();
+        rows.push(&Batch::new(columns, count), memory)
     }
 
-    /// Wraps rows that are already complete.
-    ///
-    /// # Errors
-    /// `53200` if they exceed the query's memory.
-    pub fn known(rows: RowStore, memory: &QueryMemory) -> Result<Arc<Self>> {
-        let (mut memory, mut held) = (Memory::new(memory), Reservation::new("WITH RECURSIVE"));
-        memory.resize(&mut held, rows.size_bytes())?;
-        Ok(Arc::new(Self(JobMutex::new(State { input: None, rows, memory, held }))))
+    /// Whether it has no rows so far.
+    pub fn is_empty(&self) -> bool {
+        self.0.lock().rows.len() == 0
     }
 }
 
@@ -86,15 +73,12 @@ impl Operator for CommonReader {
         // The lock is uncontended: a statement runs on one thread at a time, and no query reads
         // itself.
         let mut state = self.common.0.lock();
-        let State { input, rows, memory, held: kept } = &mut *state;
+        let State { input, rows, memory } = &mut *state;
         while self.next == rows.len() {
             cx.eval.meter.settle(held);
             let Some(source) = input else { return Ok(Progress::Done) };
             match cx.within(memory, |cx| source.step(cx))? {
-                Progress::Batch(batch) => {
-                    rows.push(&batch);
-                    memory.resize(kept, rows.size_bytes())?;
-                }
+                Progress::Batch(batch) => rows.push(&batch, memory)?,
                 Progress::Yield => return Ok(Progress::Yield),
                 Progress::Done => *input = None,
             }
@@ -103,8 +87,10 @@ impl Operator for CommonReader {
         if wanted == 0 {
             return Ok(Progress::Yield);
         }
-        let batch = rows.slice(self.next..self.next + wanted);
-        self.next += wanted;
-        Ok(Progress::Batch(batch))
+        let (columns, found) = rows.read(self.next..self.next + wanted)?;
+        cx.give_back(wanted - found.len());
+        self.next += found.len();
+        let columns = columns.iter().map(|column| column.slice(found.clone())).collect();
+        Ok(Progress::Batch(Batch::new(columns, found.len())))
     }
 }

@@ -2,12 +2,14 @@
 
 use std::cmp::Ordering;
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use phantom_base::{Error, Result, SqlState};
-use phantom_query::bound::{Exclusion, FrameMode, SortKey};
-use phantom_types::{Column, Datum, EvalContext, Interval, TypeId, ValueRef, catalog};
+use phantom_query::bound::{Exclusion, FrameMode};
+use phantom_types::{Datum, EvalContext, Interval, TypeId, ValueRef, catalog};
 
-use crate::op::sort::compare;
+use super::input::SortedInput;
+use crate::operator::StepContext;
 
 /// `22013`
 pub(crate) const INVALID_OFFSET: SqlState = SqlState(*b"22013");
@@ -33,7 +35,7 @@ pub(crate) enum Edge {
 }
 
 /// The frame of one row.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub(super) struct FrameRows {
     pub span: Range<usize>,
     /// The excluded rows before and after the current one. The second may include that row.
@@ -41,45 +43,48 @@ pub(super) struct FrameRows {
 }
 
 impl FrameRows {
-    /// The positions of its rows within `part` of its span.
-    pub fn within(&self, part: &Range<usize>) -> impl DoubleEndedIterator<Item = usize> + use<> {
+    /// The positions of its rows within `part` of its span. Some of the ranges may be empty.
+    pub fn parts(&self, part: &Range<usize>) -> [Range<usize>; 3] {
         let [first, second] = &self.excluded;
         let between = |start: usize, end: usize| start.max(part.start)..end.min(part.end);
-        between(0, first.start)
-            .chain(between(first.end, second.start))
-            .chain(between(second.end, usize::MAX))
+        [between(0, first.start), between(first.end, second.start), between(second.end, usize::MAX)]
+    }
+
+    /// The positions of all its rows.
+    pub fn positions(&self) -> impl DoubleEndedIterator<Item = usize> + use<> {
+        let [first, second, third] = self.parts(&self.span);
+        first.chain(second).chain(third)
     }
 }
 
 /// The current row among the sorted rows.
-pub(super) struct Position<'a> {
-    pub columns: &'a [Column],
-    pub order: &'a [u32],
-    pub keys: &'a [SortKey],
+#[derive(Default)]
+pub(super) struct Position {
     pub row: usize,
     pub partition: Range<usize>,
     pub peers: Range<usize>,
-    /// The number of peer groups before the row's, in its partition.
+    /// The number of its peer group, as in `SortedInput::seek_group`.
     pub group: i64,
-}
-
-/// The place of an edge for the previous row. An edge never moves back within a partition.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Cursor {
-    at: usize,
-    group: i64,
+    /// The number of peer groups in earlier partitions.
+    pub earlier_groups: i64,
 }
 
 impl RowFrame {
-    /// The frame of a row. The cursors start anew with each partition.
+    /// The frame of a row; `None` if the step's budget is spent. `edges` are the start and end for the previous row.
+    /// As in PostgreSQL, they never move back.
     pub(super) fn rows(
         &self,
-        of: &Position<'_>,
-        cursors: &mut [Cursor; 2],
-        eval: &EvalContext,
-    ) -> Result<FrameRows> {
-        let start = self.place(false, of, &mut cursors[0], eval)?;
-        let end = self.place(true, of, &mut cursors[1], eval)?;
+        of: &Position,
+        edges: &mut [usize; 2],
+        input: &mut SortedInput,
+        cx: &mut StepContext<'_>,
+    ) -> Result<Option<FrameRows>> {
+        for (is_end, edge) in [false, true].into_iter().zip(edges.iter_mut()) {
+            if !self.move_edge(is_end, of, edge, input, cx)? {
+                return Ok(None);
+            }
+        }
+        let [start, end] = *edges;
         let excluded = match self.exclusion {
             Exclusion::Nothing => [0..0, 0..0],
             Exclusion::Row => [0..0, of.row..of.row + 1],
@@ -87,67 +92,62 @@ impl RowFrame {
             Exclusion::Ties if of.peers.len() == 1 => [0..0, 0..0],
             Exclusion::Ties => [of.peers.start..of.row, of.row + 1..of.peers.end],
         };
-        Ok(FrameRows { span: start..end.max(start), excluded })
+        Ok(Some(FrameRows { span: start..end.max(start), excluded }))
     }
 
-    /// The first position in the frame, or with `is_end` the first one after it.
-    fn place(
+    /// Moves to the first position in the frame, or with `is_end` to the first one after it. Returns whether it has arrived.
+    fn move_edge(
         &self,
         is_end: bool,
-        of: &Position<'_>,
-        cursor: &mut Cursor,
-        eval: &EvalContext,
-    ) -> Result<usize> {
+        of: &Position,
+        edge: &mut usize,
+        input: &mut SortedInput,
+        cx: &mut StepContext<'_>,
+    ) -> Result<bool> {
         let Range { start, end } = of.partition;
         let side = |rows: &Range<usize>| if is_end { rows.end } else { rows.start };
-        let row = |place: usize| of.order.get(place).map_or(0, |row| *row as usize);
-        cursor.at = cursor.at.max(start);
+        *edge = start.max(*edge);
         match if is_end { &self.end } else { &self.start } {
-            Edge::Unbounded => return Ok(side(&of.partition)),
+            Edge::Unbounded => *edge = side(&of.partition),
             Edge::Count(count) if self.mode == FrameMode::Rows => {
                 let place = (of.row as i64 + i64::from(is_end)).saturating_add(*count);
-                return Ok(usize::try_from(place).unwrap_or(0).clamp(start, end));
+                *edge = usize::try_from(place).unwrap_or(0).clamp(start, end);
             }
-            Edge::Count(0) => return Ok(side(&of.peers)),
+            Edge::Count(0) => *edge = side(&of.peers),
             Edge::Count(count) => {
-                let wanted = (of.group + i64::from(is_end)).saturating_add(*count);
-                while cursor.at < end && cursor.group < wanted {
-                    eval.meter.spend(1)?;
-                    cursor.group += i64::from(
-                        compare(of.columns, of.keys, row(cursor.at), row(cursor.at + 1)).is_ne(),
-                    );
-                    cursor.at += 1;
-                }
+                let group = (of.group + i64::from(is_end)).saturating_add(*count);
+                return input.seek_group(group, edge, end, cx);
             }
             Edge::Distance { offset, precedes } => {
-                let key = of
-                    .keys
+                let key = *input
+                    .order
                     .first()
                     .ok_or_else(|| Error::internal("a RANGE frame has no sort key"))?;
-                let column =
-                    of.columns.get(usize::from(key.target)).expect("sort keys are columns");
-                let base = column.datum(row(of.row));
+                let base = input.rows.datum(key.target.into(), of.row)?;
                 if base.is_null() {
-                    return Ok(side(&of.peers));
+                    *edge = side(&of.peers);
+                    return Ok(true);
                 }
-                while cursor.at < end {
-                    eval.meter.spend(1)?;
-                    let order = match column.datum(row(cursor.at)) {
+                while *edge < end {
+                    let order = match input.rows.datum(key.target.into(), *edge)? {
                         Datum::Null if key.nulls_first => Ordering::Less,
                         Datum::Null => Ordering::Greater,
                         value if key.descending => {
-                            beside(&value, &base, offset, !precedes, eval)?.reverse()
+                            beside(&value, &base, offset, !precedes, cx.eval)?.reverse()
                         }
-                        value => beside(&value, &base, offset, *precedes, eval)?,
+                        value => beside(&value, &base, offset, *precedes, cx.eval)?,
                     };
                     if order.is_gt() || order.is_eq() && !is_end {
                         break;
                     }
-                    cursor.at += 1;
+                    if cx.take(1) == 0 {
+                        return Ok(false);
+                    }
+                    *edge += 1;
                 }
             }
         }
-        Ok(cursor.at)
+        Ok(true)
     }
 }
 
@@ -211,6 +211,12 @@ fn beside(
 }
 
 fn shifted(time: &Datum, operator: &str, interval: &Datum, eval: &EvalContext) -> Result<Datum> {
+    static SHIFTS: LazyLock<Vec<&catalog::OperatorRow>> = LazyLock::new(|| {
+        catalog::OPERATORS
+            .iter()
+            .filter(|it| it.right == TypeId::INTERVAL && matches!(it.name, "+" | "-"))
+            .collect()
+    });
     let ty = match time {
         Datum::Date(_) => TypeId::DATE,
         Datum::Timestamp(_) => TypeId::TIMESTAMP,
@@ -218,9 +224,7 @@ fn shifted(time: &Datum, operator: &str, interval: &Datum, eval: &EvalContext) -
         Datum::Interval(_) => TypeId::INTERVAL,
         _ => return Err(mismatch()),
     };
-    let found = catalog::OPERATORS
-        .iter()
-        .find(|it| it.right == TypeId::INTERVAL && it.left == Some(ty) && it.name == operator);
+    let found = SHIFTS.iter().find(|it| it.left == Some(ty) && it.name == operator);
     found
         .and_then(|it| catalog::procedure(it.procedure))
         .ok_or_else(mismatch)?
