@@ -92,3 +92,22 @@ def test_idle_cursors_keep_nobody_waiting(ends):
             reader.execute(f"BEGIN; DECLARE c NO SCROLL CURSOR FOR {rows}; FETCH c")
         wait_until(node, "all cursors are heavy", lambda: heavy(node) == CROWD)
         assert result(db, REPORT.format("here")) == [(ROWS,)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "grouping",
+    ["pad FROM {} GROUP BY pad", "string_agg(pad, '') FROM {} GROUP BY i % 5000"],
+    ids=["spills", "cannot spill"],
+)
+def test_a_crowd_waits_for_memory_and_none_fails(tmp_path, grouping):
+    rows = "(SELECT i, repeat(md5(i::text), 32) AS pad FROM generate_series(1, 40000) i) r"
+    query = f"SELECT sum(length(pad)) FROM (SELECT {grouping.format(rows)}) t (pad)"
+    with running_cluster(tmp_path, nodes=1, sql_memory_bytes=128 << 20) as cluster:
+
+        def run(_):
+            with session(cluster.nodes[0], statement_timeout_s=300) as db:
+                return db.execute(query).fetchone()
+
+        with ThreadPoolExecutor(30) as threads:
+            assert set(threads.map(run, range(30))) == {(40_000 * 1024,)}

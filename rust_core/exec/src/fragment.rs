@@ -304,6 +304,11 @@ impl Fragment {
         }
     }
 
+    /// See `QueryMemory::set_precedence`.
+    pub fn set_precedence(&self, has_precedence: bool) {
+        self.memory.of_query().set_precedence(has_precedence);
+    }
+
     fn end(&mut self) -> Step {
         self.has_ended = true;
         let (count, mut writes) = match &mut self.root {

@@ -1,8 +1,8 @@
 //! The node-wide memory account, from which each statement holds shares.
 //!
 //! - Dropping a share releases it, so errors, cancellations, panics and lost links leak nothing.
-//! - A request that does not fit fails at once (53200). Nothing waits for memory, so nothing can
-//!   wait for ever.
+//! - A request that does not fit fails at once (53200). Statements wait between their steps instead,
+//!   in the queue of heavy statements.
 //! - Queries reserve in increments (`cover`), which keeps the account off the per-row path.
 //! - The last quarter of the query budget is for the oldest statement, with all its fragments. Otherwise many queries growing
 //!   together could all fail before one finishes.
@@ -16,7 +16,7 @@
 
 use std::sync::Weak;
 
-use phantom_base::sync::{Arc, AtomicU64, AtomicUsize, Mutex, Ordering};
+use phantom_base::sync::{Arc, AtomicBool, AtomicU64, AtomicUsize, Mutex, Ordering};
 use phantom_base::{Error, Result, Set, sqlstate};
 
 use crate::SpillFiles;
@@ -73,6 +73,8 @@ struct Statement {
     place: Mutex<Weak<Place>>,
     /// The most bytes that one of its shares has needed.
     demand: AtomicUsize,
+    /// Whether it may use the reserve of the oldest statement.
+    has_precedence: AtomicBool,
 }
 
 /// One holder's reservation. The default share has no account and is never refused.
@@ -169,11 +171,16 @@ impl Account {
     }
 
     /// Reserves `bytes` for a query. Returns false if they do not fit.
-    fn draw_in_line(&self, bytes: usize, place: Option<u64>) -> bool {
+    fn draw_in_line(&self, bytes: usize, share: &Share) -> bool {
         let most = self.limit - self.limit / KEPT;
-        let is_eldest = |place| self.line.lock().places.first() == Some(&place);
-        self.draw(bytes, most - most / ELDEST)
-            || (place.is_some_and(is_eldest) && self.draw(bytes, most))
+        let is_eldest = || {
+            share.statement.as_ref().is_some_and(|it| it.has_precedence.load(Ordering::Relaxed))
+                || share
+                    .place
+                    .as_ref()
+                    .is_some_and(|it| self.line.lock().places.first() == Some(&it.number))
+        };
+        self.draw(bytes, most - most / ELDEST) || (is_eldest() && self.draw(bytes, most))
     }
 
     #[cold]
@@ -265,8 +272,7 @@ impl Share {
             // Try with headroom first, then without.
             let steps = [wanted, bytes].into_iter().filter(|wanted| *wanted >= self.held);
             for wanted in steps {
-                if account.draw_in_line(wanted - self.held, self.place.as_ref().map(|it| it.number))
-                {
+                if account.draw_in_line(wanted - self.held, self) {
                     self.held = wanted;
                     return Ok(());
                 }
@@ -350,6 +356,13 @@ impl QueryMemory {
     pub fn mark_spilled(&self) {
         if let Some(statement) = &self.statement {
             statement.demand.store(usize::MAX, Ordering::Relaxed);
+        }
+    }
+
+    /// Sets whether the statement counts as the oldest, because any older ones wait for it.
+    pub fn set_precedence(&self, has_precedence: bool) {
+        if let Some(statement) = &self.statement {
+            statement.has_precedence.store(has_precedence, Ordering::Relaxed);
         }
     }
 

@@ -8,6 +8,8 @@
 //!   the queue cannot be part of a deadlock, and an idle cursor delays nobody.
 //! - A statement that has run for long moves to a larger set of slots, so that a few endless
 //!   reports do not stop all others.
+//! - While memory is nearly exhausted, only the oldest running statement goes on. The others return to the queue.
+//! - Statements without a slot hold memory too. Once that adds up, they become heavy sooner.
 //! - A queued statement stays with its owner, which can cancel it by dropping it.
 
 use std::collections::VecDeque;
@@ -30,6 +32,11 @@ const SLOTS_PER_WORKER: usize = 4;
 /// The rows of a step for a statement without a slot while others have one. Short steps limit the
 /// memory that it holds in the queue.
 const PROBATION_ROWS: u32 = 1_024;
+/// The node is *crowded* while the statements without a slot hold this part of the memory.
+const CROWDED_PART: usize = 10;
+/// A task is then heavy from this size on. Its steps begin with `CROWDED_ROWS`, and double.
+const CROWDED_BYTES: usize = 128 << 10;
+const CROWDED_ROWS: u32 = 16;
 
 /// The owner of a statement, which resumes it on admission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +67,16 @@ struct Slots {
     waits: u64,
 }
 
+impl Slots {
+    /// The statements that occupy their slots, oldest first.
+    fn running(&self, now: Nanos) -> impl Iterator<Item = &(Arc<Entry>, Nanos)> + Clone {
+        self.admitted.iter().filter(move |(entry, since)| {
+            let worked_at = entry.worked_at.load(Ordering::Relaxed).max(*since);
+            entry.busy_tasks.load(Ordering::Relaxed) > 0 || now < worked_at + IDLE_NS
+        })
+    }
+}
+
 /// The heavy statements of a node.
 pub struct HeavyQueue {
     workers: usize,
@@ -68,6 +85,8 @@ pub struct HeavyQueue {
     slots: Mutex<Slots>,
     /// Whether any statement is heavy. Most turns and steps check only this.
     is_in_use: AtomicBool,
+    /// The sum of `Ticket::unadmitted_bytes`.
+    unadmitted_bytes: AtomicUsize,
     changes: Mailbox<(Waiter, bool)>,
 }
 
@@ -75,15 +94,15 @@ impl HeavyQueue {
     /// An empty queue for the statements that draw on `memory`.
     pub fn new(runtime: &Runtime, memory: Arc<Account>, clock: Arc<dyn Clock>) -> Arc<Self> {
         let (workers, changes) = (runtime.sql_workers(), runtime.mailbox());
-        let (slots, is_in_use) = Default::default();
-        Arc::new(Self { workers, memory, clock, slots, is_in_use, changes })
+        let (slots, is_in_use, unadmitted_bytes) = Default::default();
+        Arc::new(Self { workers, memory, clock, slots, is_in_use, unadmitted_bytes, changes })
     }
 
     /// The ticket of a new statement.
     pub fn ticket(self: &Arc<Self>, waiter: Waiter) -> Ticket {
         let (is_heavy, is_queued, busy_tasks, worked_at) = Default::default();
         let entry = Arc::new(Entry { waiter, is_heavy, is_queued, busy_tasks, worked_at });
-        Ticket { place: Some(Arc::new(Place { queue: Arc::clone(self), entry })), is_busy: false }
+        Ticket::of(Some(Arc::new(Place { queue: Arc::clone(self), entry })))
     }
 
     /// Takes the statements that have entered the queue (true) or were admitted from it (false).
@@ -106,19 +125,49 @@ impl HeavyQueue {
         [slots.admitted.len() as u64, slots.queued.len() as u64, slots.waits]
     }
 
+    /// Whether statements hold more than the operators that can spill would take.
+    fn is_nearly_exhausted(&self) -> bool {
+        self.memory.held() > self.memory.limit() / 8 * 5
+    }
+
+    /// Returns whether a statement is the oldest one running. Any other goes to the head of the queue if memory is
+    /// nearly exhausted.
+    fn rank(&self, entry: &Arc<Entry>) -> bool {
+        let (slots, now) = (&mut *self.slots.lock(), self.clock.monotonic_ns());
+        let is_first = slots.running(now).next().is_none_or(|(first, _)| Arc::ptr_eq(first, entry));
+        if !is_first && self.is_nearly_exhausted() && !entry.is_queued.swap(true, Ordering::Relaxed)
+        {
+            slots.admitted.retain(|(other, _)| !Arc::ptr_eq(other, entry));
+            slots.queued.push_front(Arc::clone(entry));
+            slots.waits += 1;
+            self.changes.post((entry.waiter, true));
+        }
+        is_first
+    }
+
     fn has_room(&self, slots: &Slots, now: Nanos) -> bool {
-        let running = slots.admitted.iter().filter(|(entry, since)| {
-            let worked_at = entry.worked_at.load(Ordering::Relaxed).max(*since);
-            entry.busy_tasks.load(Ordering::Relaxed) > 0 || now < worked_at + IDLE_NS
-        });
+        let running = slots.running(now);
+        if self.is_nearly_exhausted() {
+            return running.count() == 0;
+        }
         let recent = running.clone().filter(|(_, since)| now < since + LONG_NS).count();
         let has_memory = self.memory.held() < self.memory.limit() / 2;
         running.count() < SLOTS_PER_WORKER * self.workers
             && (recent == 0 || (recent < self.workers && has_memory))
     }
 
+    fn count_unadmitted(&self, counted: &mut usize, bytes: usize) {
+        if *counted != bytes {
+            let change = bytes.wrapping_sub(std::mem::replace(counted, bytes));
+            self.unadmitted_bytes.fetch_add(change, Ordering::Relaxed);
+        }
+    }
+
     fn enter(&self, entry: &Arc<Entry>) {
         let (slots, now) = (&mut *self.slots.lock(), self.clock.monotonic_ns());
+        if entry.is_heavy.swap(true, Ordering::Relaxed) {
+            return;
+        }
         self.is_in_use.store(true, Ordering::Relaxed);
         if slots.queued.is_empty() && self.has_room(slots, now) {
             return slots.admitted.push((Arc::clone(entry), now));
@@ -170,13 +219,27 @@ pub struct Ticket {
     place: Option<Arc<Place>>,
     /// Whether the task counts in `Entry::busy_tasks`.
     is_busy: bool,
+    is_first: bool,
+    /// The memory that the task has needed before its admission.
+    unadmitted_bytes: usize,
+    /// The sum of its budgets in that time.
+    unadmitted_rows: u32,
 }
 
 impl Ticket {
+    fn of(place: Option<Arc<Place>>) -> Self {
+        Self { place, is_busy: false, is_first: false, unadmitted_bytes: 0, unadmitted_rows: 0 }
+    }
+
+    /// Whether its statement was the oldest running heavy one when its step began.
+    pub fn is_first(&self) -> bool {
+        self.is_first
+    }
+
     /// The ticket for another task of the same statement.
     #[must_use]
     pub fn share(&self) -> Self {
-        Self { place: self.place.clone(), is_busy: false }
+        Self::of(self.place.clone())
     }
 
     /// Whether the statement waits for a slot.
@@ -187,22 +250,44 @@ impl Ticket {
     /// Returns the budget for the task's next step, at most `wanted`; `None` if it must wait.
     pub fn begin_step(&mut self, demand_bytes: usize, wanted: StepBudget) -> Option<StepBudget> {
         let Some(Place { queue, entry }) = self.place.as_deref() else { return Some(wanted) };
-        if demand_bytes >= HEAVY_BYTES_MIN.max(queue.memory.limit() / HEAVY_PART)
-            && !entry.is_heavy.swap(true, Ordering::Relaxed)
-        {
+        let short = StepBudget { rows: wanted.rows.min(PROBATION_ROWS) };
+        let limit = queue.memory.limit();
+
+        // A statement runs without a slot until it proves heavy.
+        if !entry.is_heavy.load(Ordering::Relaxed) {
+            let heavy_bytes = HEAVY_BYTES_MIN.max(limit / HEAVY_PART);
+            let others = queue.unadmitted_bytes.load(Ordering::Relaxed) - self.unadmitted_bytes;
+            let is_crowded = others > limit / CROWDED_PART;
+            if demand_bytes >= CROWDED_BYTES {
+                let bytes = if demand_bytes == usize::MAX { heavy_bytes } else { demand_bytes };
+                queue.count_unadmitted(&mut self.unadmitted_bytes, bytes);
+            }
+            if demand_bytes < if is_crowded { CROWDED_BYTES } else { heavy_bytes } {
+                let mut budget =
+                    if queue.is_in_use.load(Ordering::Relaxed) { short } else { wanted };
+                if is_crowded && wanted != StepBudget::BRIEF {
+                    budget.rows = short.rows.min(self.unadmitted_rows.max(CROWDED_ROWS));
+                }
+                self.unadmitted_rows = self.unadmitted_rows.saturating_add(budget.rows);
+                return Some(budget);
+            }
             queue.enter(entry);
         }
-        if !entry.is_heavy.load(Ordering::Relaxed) {
-            let short = StepBudget { rows: wanted.rows.min(PROBATION_ROWS) };
-            return Some(if queue.is_in_use.load(Ordering::Relaxed) { short } else { wanted });
-        }
+
         if self.is_queued() {
             return None;
         }
         if !std::mem::replace(&mut self.is_busy, true) {
             entry.busy_tasks.fetch_add(1, Ordering::Relaxed);
         }
-        Some(wanted)
+        queue.count_unadmitted(&mut self.unadmitted_bytes, 0);
+        self.is_first = queue.rank(entry);
+        if self.is_queued() {
+            self.pause();
+            return None;
+        }
+        // Short steps let a younger statement stop before the account refuses it.
+        Some(if self.is_first || queue.memory.held() < limit / 4 { wanted } else { short })
     }
 
     /// Records that the task has left the workers.
@@ -219,6 +304,9 @@ impl Ticket {
 impl Drop for Ticket {
     fn drop(&mut self) {
         self.pause();
+        if let Some(place) = &self.place {
+            place.queue.count_unadmitted(&mut self.unadmitted_bytes, 0);
+        }
     }
 }
 
@@ -302,6 +390,20 @@ mod tests {
         tickets[0].pause();
         assert_eq!(node.admitted_after(IDLE_NS / 2), []);
         assert_eq!(node.admitted_after(IDLE_NS / 2), [Waiter::Span(2)]);
+    }
+
+    #[test]
+    fn a_younger_statement_waits_for_memory_unless_the_older_one_is_blocked() {
+        let node = Node::new();
+        let mut tickets = node.start_heavy(2);
+        let mut memory = node.0.memory.share();
+        memory.count(42 << 20);
+        assert_eq!(step_all(&mut tickets), 1);
+        assert_eq!(node.admitted_after(LONG_NS), []);
+        tickets[0].pause();
+        assert_eq!(node.admitted_after(IDLE_NS), [Waiter::Span(1)]);
+        assert_eq!(step_all(&mut tickets[1..]), 1);
+        assert!(tickets[1].is_first());
     }
 
     #[test]
