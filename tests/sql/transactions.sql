@@ -421,3 +421,16 @@ RELEASE b; SELECT id, balance FROM account WHERE id > 79 ORDER BY id
 ROLLBACK TO a; SELECT id, balance FROM account WHERE id > 79 ORDER BY id
 
 UPDATE account SET balance = 5 WHERE id = 80; COMMIT; SELECT id, balance FROM account WHERE id > 79 ORDER BY id
+
+# READ ONLY ends with its savepoint.
+BEGIN
+
+SAVEPOINT s
+
+SET TRANSACTION READ ONLY
+
+RELEASE s
+
+SHOW transaction_read_only
+
+COMMIT

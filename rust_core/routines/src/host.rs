@@ -26,6 +26,8 @@ pub trait Host {
     fn next_view(&mut self) -> u64;
     /// The transaction's deferred triggers.
     fn deferred_triggers(&mut self) -> &mut DeferredTriggers;
+    /// The transaction's open large objects.
+    fn descriptors(&mut self) -> &mut crate::Descriptors;
     /// Calls `DeferredTriggers::delay_key` for the deferred keys that a statement may violate.
     fn delay_keys(&mut self, statement: &Prepared, turn: usize);
     /// Creates a savepoint.

@@ -11,7 +11,7 @@
 //! rows       rows that a frame holds                          code       a loaded routine
 //! shortcut   faster forms of the expressions of loops         call       one call of a staged statement
 //! actions    the statements of foreign keys                   deferred   the triggers that wait for the commit
-//! large_cast the cast of a large value
+//! large_cast the cast of a large value                        large_objects  `lo_open` and its kin
 //! ```
 
 mod actions;
@@ -21,6 +21,7 @@ mod context;
 mod deferred;
 mod host;
 mod large_cast;
+mod large_objects;
 mod machine;
 mod routine;
 mod rows;
@@ -32,6 +33,7 @@ pub use context::Cache;
 pub use deferred::{DeferredMark, DeferredTriggers};
 pub use host::{Action, Finished, Host, Input, OpenedCursor, PausedQuery};
 pub use large_cast::LargeCast;
+pub use large_objects::Descriptors;
 pub use machine::Machine;
 pub use rows::{Continuation, Rows, failed_portal};
 pub use statement::StatementShare;

@@ -338,6 +338,7 @@ fn errors_name_the_unsupported_feature() {
         ),
         ("select * from pg_catalog.pg_statistic", "system catalog pg_catalog.pg_statistic"),
         ("select ctid from flights", "system column \"ctid\""),
+        ("explain select 1 into made", "EXPLAIN SELECT INTO"),
         ("explain (format yaml) select 1", "EXPLAIN (FORMAT YAML)"),
         (
             "copy flights (day) from stdin where flight > 0",

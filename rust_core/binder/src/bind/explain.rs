@@ -49,6 +49,9 @@ pub(super) fn explain(
     ) {
         return Err(Error::unsupported(format!("EXPLAIN {}", words::of(Some(node)))));
     }
+    if matches!(node, Node::SelectStmt(select) if select.into_clause.is_some()) {
+        return Err(Error::unsupported("EXPLAIN SELECT INTO"));
+    }
 
     // Prepare the explained statement. It fires triggers only if it runs.
     let mut binder = Binder::new(text, parameter_types, context)?;

@@ -16,6 +16,7 @@ mod dml;
 mod explain;
 pub mod expr;
 mod finish;
+pub mod large_objects;
 mod literals;
 mod locking_cursor;
 pub mod names;
@@ -384,6 +385,9 @@ impl<'a> Binder<'a> {
             Node::CallStmt(call) => {
                 return (self.context.ddl)(self, node)?
                     .map_or_else(|| self.call_statement(call), Ok);
+            }
+            Node::AlterOwnerStmt(alter) if large_objects::is_altered(alter) => {
+                return large_objects::set_owner(self, alter);
             }
             Node::DoStmt(block) => return Self::do_statement(block),
             Node::DeclareCursorStmt(declare) => return cursor::declare_cursor(self, declare),

@@ -10,6 +10,7 @@ mod descriptor;
 mod distribution;
 mod index_key;
 mod inheritance;
+pub mod large_objects;
 mod namespace;
 mod object;
 mod partition;

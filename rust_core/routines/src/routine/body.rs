@@ -546,7 +546,7 @@ impl Body {
                     is_private,
                     cx,
                 )?;
-                self.variables.set(*slot, Datum::Packed(TypeId::REFCURSOR, name.as_bytes().into()));
+                self.variables.set(*slot, Datum::packed(TypeId::REFCURSOR, name.as_bytes()));
             }
             (_, None) => {
                 let message = format!("cursor variable \"{}\" is null", self.variables.name(*slot));

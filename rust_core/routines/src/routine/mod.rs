@@ -17,13 +17,14 @@ mod variables;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
-use phantom_query::catalog::Volatility;
+use phantom_query::catalog::{Volatility, large_objects};
 use phantom_statements::routine::{self, Binding, Bound, Callee};
 use phantom_statements::settings::Replaced;
 
 use crate::code::Code;
 use crate::context::{Context, Invocation, Reply, Stamp, Step, Stop};
 use crate::host::Action;
+use crate::large_objects::LargeObjectCall;
 use body::Body;
 
 /// A running call.
@@ -36,12 +37,21 @@ pub(crate) struct RoutineFrame {
     /// The caller's role and settings, if the routine replaces any.
     replaced: Option<Replaced>,
     body: Option<Body>,
+    /// Takes the place of the body in a function of large objects.
+    built_in: Option<Box<LargeObjectCall>>,
 }
 
 impl RoutineFrame {
     pub fn new(invocation: Invocation) -> Self {
         let callee = Arc::clone(&invocation.callee);
-        Self { callee, invocation: Some(invocation), stamp: None, replaced: None, body: None }
+        Self {
+            callee,
+            invocation: Some(invocation),
+            stamp: None,
+            replaced: None,
+            body: None,
+            built_in: None,
+        }
     }
 
     pub fn is_trigger(&self) -> bool {
@@ -89,11 +99,13 @@ impl RoutineFrame {
     /// See `Operands::forget_plan`.
     pub fn forget_plan(&mut self, cx: &mut Context<'_>) -> bool {
         self.body.as_mut().is_some_and(|body| body.forget_plan(cx))
+            || self.built_in.as_mut().is_some_and(|call| call.script.forget_plan(cx))
     }
 
     /// Rolls back its blocks with handlers until one matches the error, and returns whether one does.
     pub fn catch(&mut self, error: &Error, cx: &mut Context<'_>) -> bool {
         self.body.as_mut().is_some_and(|body| body.catch(error, cx))
+            || self.built_in.as_mut().is_some_and(|call| call.script.catch(error))
     }
 
     /// Releases its savepoints, and restores the caller's role and settings.
@@ -110,10 +122,13 @@ impl RoutineFrame {
 
     /// Continues until it must wait, or has ended.
     pub fn run(&mut self, mut reply: Reply, cx: &mut Context<'_>) -> Stop {
-        if self.body.is_none()
+        if self.invocation.is_some()
             && let Err(stop) = self.begin(std::mem::replace(&mut reply, Reply::None), cx)
         {
             return stop;
+        }
+        if let Some(call) = &mut self.built_in {
+            return call.run(reply, cx);
         }
         cx.may_commit &= self.may_commit();
         match self.body.as_mut().expect("the body has begun").run(reply, cx) {
@@ -144,6 +159,10 @@ impl RoutineFrame {
             {
                 return Err(Stop::Return(null_result(callee)));
             }
+            if let Some(routine) = callee.routine().filter(|it| large_objects::is_function(it)) {
+                self.built_in =
+                    Some(Box::new(LargeObjectCall::new(routine, &invocation.arguments, cx)));
+            }
             let (owner, clauses) = match (&callee.code, callee.routine()) {
                 (routine::Code::Action(_, table), _) => (Some(table.access.owner), &[][..]),
                 (_, Some(it)) => {
@@ -158,6 +177,10 @@ impl RoutineFrame {
                 cx.refresh();
             }
             self.stamp = Some(cx.stamp);
+        }
+        if self.built_in.is_some() {
+            self.invocation = None;
+            return Ok(());
         }
 
         // Take the code from the reply or the cache, or else request it.

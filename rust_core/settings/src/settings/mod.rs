@@ -559,6 +559,11 @@ impl Settings {
         self.timeouts.idle_in_transaction
     }
 
+    /// Ends a READ ONLY that was set under a savepoint, which is being released.
+    pub fn restore_read_only(&mut self, before: &Self) {
+        self.transaction.is_read_only = before.transaction.is_read_only;
+    }
+
     /// Whether writes are refused (25006).
     pub fn is_read_only(&self) -> bool {
         self.transaction.is_read_only

@@ -104,7 +104,8 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
         database: database.to_owned(),
         temporary_schema: settings.temporary_schema().to_string(),
     };
-    let mut bound = Delegated { tag, scope, session, ..Delegated::default() };
+    let steps = crate::bind::large_objects::steps_for_owners(binder, node);
+    let mut bound = Delegated { tag, scope, session, steps, ..Delegated::default() };
 
     // The handler refuses to drop or rename the current database.
     let unless_current = |name: &str| (name != database).then(|| name.to_owned());

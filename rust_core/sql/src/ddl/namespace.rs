@@ -32,7 +32,9 @@ pub(super) fn create_schema(
     }
     let name = owner.as_ref().filter(|_| create.schemaname.is_empty());
     let name = name.unwrap_or(&create.schemaname).clone();
-    check_name(&name)?;
+    if !crate::bind::large_objects::may_create_schema(binder, &name) {
+        check_name(&name)?;
+    }
     let if_not_exists = create.if_not_exists;
     Ok(change(NamespaceChange::Create { name, if_not_exists, owner }))
 }

@@ -38,6 +38,8 @@ pub struct Delegated {
     pub collations: Option<Vec<Option<&'static str>>>,
     /// The schema of the object that it creates.
     pub new_schema: Option<String>,
+    /// The statements that follow it.
+    pub steps: Vec<super::Step>,
     /// The targets of REINDEX.
     pub reindex: Option<Reindex>,
 }

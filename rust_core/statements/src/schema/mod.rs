@@ -398,6 +398,7 @@ impl SchemaChange {
     pub fn steps(&self) -> &[Step] {
         match self {
             Self::AlterTable(alter) => &alter.steps,
+            Self::Delegated(statement) => &statement.steps,
             Self::CreateView(create) => create.filling.as_deref().unwrap_or_default(),
             Self::Distribution(change) => change.steps(),
             Self::Routine(change) => change.steps(),

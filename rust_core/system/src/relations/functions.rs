@@ -2,8 +2,8 @@
 
 use phantom_agg::AGGREGATES;
 use phantom_base::Result;
-use phantom_query::catalog::CatalogSnapshot;
 use phantom_query::catalog::system::rows::{Cell, Rows};
+use phantom_query::catalog::{CatalogSnapshot, large_objects};
 use phantom_sql::schema::Extension;
 use phantom_types::catalog::{
     FIRST_OF_OURS, FunctionKind, OPERATORS, Signature, Volatility, signature, signatures,
@@ -26,7 +26,8 @@ fn letter(volatility: Volatility) -> Cell<'static> {
 
 pub fn pg_proc(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     // Our own functions implement syntax for which PostgreSQL has none, so they are omitted.
-    let functions = signatures().filter(|row| row.is_of_postgres());
+    let functions =
+        signatures().filter(|row| row.is_of_postgres()).chain(large_objects::signatures());
     let aggregates = AGGREGATES.iter().filter(|row| !Extension::is_missing(catalog, row.ret));
     for row in functions.chain(aggregates.map(|row| &row.signature)) {
         add_built_in(row, rows)?;

@@ -8,6 +8,7 @@ use phantom_sql::statement::Prepared;
 
 use super::codec::Frontend;
 use super::copy::Outgoing;
+use super::function_call::FunctionCall;
 use super::message::Piece;
 use super::portals::{Fetch, SuspendedWork};
 
@@ -60,6 +61,8 @@ pub enum Activity {
     },
     /// The first Execute of a portal whose query is being bound as a cursor.
     Opening(Fetch),
+    /// A `FunctionCall` message, whose statement is bound or runs.
+    FunctionCall(Box<FunctionCall>),
     /// A PREPARE.
     Naming {
         /// The name that the statement will have.

@@ -356,7 +356,7 @@ impl PgSession {
                 self.ask(Request::Resume(query, results), Activity::Calling);
             }
             Action::Fetch(fetch) => {
-                self.move_cursor(&fetch, None, FetchCommand::Routine { is_move: fetch.is_move })
+                self.move_cursor(&fetch, None, FetchCommand::Routine { is_move: fetch.is_move });
             }
             Action::EndTransaction { commits, chain } => self.end_in_procedure(commits, chain),
             Action::Convert(cast) => {
@@ -437,7 +437,7 @@ impl PgSession {
         match &statement.body {
             Body::Empty => self.answer_later(done(0), Activity::Calling),
             Body::Utility(Utility::Fetch(fetch)) => {
-                self.move_cursor(fetch, None, FetchCommand::Routine { is_move: fetch.is_move })
+                self.move_cursor(fetch, None, FetchCommand::Routine { is_move: fetch.is_move });
             }
             Body::Utility(Utility::Close(name)) => {
                 self.portals.close_inactive(name.as_deref())?;

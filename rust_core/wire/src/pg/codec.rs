@@ -75,6 +75,8 @@ pub enum Frontend {
     },
     /// Makes a portal of a statement and values.
     Bind(Bind),
+    /// Calls the function with an OID. The names in the `Bind` are empty.
+    FunctionCall(u32, Box<Bind>),
     /// Asks for the shape of a statement or portal.
     Describe(Target, String),
     /// Runs a portal, up to a row limit; 0 means no limit.
@@ -284,7 +286,16 @@ fn read_body(kind: u8, body: &[u8], encoding: Encoding) -> Result<Frontend, Erro
         b'H' => Frontend::Flush,
         b'S' => Frontend::Sync,
         b'X' => return Ok(Frontend::Terminate),
-        b'F' => return Err(Error::unsupported("calling a function by its OID")),
+        b'F' => Frontend::FunctionCall(
+            reader.u32_be().map_err(Malformed::from)?,
+            Box::new(Bind {
+                portal: String::new(),
+                statement: String::new(),
+                formats: read_counted(reader, read_format)?,
+                values: read_counted(reader, read_value)?,
+                result_formats: vec![read_format(reader)?],
+            }),
+        ),
         b'd' => return Ok(Frontend::CopyData(body.to_vec())),
         b'f' => Frontend::CopyFail(read_text(reader, encoding)?),
         _ => return Ok(Frontend::CopyDone),

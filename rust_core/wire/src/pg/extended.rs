@@ -56,7 +56,7 @@ impl Statements {
 }
 
 /// Decodes the values of a Bind.
-fn parameters(
+pub(super) fn parameters(
     bind: &Bind,
     statement: &Prepared,
     encoding: Encoding,

@@ -23,6 +23,7 @@ mod conversion;
 mod copy;
 mod encoding;
 mod extended;
+mod function_call;
 mod message;
 mod portals;
 mod refusal;

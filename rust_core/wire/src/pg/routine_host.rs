@@ -1,7 +1,7 @@
 //! The part of a session that a running routine may use: settings, savepoints, cursors and notices.
 
 use phantom_base::{Error, Result, sqlstate};
-use phantom_routines::{DeferredTriggers, Host, OpenedCursor, StatementShare};
+use phantom_routines::{DeferredTriggers, Descriptors, Host, OpenedCursor, StatementShare};
 use phantom_sql::routine::Fields;
 use phantom_sql::routine::view::Suspension;
 use phantom_sql::settings::{Replaced, Settings};
@@ -49,6 +49,10 @@ impl Host for RoutineHost<'_> {
 
     fn deferred_triggers(&mut self) -> &mut DeferredTriggers {
         &mut self.savepoints.transaction.deferred_triggers
+    }
+
+    fn descriptors(&mut self) -> &mut Descriptors {
+        &mut self.savepoints.transaction.descriptors
     }
 
     fn delay_keys(&mut self, statement: &Prepared, turn: usize) {
@@ -116,7 +120,11 @@ impl Host for RoutineHost<'_> {
     }
 
     fn fail_moved_cursors(&mut self) {
-        self.savepoints.portals.fail_moved(self.savepoints.transaction.depth());
+        let Savepoints { transaction, portals, .. } = &mut self.savepoints;
+        portals.fail_moved(transaction.depth());
+        if let Some(savepoint) = transaction.savepoints.last() {
+            transaction.descriptors.close_moved_since(savepoint.descriptors);
+        }
     }
 
     fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced> {

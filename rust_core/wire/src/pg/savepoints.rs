@@ -21,6 +21,8 @@ pub(super) struct Savepoint {
     /// See `Notifications::mark`.
     notified: usize,
     deferred: DeferredMark,
+    /// See `Descriptors::mark`.
+    pub descriptors: u64,
 }
 
 /// A transaction's savepoints, together with the state that a rollback to one restores.
@@ -70,7 +72,13 @@ impl Savepoints<'_> {
         self.portals.values_mut().for_each(|it| it.moved_at_depth = it.moved_at_depth.min(depth));
         let (name, notified) = (name.to_owned(), self.notifications.mark());
         let deferred = self.transaction.deferred_triggers.mark();
-        self.transaction.savepoints.push(Savepoint { name, settings: None, notified, deferred });
+        self.transaction.savepoints.push(Savepoint {
+            name,
+            settings: None,
+            notified,
+            deferred,
+            descriptors: self.transaction.descriptors.mark(),
+        });
         self.transaction.is_known = true;
         self.settings.nest(true);
         self.requests.send(Request::Savepoint);
@@ -80,6 +88,9 @@ impl Savepoints<'_> {
     /// Releases a savepoint and those nested in it.
     pub(super) fn release(&mut self, at: usize) {
         let settings = self.transaction.leave_savepoints(at);
+        if let Some(before) = &settings {
+            self.settings.restore_read_only(before);
+        }
         if let Some(around) = self.transaction.savepoints.last_mut()
             && around.settings.is_none()
         {
@@ -102,6 +113,7 @@ impl Savepoints<'_> {
             self.settings.go_back(*settings);
         }
         let savepoint = self.transaction.savepoints.last_mut().expect("the savepoint exists");
+        self.transaction.descriptors.roll_back_to(savepoint.descriptors);
         self.notifications.roll_back_to(savepoint.notified);
         self.transaction.deferred_triggers.roll_back_to(savepoint.deferred);
         if let Some(settings) = savepoint.settings.take() {

@@ -14,6 +14,7 @@ use super::calls::Calls;
 use super::codec::{self, Frontend};
 use super::conversion::{self, Conversion, LARGE_BYTES};
 use super::copy::Incoming;
+use super::function_call;
 use super::message::{Outcome, Progress, Request};
 use super::portals::{ByName, Portals, Statements, cursor_bound};
 use super::replication::{self, ReplicationMode};
@@ -351,6 +352,7 @@ impl PgSession {
             Frontend::Query(_)
                 | Frontend::Parse { .. }
                 | Frontend::Bind(_)
+                | Frontend::FunctionCall(..)
                 | Frontend::Execute { .. }
         );
         if is_work && !self.skipping {
@@ -375,6 +377,7 @@ impl PgSession {
                 self.parse_message(name, text, parameter_types);
             }
             Frontend::Bind(bind) => self.bind_message(bind),
+            Frontend::FunctionCall(oid, arguments) => function_call::begin(self, oid, arguments),
             Frontend::Describe(target, name) => self.describe(target, &name),
             Frontend::Execute { portal, rows_max } => self.execute(portal, rows_max),
             Frontend::Close(target, name) => self.close(target, &name),
@@ -430,6 +433,7 @@ impl PgSession {
             | Activity::Preparing { .. }
             | Activity::Running { .. }) => self.simple_outcome(activity, outcome),
             Activity::Parsing { name } => self.parse_outcome(name, outcome),
+            Activity::FunctionCall(call) => function_call::on_outcome(self, call, outcome),
             Activity::Opening(fetch) => cursor_bound(self, fetch, outcome),
             Activity::Renewing { name, then } => self.renew_outcome(&name, then, outcome),
             Activity::Naming { name, after } => self.prepare_outcome(name, after, outcome),
@@ -526,6 +530,7 @@ impl PgSession {
             self.activity,
             Activity::Running { .. }
                 | Activity::Stepping
+                | Activity::FunctionCall(_)
                 | Activity::Calling
                 | Activity::Resuming
                 | Activity::Executing(_)

@@ -14,7 +14,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, SqlState, sqlstate};
 use phantom_query::bound::Command;
 use phantom_query::catalog::ForeignKey;
-use phantom_routines::DeferredTriggers;
+use phantom_routines::{DeferredTriggers, Descriptors};
 use phantom_sql::settings::{Isolation, Settings};
 use phantom_sql::statement::{Body, Prepared, TransactionVerb, TwoPhaseVerb, Utility};
 use phantom_system::Usage;
@@ -58,6 +58,8 @@ pub(super) struct Transaction {
     /// The foreign keys in `owed` that may have lost a parent.
     pub owed_by_parents: Set<u32>,
     pub deferred_triggers: DeferredTriggers,
+    /// The open large objects.
+    pub descriptors: Descriptors,
     /// Whether its commit is firing deferred triggers, which may defer further work.
     pub is_firing: bool,
     /// The number of rounds in which its commit has fired them.

@@ -50,6 +50,9 @@ impl Binder<'_> {
                     changed
                 } else if let Some(shown) = self.range_settings(range)? {
                     shown
+                } else if let Some(stored) = crate::bind::large_objects::stored_range(self, range)?
+                {
+                    return self.bind_from_item(Some(&stored));
                 } else if let Some(sequence) = sequences::range_sequence(self, range)? {
                     sequence
                 } else if let Some(view) = view::expand(self, range)? {

@@ -313,15 +313,19 @@ impl Binder<'_> {
             }
         }
 
-        // The block runs as a routine without arguments.
-        let callee = Callee::new(Code::Block(source.into()), Vec::new(), Fields::default(), true);
-        let staged = Staged {
-            only_call: Some(Input { arguments: None, callable: Some(0) }),
-            callables: vec![Callable::Routine(Arc::new(callee))],
-            ..Staged::new(Verb::Do)
-        };
-        Ok((Bound::Other(Box::new(Body::Staged(Arc::new(staged)))), Vec::new()))
+        Ok(block_statement(source, Verb::Do))
     }
+}
+
+/// The statement that runs a block of PL/pgSQL, as a routine without arguments.
+pub(super) fn block_statement(source: &str, verb: Verb) -> BoundStatement {
+    let callee = Callee::new(Code::Block(source.into()), Vec::new(), Fields::default(), true);
+    let staged = Staged {
+        only_call: Some(Input { arguments: None, callable: Some(0) }),
+        callables: vec![Callable::Routine(Arc::new(callee))],
+        ..Staged::new(verb)
+    };
+    (Bound::Other(Box::new(Body::Staged(Arc::new(staged)))), Vec::new())
 }
 
 /// Replaces the arguments that have aggregates with placeholders, which a subquery can read. Returns their values.

@@ -22,7 +22,7 @@ use crate::bind::names::qualified;
 use crate::bind::query::rows::{column, set_named};
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::{checks, constants};
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, inner, large_objects, strings_of};
 use crate::routine::{Callee, Code, Fields, Shape, field, fields_of};
 use crate::statement::ResultColumn;
 
@@ -285,7 +285,7 @@ impl Binder<'_> {
         call: &FuncCall,
         defined: Option<Fields>,
     ) -> Result<Option<Resolved>> {
-        let routines = self.routines_named(call)?;
+        let routines = large_objects::or_functions(self.routines_named(call)?, call);
         if routines.is_empty() {
             if let [name] = strings_of(&call.funcname)[..] {
                 let (catalog, path) = (self.context.catalog, self.context.settings.path());
@@ -491,6 +491,9 @@ impl Binder<'_> {
             return Err(wrong_kind(self, &site, arguments, chosen.routine.is_procedure));
         }
         self.check_clauses(call)?;
+        if large_objects::note_call(self, &chosen.routine) {
+            return Ok(Some(chosen));
+        }
         self.routines.called.insert(chosen.routine.oid);
         if self.views.is_empty() && words.first() != Some(&KEPT_ROUTINES) {
             self.routines.written.insert(call.location, (words.len(), chosen.routine.oid));

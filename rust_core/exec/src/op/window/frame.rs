@@ -211,7 +211,7 @@ fn beside(
 }
 
 fn shifted(time: &Datum, operator: &str, interval: &Datum, eval: &EvalContext) -> Result<Datum> {
-    static SHIFTS: LazyLock<Vec<&catalog::OperatorRow>> = LazyLock::new(|| {
+    static SHIFTS: LazyLock<Vec<&catalog::Operator>> = LazyLock::new(|| {
         catalog::OPERATORS
             .iter()
             .filter(|it| it.right == TypeId::INTERVAL && matches!(it.name, "+" | "-"))

@@ -175,6 +175,12 @@ fn set_owners(catalog: &CatalogSnapshot, objects: &mut OwnObjects, role: u32) {
         let schema = object.schema().and_then(|it| catalog.schema_oid(it));
         let access = |kind, owner| catalog.database().access_of_new(kind, owner, schema);
         match object {
+            // Default privileges must not open the storage of large objects.
+            Object::Table(table)
+                if table.schema == phantom_query::catalog::large_objects::SCHEMA =>
+            {
+                table.access = Access::of(owner);
+            }
             Object::Table(table) => {
                 table.access = access(if sequence.is_some() { "S" } else { "r" }, owner);
             }

@@ -113,6 +113,8 @@ pub enum Verb {
     Call,
     /// DO.
     Do,
+    /// ALTER LARGE OBJECT.
+    AlterLargeObject,
     /// The part of SET CONSTRAINTS or COMMIT that fires deferred triggers.
     SetConstraints,
 }
@@ -127,6 +129,7 @@ impl Verb {
             Self::Write(event) => format!("{} {rows}", event.name()),
             Self::Merge => format!("MERGE {rows}"),
             Self::Call => "CALL".to_owned(),
+            Self::AlterLargeObject => "ALTER LARGE OBJECT".to_owned(),
             Self::Do => "DO".to_owned(),
             Self::SetConstraints => "SET CONSTRAINTS".to_owned(),
         }

@@ -248,8 +248,10 @@ impl PgSession {
             SuspendedWork::Commit(tag, after) => {
                 self.pre_commit_outcome(tag, after, Outcome::Failed(error.clone()));
             }
+            SuspendedWork::Message(Frontend::FunctionCall(..)) | SuspendedWork::Piece(..) => {
+                self.fail_simple(error, 0);
+            }
             SuspendedWork::Message(_) => self.fail_extended(error),
-            SuspendedWork::Piece(..) => self.fail_simple(error, 0),
             SuspendedWork::Declare(after, _) => self.fail(error, &after),
         }
     }

@@ -179,7 +179,7 @@ impl PgSession {
     pub(super) fn fail_fetch(&mut self, error: &Error, by: &FetchCommand) {
         match by {
             FetchCommand::Routine { .. } => {
-                self.answer_later(Outcome::Failed(error.clone()), Activity::Calling)
+                self.answer_later(Outcome::Failed(error.clone()), Activity::Calling);
             }
             FetchCommand::Execute => self.fail_extended(error),
             FetchCommand::Fetch(after) | FetchCommand::Move(after) => self.fail(error, after),

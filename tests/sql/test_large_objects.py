@@ -1,0 +1,113 @@
+"""Large objects, through SQL, libpq, pg_dump and backups."""
+
+import random
+import struct
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import psycopg
+import pytest
+from kit.backups import back_up, restored
+from kit.cluster import running_cluster, session
+from kit.databases import fresh_database
+from kit.frontend import Frontend, message
+from kit.pg_tools import dump
+from kit.sqlfile import ask, compare, statements
+from kit.waiting import result
+
+FUNCTIONS = Path(__file__).parent / "large_objects" / "functions.sql"
+CONTENTS = "SELECT oid, lo_get(oid) FROM pg_largeobject_metadata ORDER BY 1"
+LO_CREATE, LO_GET = 715, 3458
+
+
+@pytest.fixture
+def databases(oracle, node):
+    with fresh_database(oracle, "large") as theirs, fresh_database(node.pg.port, "large") as ours:
+        yield theirs, ours
+
+
+@pytest.fixture
+def both(databases):
+    wanted, found = (Frontend.connect(it.port, database=it.name) for it in databases)
+    with wanted, found:
+        yield wanted, found
+
+
+@pytest.mark.parametrize("protocol", ["simple", "binary"])
+def test_the_functions_have_postgresqls_answers(both, protocol):
+    wrong = []
+    for sql in (it.sql for it in statements(FUNCTIONS)):
+        wanted, found = (ask(it, sql, protocol) for it in both)
+        wrong += [f"{sql}\n{it}" for it in compare(wanted, found, sql)]
+    assert not wrong, "\n".join(wrong)
+
+
+def call(function, *values):
+    """Return a FunctionCall message with values in text."""
+    body = struct.pack("!Ihh", function, 0, len(values))
+    for value in values:
+        body += struct.pack("!i", -1 if value is None else len(value)) + (value or b"")
+    return message(b"F", body + b"\0\0")
+
+
+@pytest.mark.parametrize("before", ["", "BEGIN; DECLARE c CURSOR FOR SELECT generate_series(1, 9999)"])
+def test_function_call_messages_have_postgresqls_answers(both, before):
+    calls = [(LO_CREATE, b"5"), (LO_GET, b"5"), (LO_GET, None), (LO_GET,), (LO_GET, b"x")]
+    for frontend in both:
+        frontend.query(before)
+    for arguments in calls:
+        for frontend in both:
+            frontend.send(call(*arguments))
+        wanted, found = (it.answer() for it in both)
+        assert (found.kinds, found.sqlstate) == (wanted.kinds, wanted.sqlstate), arguments
+
+
+def test_a_file_survives_psql_and_dumps_in_both_directions(databases, tmp_path):
+    theirs, ours = databases
+    data, file, script = random.Random(1).randbytes(50_000), tmp_path / "a", tmp_path / "a.sql"
+    file.write_bytes(data)
+    assert ours.psql("-c", rf"\lo_import {file}")[0] == 0
+    for source, target in [(ours, theirs), (theirs, ours)]:
+        script.write_text("\n".join(dump(source)))
+        assert "pg_large_objects" not in script.read_text()
+        with source.connect() as db:
+            [(oid, _)] = db.execute("SELECT oid, lo_unlink(oid) FROM pg_largeobject_metadata")
+        assert not target.psql("-f", str(script))[2]
+        with target.connect() as db:
+            assert db.execute(CONTENTS).fetchall() == [(oid, data)]
+
+
+def test_sessions_create_the_first_objects_and_write_one_page_side_by_side(databases):
+    def run(sql):
+        with databases[1].connect() as db:
+            return db.execute(sql).fetchall()
+
+    with ThreadPoolExecutor(6) as threads:
+        list(threads.map(run, [f"SELECT lo_create({it})" for it in range(1, 7)]))
+        list(threads.map(run, [f"SELECT lo_put(1, {it}, '{it}')" for it in range(10)]))
+    assert run("SELECT lo_get(1)") == [(b"0123456789",)]
+
+
+def test_absent_features_are_refused(databases):
+    with databases[1].connect() as db:
+        db.execute("SELECT lo_create(1)")
+        for sql in (
+            "GRANT SELECT ON LARGE OBJECT 1 TO PUBLIC",
+            "COMMENT ON LARGE OBJECT 1 IS 'a'",
+            "SELECT lo_import('absent')",
+            "CREATE VIEW v AS SELECT * FROM pg_largeobject_metadata",
+        ):
+            assert result(db, sql) == "0A000", sql
+        with pytest.raises(psycopg.errors.FeatureNotSupported, match="has changed"):
+            db.execute("SELECT lo_open(1, 262144), lo_put(1, 0, 'a'), loread(0, 1)")
+
+
+@pytest.mark.slow
+def test_objects_are_on_every_node_and_in_a_backup(tmp_path):
+    with running_cluster(tmp_path / "first") as cluster:
+        for number, node in enumerate(cluster.nodes):
+            with session(node) as db:
+                db.execute(f"SELECT lo_put({7 if number else 'lo_create(7)'}, {number}, 'a')")
+        back_up(cluster.nodes[0], tmp_path / "backup")
+    with restored(tmp_path / "backup", tmp_path / "second") as copy, session(copy.nodes[0]) as db:
+        assert db.execute(CONTENTS).fetchall() == [(7, b"aaa")]
