@@ -111,8 +111,8 @@ def test_the_cache_is_full(alone):
 def test_statements_run_out_of_memory(tmp_path):
     title = "Statements run out of memory"
     option = quoted_in(title, "--sql-memory")
-    unspillable = """SELECT max(n) FROM (SELECT row_number() OVER (ORDER BY repeat(i::text, 200)) n
-        FROM generate_series(1, 30000) i) numbered"""
+    unspillable = """SELECT cardinality(array_agg(i ORDER BY repeat(i::text, 200))) AS max
+        FROM generate_series(1, 30000) i"""
     with running_cluster(tmp_path, nodes=1, sql_memory_bytes=16 << 20) as cluster:
         [node] = cluster.nodes
         with session(node) as db, pytest.raises(psycopg.Error) as raised:

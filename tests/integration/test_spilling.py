@@ -25,7 +25,7 @@ QUERIES = {
     "groups": f"SELECT pad, count(*), sum(i), array_agg(k ORDER BY i) FROM {ROWS} t GROUP BY pad",
     "distinct": f"SELECT DISTINCT pad FROM {ROWS} t",
     "distinct arguments": f"SELECT i % 3, count(DISTINCT pad), count(*) FROM {ROWS} t GROUP BY 1",
-    "window": f"""SELECT i, rank() OVER w, lag(pad, 5000) OVER w, sum(i) OVER w, max(pad) OVER (),
+    "window": f"""SELECT i, rank() OVER w, lag(pad, 700) OVER w, sum(i) OVER w, max(pad) OVER (),
         count(k) OVER (w GROUPS BETWEEN 3000 PRECEDING AND 70 FOLLOWING)
         FROM {ROWS} t WINDOW w AS (ORDER BY k, i)""",
     "partitions": f"SELECT pad, sum(i) OVER (PARTITION BY k / 7 ORDER BY k) FROM {ROWS} t",
@@ -76,6 +76,7 @@ def wait_until_released(node):
 def test_a_query_that_spills_has_postgresqls_answer(small, oracle, name):
     before = metric(small, "phantomdb_spill_bytes_written_total")
     with psycopg.connect(host="127.0.0.1", port=oracle, user="postgres") as wanted:
+        wanted.execute("SET work_mem = '128MB'")
         wanted.execute(NUMBERS)
         expected = digests(wanted, QUERIES[name])
         wanted.rollback()

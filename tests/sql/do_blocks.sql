@@ -174,3 +174,6 @@ DO LANGUAGE nothing 'x'
 SET client_min_messages = warning
 
 DROP SCHEMA do_blocks CASCADE
+
+DO $$ DECLARE a int; b text; BEGIN
+    FOREACH a, b IN ARRAY ARRAY[(1, 'x'::text), (2, 'y'::text)] LOOP RAISE NOTICE '% %', a, b; END LOOP; END $$

@@ -182,7 +182,7 @@ DO $$BEGIN PERFORM opened('ended', 1); COMMIT; PERFORM next_of('ended'); END$$
 
 CREATE FUNCTION leaky(n int) RETURNS int LANGUAGE plpgsql AS $$DECLARE c refcursor; BEGIN OPEN c FOR SELECT n + 1; FETCH c INTO n; RETURN n; END$$
 
-SELECT sum(leaky(n)) FROM generate_series(1, 4200) n
+SELECT sum(leaky(n)) FROM generate_series(1, 300) n
 
 CREATE ROLE cursor_reader
 

@@ -43,6 +43,13 @@ def test_a_cursor_without_scroll_keeps_only_its_recent_rows(node):
         assert db.query("FETCH FIRST c").sqlstate == "0A000"
 
 
+@pytest.mark.slow
+def test_cursors_that_nobody_can_name_do_not_reach_the_limit(agree):
+    assert not agree("""BEGIN; CREATE FUNCTION leaky(n int) RETURNS int LANGUAGE plpgsql AS $$
+        DECLARE c refcursor; BEGIN OPEN c FOR SELECT n + 1; FETCH c INTO n; RETURN n; END $$;
+        SELECT sum(leaky(n)) FROM generate_series(1, 4200) n; ROLLBACK""")
+
+
 #: Sort keys over an integer `k`, each with the offsets for RANGE.
 KEYS = {
     "k": ("0", "3", "40", "9223372036854775807"),

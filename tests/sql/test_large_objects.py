@@ -50,7 +50,9 @@ def call(function, *values):
     return message(b"F", body + b"\0\0")
 
 
-@pytest.mark.parametrize("before", ["", "BEGIN; DECLARE c CURSOR FOR SELECT generate_series(1, 9999)"])
+@pytest.mark.parametrize(
+    "before", ["", "BEGIN; DECLARE c CURSOR FOR SELECT generate_series(1, 9999)"]
+)
 def test_function_call_messages_have_postgresqls_answers(both, before):
     calls = [(LO_CREATE, b"5"), (LO_GET, b"5"), (LO_GET, None), (LO_GET,), (LO_GET, b"x")]
     for frontend in both:

@@ -186,7 +186,7 @@ def of_tables(
 
 
 def of_large_objects(source: Endpoint, *, are_skipped: bool) -> Iterator[Finding]:
-    """Report large objects, which PhantomDB lacks."""
+    """Report large objects, which a migration does not move."""
     [(count,)] = source.run("SELECT count(*) FROM pg_largeobject_metadata")
     message = f"they are not copied, and the source has {count:,}"
     if count and are_skipped:

@@ -78,6 +78,8 @@ ROLLBACK TO s
 
 SELECT lo_truncate(0, 2044), lo_truncate64(0, 5000000000), lo_lseek64(0, 0, 2), lo_get(7, 2040, 10)
 
+SELECT lo_get(7, 2040, 10)
+
 SELECT pageno, length(data) FROM pg_largeobject
 
 SAVEPOINT s
@@ -100,7 +102,11 @@ COMMIT
 
 SELECT lo_tell(0)
 
-SELECT md5(lo_get(lo_from_bytea(4000000000, repeat('abcdefg', 200000)::bytea)))
+SELECT lo_from_bytea(4000000000, repeat('abcdefg', 200000)::bytea)
+
+SELECT md5(lo_get(4000000000))
+
+SELECT lo_get(lo_create(99))
 
 CREATE TABLE files (k int PRIMARY KEY, body oid DEFAULT lo_create(0))
 

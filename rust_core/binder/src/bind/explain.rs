@@ -27,18 +27,7 @@ fn names_of(ranges: &Map<u16, Range>) -> RelationNames {
     RelationNames(names.collect())
 }
 
-/// Prepares an EXPLAIN.
-///
-/// # Errors
-/// Any error of the statement or of the options.
-pub(super) fn explain(
-    text: &str,
-    explain: &protobuf::ExplainStmt,
-    parameter_types: &[u32],
-    context: Context<'_>,
-) -> Result<Prepared> {
-    let options = options(text, &explain.options)?;
-    let node = inner(explain.query.as_deref()).expect("EXPLAIN has a statement");
+fn check_explainable(node: &Node) -> Result<()> {
     if !matches!(
         node,
         Node::SelectStmt(_)
@@ -52,6 +41,22 @@ pub(super) fn explain(
     if matches!(node, Node::SelectStmt(select) if select.into_clause.is_some()) {
         return Err(Error::unsupported("EXPLAIN SELECT INTO"));
     }
+    Ok(())
+}
+
+/// Prepares an EXPLAIN.
+///
+/// # Errors
+/// Any error of the statement or of the options.
+pub(super) fn explain(
+    text: &str,
+    explain: &protobuf::ExplainStmt,
+    parameter_types: &[u32],
+    context: Context<'_>,
+) -> Result<Prepared> {
+    let options = options(text, &explain.options)?;
+    let node = inner(explain.query.as_deref()).expect("EXPLAIN has a statement");
+    check_explainable(node)?;
 
     // Prepare the explained statement. It fires triggers only if it runs.
     let mut binder = Binder::new(text, parameter_types, context)?;

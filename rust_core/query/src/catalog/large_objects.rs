@@ -56,6 +56,11 @@ pub fn is_function(routine: &Routine) -> bool {
     routine.oid < FIRST_USER_OID && routine.schema == "pg_catalog"
 }
 
+/// Whether a routine is `lo_get`, which reads at the snapshot of its statement although it is volatile.
+pub fn reads_at_view(routine: &Routine) -> bool {
+    is_function(routine) && routine.name == "lo_get"
+}
+
 fn routine(oid: u32, name: &str, arguments: &[TypeId], result: TypeId) -> Arc<Routine> {
     let parameter = |ty: &TypeId| Parameter {
         name: None,

@@ -143,7 +143,12 @@ impl Loop {
                     )?;
                     Value::Scalar(Datum::Array(part.into()), array.ty())
                 };
-                variables.assign(&targets[0], &value, cx)?;
+                match (targets.len() > 1).then(|| value.expanded(cx)).flatten() {
+                    Some(Value::Row(fields, row)) => {
+                        variables.assign_row(targets, (&fields, row.as_deref()), cx)?;
+                    }
+                    _ => variables.assign(&targets[0], &value, cx)?,
+                }
                 *next += length;
             }
         }

@@ -103,7 +103,7 @@ pub struct Routines {
 fn number_of(callee: &Callee, position: usize) -> u32 {
     let cost = callee.routine().and_then(|it| it.hints.cost.as_ref()?.parse::<f64>().ok());
     let is_costly = cost.is_some_and(|it| it > LOOKUP_COST.into());
-    call_number(position, !callee.shares_view()) | if is_costly { COSTLY_CALL } else { 0 }
+    call_number(position, !callee.is_stable()) | if is_costly { COSTLY_CALL } else { 0 }
 }
 
 impl Routines {
@@ -121,7 +121,7 @@ impl Routines {
     pub fn make_distinct(&mut self, expr: &mut Expr) {
         expr.for_each_operand_mut(&mut |operand| self.make_distinct(operand));
         if let ExprKind::Call(number, _) = &mut expr.kind
-            && let Some(callee) = self.callee(*number).filter(|it| !it.shares_view()).cloned()
+            && let Some(callee) = self.callee(*number).filter(|it| !it.is_stable()).cloned()
         {
             *number = number_of(&callee, self.callees.len());
             self.callees.push(callee);

@@ -232,7 +232,7 @@ fn a_statement_over_the_memory_limit_fails_while_point_reads_continue() {
     let at = leader(&mut cluster);
     let mut client = connected(&mut cluster, at);
     // Unlike a sort, a window cannot spill.
-    client.query("SELECT rank() OVER (ORDER BY a.v, b.v) FROM rows a CROSS JOIN rows b");
+    client.query("SELECT array_agg(a.v ORDER BY b.v) FROM rows a CROSS JOIN rows b");
     let mut answer = None;
     let mut beside = 0;
     while answer.is_none() {

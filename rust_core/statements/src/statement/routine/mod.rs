@@ -144,6 +144,14 @@ impl Callee {
 
     /// Whether its queries read at the view of the calling statement. Otherwise each takes a new view.
     pub fn shares_view(&self) -> bool {
+        self.is_stable()
+            || self
+                .routine()
+                .is_some_and(|it| phantom_query::catalog::large_objects::reads_at_view(it))
+    }
+
+    /// Whether equal calls of one statement may share a result.
+    pub fn is_stable(&self) -> bool {
         matches!(self.code, Code::Condition(..))
             || self.routine().is_some_and(|routine| routine.volatility != Volatility::Volatile)
     }

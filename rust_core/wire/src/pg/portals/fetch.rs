@@ -46,7 +46,7 @@ impl Fetch {
                 count => left.skipped -= count,
             }
         }
-        if left.back > 0 {
+        if left.back > 0 || left.is_backward {
             rows.go_back(std::mem::take(&mut left.back))?;
         }
         if left.taken == 0 {

@@ -37,6 +37,7 @@ impl Movement {
                 back: position.saturating_sub(size - 1),
                 ..Self::forward(1)
             },
+            (Direction::Backward, 0) if !fetch.is_move && !from.is_on_row() => Self::backward(0),
             (_, 0) if fetch.is_move || !from.is_on_row() => {
                 return (Self::default(), from.is_on_row().into());
             }
