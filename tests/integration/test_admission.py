@@ -101,9 +101,11 @@ def test_idle_cursors_keep_nobody_waiting(ends):
     ids=["spills", "cannot spill"],
 )
 def test_a_crowd_waits_for_memory_and_none_fails(tmp_path, grouping):
-    rows = "(SELECT i, repeat(md5(i::text), 32) AS pad FROM generate_series(1, 40000) i) r"
+    rows = "(SELECT i, repeat(md5(i::text), 32) AS pad FROM numbers) r"
     query = f"SELECT sum(length(pad)) FROM (SELECT {grouping.format(rows)}) t (pad)"
     with running_cluster(tmp_path, nodes=1, sql_memory_bytes=128 << 20) as cluster:
+        with session(cluster.nodes[0]) as db:
+            db.execute("CREATE TABLE numbers AS SELECT generate_series(1, 40000) AS i")
 
         def run(_):
             with session(cluster.nodes[0], statement_timeout_s=300) as db:

@@ -27,6 +27,8 @@ const SMALL_BYTES: usize = 64 << 10;
 const KEPT: usize = 16;
 /// The reserve for the oldest statement is the query budget divided by this.
 const ELDEST: usize = 4;
+/// A share of up to the limit divided by this may use that reserve too, so that its statement lives to be queued.
+const MODEST: usize = 64;
 /// The bytes that a task of a parallel query needs even when it spills: its operator's minimum, the
 /// spill buffers, a batch, and rows in flight.
 const TASK_BYTES: usize = 4 << 20;
@@ -180,7 +182,9 @@ impl Account {
                     .as_ref()
                     .is_some_and(|it| self.line.lock().places.first() == Some(&it.number))
         };
-        self.draw(bytes, most - most / ELDEST) || (is_eldest() && self.draw(bytes, most))
+        let is_modest = share.held.saturating_add(bytes) <= self.limit / MODEST;
+        self.draw(bytes, most - most / ELDEST)
+            || ((is_modest || is_eldest()) && self.draw(bytes, most))
     }
 
     #[cold]

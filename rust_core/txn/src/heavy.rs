@@ -34,9 +34,10 @@ const SLOTS_PER_WORKER: usize = 4;
 const PROBATION_ROWS: u32 = 1_024;
 /// The node is *crowded* while the statements without a slot hold this part of the memory.
 const CROWDED_PART: usize = 10;
-/// A task is then heavy from this size on. Its steps begin with `CROWDED_ROWS`, and double.
+/// A task is then heavy from this size on.
 const CROWDED_BYTES: usize = 128 << 10;
-const CROWDED_ROWS: u32 = 16;
+/// The rows of a task's first step while all statements hold that part. Its later steps double.
+const CROWDED_ROWS: u32 = 64;
 
 /// The owner of a statement, which resumes it on admission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -257,7 +258,8 @@ impl Ticket {
         if !entry.is_heavy.load(Ordering::Relaxed) {
             let heavy_bytes = HEAVY_BYTES_MIN.max(limit / HEAVY_PART);
             let others = queue.unadmitted_bytes.load(Ordering::Relaxed) - self.unadmitted_bytes;
-            let is_crowded = others > limit / CROWDED_PART;
+            let is_crowded =
+                others > limit / CROWDED_PART || others > 0 && queue.is_nearly_exhausted();
             if demand_bytes >= CROWDED_BYTES {
                 let bytes = if demand_bytes == usize::MAX { heavy_bytes } else { demand_bytes };
                 queue.count_unadmitted(&mut self.unadmitted_bytes, bytes);
@@ -265,8 +267,9 @@ impl Ticket {
             if demand_bytes < if is_crowded { CROWDED_BYTES } else { heavy_bytes } {
                 let mut budget =
                     if queue.is_in_use.load(Ordering::Relaxed) { short } else { wanted };
-                if is_crowded && wanted != StepBudget::BRIEF {
-                    budget.rows = short.rows.min(self.unadmitted_rows.max(CROWDED_ROWS));
+                // In a burst, all first steps precede the second ones, which would report their demand.
+                if queue.memory.held() > limit / CROWDED_PART && wanted != StepBudget::BRIEF {
+                    budget.rows = budget.rows.min(self.unadmitted_rows.max(CROWDED_ROWS));
                 }
                 self.unadmitted_rows = self.unadmitted_rows.saturating_add(budget.rows);
                 return Some(budget);

@@ -180,6 +180,11 @@ impl Operator for Scan {
     }
 
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        /// A short first step makes the first batch as small as this, which limits the memory of a crowd of statements.
+        const SHORT_BATCH_ROWS: usize = 64;
+        if self.cursor.keys_read() == 0 {
+            self.batch_rows = self.batch_rows.min(SHORT_BATCH_ROWS.max(cx.rows as usize));
+        }
         loop {
             while !self.cursor.is_done() && self.raw.has_room(self.batch_rows) {
                 if cx.take(1) == 0 {

@@ -167,6 +167,9 @@ pub(super) fn rows_of(answer: &mut Option<Answer>) -> Result<Answer> {
     let tag = answer.as_ref().map_or_else(String::new, |it| it.plan.statement.tag(0));
     let verb = tag.trim_end_matches([' ', '0']);
     let error = || {
+        if verb == "FETCH" {
+            return Error::unsupported("reading the rows of a FETCH without EXECUTE");
+        }
         Error::new(phantom_base::SqlState(*b"42P11"), format!("cannot open {verb} query as cursor"))
     };
     answer.take_if(|it| it.plan.statement.returns_rows()).ok_or_else(error)
