@@ -45,11 +45,14 @@ class Spelling(Enum):
         | date | time(stamp)?(\(\d\))?\ with(out)?\ time\ zone | (int4|int8|date|ts|tstz)range
         | inet | cidr | macaddr | "?bit"?(\ varying)?(\(\d+\))? | tsvector | tsquery | regconfig
         | hstore | sparsevec(\(\d+\))? | int2vector | oidvector
+        | (int4|int8|date|ts|tstz)multirange | money | macaddr8 | tid | xid8
     """
     CASE = "citext"
     PADDING = "bpchar"
     #: 1.0 and 1.00, or 0 and -0.
-    ZEROS = r"numeric | numrange | real | double\ precision | jsonb | (vector|halfvec)(\(\d+\))?"
+    ZEROS = r"""
+        numeric | num(multi)?range | real | double\ precision | jsonb | (vector|halfvec)(\(\d+\))?
+    """
     #: 1 day and 24 hours.
     UNITS = "interval.*"
     #: One text at a time, which a rename changes. Enumerated types belong here too.

@@ -23,6 +23,9 @@ SAMPLES = SCALARS | {
     "int8range": ["empty", "(,9223372036854775807)"],
     "tsrange": ["empty", '("0001-01-01 BC",infinity]'],
     "tstzrange": ["(,)", '["2024-03-31 02:30:00.000001+02",)'],
+    "int8multirange": ["{}", "{(,0),[1,9223372036854775807)}"],
+    "tsmultirange": ["{}", '{("0001-01-01 BC",infinity]}'],
+    "tstzmultirange": ["{(,)}", '{["2024-03-31 02:30:00.000001+02",)}'],
     "regprocedure": ["0", "lower(text)"],
     "regtype": ["0", "int4", ENUM, "vector"],
     # A modifier changes how a text is read.
@@ -47,12 +50,13 @@ SPELLINGS = {
     "interval day to second(1)": ("1 day", "24 hours"),
     "jsonb": ("[7.0]", "[7.00]"),
     "numrange": ("[1,7.0)", "[1,7.00)"),
+    "nummultirange": ("{[1,7.0)}", "{[1,7.00)}"),
     "vector": ("[0,7]", "[-0,7]"),
     "vector(2)": ("[0,7]", "[-0,7]"),
     "halfvec": ("[0,7]", "[-0,7]"),
 }
 #: The types that no key can have.
-UNORDERED = ("json", "jsonpath", "tsquery")
+UNORDERED = ("json", "jsonpath", "tsquery", "xid", "pg_snapshot", "txid_snapshot")
 WITHOUT_ARRAYS = ("int2vector", "oidvector")
 
 

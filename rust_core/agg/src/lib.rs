@@ -28,6 +28,7 @@
 //! extremes  nothing, or the value as the one column of a row    (types: codec/row)
 //! booleans  nothing, or u8
 //! bits      nothing, or i64
+//! folded    nothing, or the value in PostgreSQL's binary form
 //! lists     length u32 | the value as the one column of a row, a value
 //! pieces    nothing, or length of the first delimiter u32 | each delimiter and piece
 //! ```
@@ -41,6 +42,7 @@
 
 mod errors;
 mod exact;
+mod folded;
 mod lists;
 mod pieces;
 mod registry;

@@ -3,7 +3,7 @@
 use std::sync::{LazyLock, OnceLock};
 
 use phantom_types::catalog::{Builtin, Implemented, builtin, postgres_overloads};
-use phantom_types::{Addition, TypeId};
+use phantom_types::{Addition, Fold, TypeId};
 
 /// The computation of an aggregate, independent of its argument's width.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,7 +12,7 @@ pub enum Function {
     CountRows,
     /// Values that are not NULL.
     Count,
-    /// `sum` of integers.
+    /// `sum` of integers or money.
     SumIntegers,
     /// `avg` of integers.
     AverageIntegers,
@@ -52,6 +52,8 @@ pub enum Function {
     BitOr,
     /// The bitwise XOR of integers.
     BitXor,
+    /// An aggregate of ranges or bit strings.
+    Fold(Fold),
     /// The array of all values.
     Elements,
     /// The array of all arrays.
@@ -236,6 +238,14 @@ const DEFINITIONS: &[Builtin<Function>] = &[
     builtin("bit_xor(int2)", F::BitXor),
     builtin("bit_xor(int4)", F::BitXor),
     builtin("bit_xor(int8)", F::BitXor),
+    builtin("bit_and(bit)", F::Fold(Fold::And)).since(Addition::Level(1)),
+    builtin("bit_or(bit)", F::Fold(Fold::Or)).since(Addition::Level(1)),
+    builtin("bit_xor(bit)", F::Fold(Fold::Xor)).since(Addition::Level(1)),
+    builtin("range_agg(anyrange)", F::Fold(Fold::Union)),
+    builtin("range_agg(anymultirange)", F::Fold(Fold::Union)),
+    builtin("range_intersect_agg(anyrange)", F::Fold(Fold::Intersection)).since(Addition::Level(1)),
+    builtin("range_intersect_agg(anymultirange)", F::Fold(Fold::Intersection)),
+    builtin("sum(money)", F::SumIntegers),
     builtin("avg(vector) -> vector aggregate nonstrict", F::AverageVectors).extension_oid(9440),
     builtin("sum(vector) -> vector aggregate nonstrict", F::SumVectors).extension_oid(9441),
     builtin("avg(halfvec) -> halfvec aggregate nonstrict", F::AverageVectors).extension_oid(9500),

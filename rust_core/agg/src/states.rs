@@ -3,9 +3,12 @@
 use phantom_base::Result;
 use phantom_base::bytes::Reader;
 use phantom_types::codec::row::RowLayout;
-use phantom_types::{Column, Datum, Numeric, Selection, SessionFormat, TypeId, ValueRef, Values};
+use phantom_types::{
+    Column, Datum, Fold, Money, Numeric, Selection, SessionFormat, TypeId, ValueRef, Values,
+};
 
 use crate::errors::{add_counts, corrupt, short};
+use crate::folded::Folded;
 use crate::lists::List;
 use crate::pieces::Pieces;
 use crate::registry::{Aggregate, Function};
@@ -53,6 +56,7 @@ enum Vectors {
     Extremes(Vec<Datum>),
     Booleans(Vec<Option<bool>>),
     Bits(Vec<Option<i64>>),
+    Folded(Fold, Vec<Folded>),
     Lists(Vec<List>),
     Pieces(Vec<Pieces>),
 }
@@ -94,6 +98,7 @@ impl States {
             Function::Min | Function::Max | Function::First => Vectors::Extremes(Vec::new()),
             Function::All | Function::Any => Vectors::Booleans(Vec::new()),
             Function::BitAnd | Function::BitOr | Function::BitXor => Vectors::Bits(Vec::new()),
+            Function::Fold(fold) => Vectors::Folded(fold, Vec::new()),
             Function::Elements | Function::Arrays => Vectors::Lists(Vec::new()),
             Function::Joined | Function::JsonArray | Function::JsonRows | Function::JsonObject => {
                 Vectors::Pieces(Vec::new())
@@ -132,6 +137,7 @@ impl States {
             Vectors::Extremes(states) => states.len(),
             Vectors::Booleans(states) => states.len(),
             Vectors::Bits(states) => states.len(),
+            Vectors::Folded(_, states) => states.len(),
             Vectors::Lists(states) => states.len(),
             Vectors::Pieces(states) => states.len(),
         }
@@ -155,6 +161,7 @@ impl States {
             Vectors::Extremes(states) => states.resize(groups, Datum::Null),
             Vectors::Booleans(states) => states.resize(groups, None),
             Vectors::Bits(states) => states.resize(groups, None),
+            Vectors::Folded(_, states) => states.resize(groups, Folded::default()),
             Vectors::Lists(states) => states.resize(groups, List::default()),
             Vectors::Pieces(states) => states.resize(groups, Pieces::default()),
         }
@@ -207,6 +214,11 @@ impl States {
             }
             return Ok(());
         }
+        if let Vectors::Folded(fold, states) = &mut self.vectors {
+            return selection.iter().enumerate().try_for_each(|(at, row)| {
+                states[groups.at(at)].add(*fold, self.ty, column.datum(row), &mut self.heap_bytes)
+            });
+        }
         if let Vectors::Squares(states) = &mut self.vectors {
             let mut rows = selection.iter().enumerate().filter(|(_, row)| !column.is_null(*row));
             return rows.try_for_each(|(at, row)| {
@@ -240,6 +252,11 @@ impl States {
             }
             (Vectors::Integers(states), Values::Int8(values)) => {
                 each_row(groups, column, selection, |group, row| states[group].add(values[row]));
+            }
+            (Vectors::Integers(states), Values::Bytes(values)) => {
+                each_row(groups, column, selection, |group, row| {
+                    states[group].add(Money::of(&values[row]).cents);
+                });
             }
             (Vectors::Floats(states), Values::Float8(values)) => {
                 each_row(groups, column, selection, |group, row| {
@@ -359,6 +376,10 @@ impl States {
             (Vectors::Bits(to), Vectors::Bits(from)) => {
                 add_bits(&mut to[group], from[other_group], self.aggregate.function);
             }
+            (Vectors::Folded(fold, to), Vectors::Folded(_, from)) => {
+                let value = from[other_group].finish(*fold, self.ty)?;
+                to[group].add(*fold, self.ty, value, &mut self.heap_bytes)?;
+            }
             (Vectors::Lists(to), Vectors::Lists(from)) => {
                 self.heap_bytes += to[group].append(&from[other_group]);
             }
@@ -402,6 +423,7 @@ impl States {
             Vectors::Bits(states) => {
                 out.extend(states[group].iter().flat_map(|bits| bits.to_le_bytes()));
             }
+            Vectors::Folded(fold, states) => states[group].write(*fold, self.ty, out)?,
             Vectors::Lists(states) => states[group].write(out)?,
             Vectors::Pieces(states) => states[group].write(out),
         }
@@ -465,6 +487,7 @@ impl States {
                 TypeId::INT4 => Datum::Int4(bits as i32),
                 _ => Datum::Int8(bits),
             })),
+            Vectors::Folded(fold, states) => states[group].finish(*fold, self.ty),
             Vectors::Lists(states) => states[group].finish(self.ty),
             Vectors::Pieces(states) => states[group].finish(self.aggregate.function, self.ty),
         }
@@ -494,6 +517,7 @@ impl States {
             Vectors::Extremes(_) => size_of::<Datum>(),
             Vectors::Booleans(_) => size_of::<Option<bool>>(),
             Vectors::Bits(_) => size_of::<Option<i64>>(),
+            Vectors::Folded(..) => size_of::<Folded>(),
             Vectors::Lists(_) => size_of::<List>(),
             Vectors::Pieces(_) => size_of::<Pieces>(),
         };
@@ -559,6 +583,7 @@ impl States {
                     states[0] = Some(reader.i64().map_err(short)?);
                 }
             }
+            Vectors::Folded(_, states) => states[0] = Folded::read(self.ty, &mut reader)?,
             Vectors::Pieces(states) => states[0] = Pieces::read(&mut reader)?,
             Vectors::Lists(states) => {
                 states[0] = List::read(self.aggregate.function.element(self.ty), &mut reader)?;

@@ -2,7 +2,7 @@
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::{Datum, Interval, Numeric, TypeId};
+use phantom_types::{Datum, Interval, Money, Numeric, TypeId};
 
 use crate::errors::{corrupt, short};
 use crate::exact::ExactSum;
@@ -45,6 +45,9 @@ impl IntegerSum {
     pub fn finish(&self, average: bool, ret: TypeId) -> Result<Datum> {
         if self.count == 0 {
             return Ok(Datum::Null);
+        }
+        if ret == TypeId::MONEY {
+            return Money::new(self.sum).map(Money::pack);
         }
         let sum = Numeric::from_i128(self.sum, 0);
         if average {

@@ -15,6 +15,8 @@ use proptest::prelude::*;
 fn concrete(ty: TypeId) -> TypeId {
     match ty {
         TypeId::ANYARRAY => TypeId::INT4_ARRAY,
+        TypeId::ANYRANGE => TypeId::INT4RANGE,
+        TypeId::ANYMULTIRANGE => TypeId::INT4MULTIRANGE,
         _ if ty.is_pseudo() => TypeId::INT4,
         _ => ty,
     }
@@ -208,9 +210,25 @@ fn row(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::CITEXT => {
             "[ab]{0,3}".prop_map(move |text| Datum::packed(ty, text.into_bytes())).boxed()
         }
-        _ => panic!("no aggregate takes {ty}"),
+        _ => by_binary_form(ty),
     };
     prop_oneof![1 => Just(Datum::Null), 6 => value].boxed()
+}
+
+fn by_binary_form(ty: TypeId) -> BoxedStrategy<Datum> {
+    let value = move |[a, b]: [u8; 2]| {
+        let range = [2, 0, 0, 0, 4, 0, 0, 0, a, 0, 0, 0, 4, 0, 0, 0, a.saturating_add(b % 16)];
+        let bytes = match ty {
+            TypeId::INT4RANGE => range.to_vec(),
+            TypeId::INT4MULTIRANGE => [&[0, 0, 0, 1, 0, 0, 0, 17], &range[..]].concat(),
+            TypeId::BIT => vec![0, 0, 0, 16, a, b],
+            TypeId::TID => vec![0, 0, 0, a, 0, b],
+            TypeId::MONEY | TypeId::XID8 => vec![0, 0, 0, a, 0, 0, 0, b],
+            _ => panic!("no aggregate takes {ty}"),
+        };
+        phantom_types::format::read_binary(ty, -1, &bytes, 1).unwrap()
+    };
+    any::<[u8; 2]>().prop_map(value).boxed()
 }
 
 fn every_aggregate() -> impl Strategy<Value = &'static Aggregate> {

@@ -404,7 +404,7 @@ pub(crate) fn check_width(columns: usize) -> Result<()> {
 /// # Errors
 /// `42704` for a type without an ordering.
 pub(super) fn check_order(ty: TypeId) -> Result<()> {
-    if ![TypeId::JSON, TypeId::JSONPATH, TypeId::UNKNOWN].contains(&ty.element().unwrap_or(ty)) {
+    if ty.has_order() && ty != TypeId::UNKNOWN {
         return Ok(());
     }
     let message = format!(

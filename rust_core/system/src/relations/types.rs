@@ -60,7 +60,8 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         let kind = match ty.category() {
             Category::Pseudo | Category::Unknown => "p",
             Category::Enum => "e",
-            Category::Range => "r",
+            Category::Range if ty.is_multirange() => "m",
+Category::Range => "r",
             Category::Composite => "c",
             _ => "b",
         };
@@ -94,7 +95,6 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
-/// No range has a multirange type here.
 pub fn pg_range(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for (ty, subtype) in TypeId::ALL.into_iter().filter_map(|it| Some((it, it.subtype()?))) {
         let function = |kind| {
@@ -104,7 +104,7 @@ pub fn pg_range(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         rows.add(&[
             ("rngtypid", ty.into()),
             ("rngsubtype", subtype.into()),
-            ("rngmultitypid", 0.into()),
+            ("rngmultitypid", ty.multirange().map_or(0, TypeId::shown_oid).into()),
             ("rngcollation", 0.into()),
             ("rngsubopc", operator_class(subtype).into()),
             ("rngcanonical", function("canonical").into()),

@@ -10,9 +10,11 @@ use crate::TypeId;
 /// The polymorphic family of `ty`, and whether `ty` is that family's array type.
 fn family(ty: TypeId) -> Option<(usize, bool)> {
     match ty {
-        TypeId::ANYELEMENT | TypeId::ANYNONARRAY | TypeId::ANYENUM | TypeId::ANYRANGE => {
-            Some((0, false))
-        }
+        TypeId::ANYELEMENT
+        | TypeId::ANYNONARRAY
+        | TypeId::ANYENUM
+        | TypeId::ANYRANGE
+        | TypeId::ANYMULTIRANGE => Some((0, false)),
         TypeId::ANYARRAY => Some((0, true)),
         TypeId::ANYCOMPATIBLE => Some((1, false)),
         TypeId::ANYCOMPATIBLEARRAY => Some((1, true)),
@@ -41,6 +43,7 @@ impl ResolvedTypes {
             }
             let element = match *wanted {
                 TypeId::ANYRANGE => given.subtype()?,
+                TypeId::ANYMULTIRANGE => given.member_range()?.subtype()?,
                 _ if is_array => given.element()?,
                 _ => *given,
             };
@@ -67,6 +70,7 @@ impl ResolvedTypes {
         let element = self.0[family]?;
         match ty {
             TypeId::ANYRANGE => element.range(),
+            TypeId::ANYMULTIRANGE => element.range()?.multirange(),
             _ if is_array => element.array(),
             _ => Some(element),
         }

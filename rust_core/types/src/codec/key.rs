@@ -397,8 +397,8 @@ pub(super) fn sort_key(ty: TypeId, bytes: &[u8]) -> std::borrow::Cow<'_, [u8]> {
         for (_, value) in crate::record::unpack(bytes) {
             encode_column(&value, &mut key);
         }
-    } else if ty.is_range() {
-        for cut in crate::format::range::unpack(ty, bytes).iter().flatten() {
+    } else if ty.is_range() || ty.is_multirange() {
+        for cut in crate::format::multirange::unpack(ty, bytes).iter().flatten() {
             key.push(cut.rank());
             encode_column(&cut.value, &mut key);
             key.push(cut.is_after.into());

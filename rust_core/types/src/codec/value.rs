@@ -132,7 +132,9 @@ pub(super) fn read_variable(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
         TypeId::BYTEA => Some(Datum::Bytes(bytes.into())),
         TypeId::VECTOR => vector::forms::read_stored(bytes).map(Datum::Vector),
         _ if ty.is_row() => crate::record::checked(ty, bytes),
-        _ if ty.is_range() => crate::format::read_binary(ty, crate::NO_TYPMOD, bytes, 0).ok(),
+        _ if ty.is_range() || ty.is_multirange() => {
+            crate::format::read_binary(ty, crate::NO_TYPMOD, bytes, 0).ok()
+        }
         _ if ty.is_packed() => (forms(ty).is_valid)(bytes).then(|| Datum::packed(ty, bytes)),
         TypeId::BPCHAR => text().map(|text| Datum::Padded(text.into())),
         TypeId::JSON => text().map(|text| Datum::Json(text.into())),

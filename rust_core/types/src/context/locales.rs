@@ -45,6 +45,15 @@ impl Locales {
         }
     }
 
+    /// Refuses to interpret an amount, unless `lc_monetary` has dollars and cents.
+    pub(crate) fn check_money(self) -> Result<(), Error> {
+        if self.currency.is_some() {
+            return Ok(());
+        }
+        Err(Error::unsupported("type money with this value of lc_monetary")
+            .with_hint("Set lc_monetary to C or en_US.UTF-8."))
+    }
+
     /// The error for a template pattern that needs the data of a setting's locale.
     pub(crate) fn unsupported(pattern: &str, setting: &str) -> Error {
         Error::unsupported(format!("template pattern \"{pattern}\" with this value of {setting}"))

@@ -96,7 +96,9 @@ pub fn write_binary<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
         ValueRef::Bytes(value) => out.extend_from_slice(value),
         ValueRef::Lsn(value) => out.extend_from_slice(&value.to_be_bytes()),
         ValueRef::Uuid(value) => out.extend_from_slice(&value),
-        ValueRef::Packed(ty, row) if ty.is_row() || ty.is_range() => out.extend_from_slice(row),
+        ValueRef::Packed(ty, row) if ty.is_row() || ty.is_range() || ty.is_multirange() => {
+            out.extend_from_slice(row)
+        }
         ValueRef::Packed(ty, value) => (forms(ty).write_binary)(ty, value, out),
         ValueRef::Vector(value) => vector::forms::write_binary(value, out),
         ValueRef::Array(value) => {
@@ -161,6 +163,7 @@ pub fn read_binary(ty: TypeId, typmod: i32, bytes: &[u8], parameter: usize) -> R
         TypeId::PG_LSN => Datum::Lsn(u64::from_be_bytes(reader.array().map_err(short)?)),
         TypeId::UUID => Datum::Uuid(reader.array().map_err(short)?),
         TypeId::VECTOR => Datum::Vector(vector::forms::read_binary(&mut reader, typmod)?),
+        _ if ty.is_multirange() => super::multirange::read_binary(ty, &mut reader)?,
         _ if ty.is_range() => range::pack(ty, range::read_binary(ty, &mut reader)?)?,
         _ if ty.is_packed() => (forms(ty).read_binary)(ty, typmod, &mut reader)?,
         TypeId::BYTEA => return Ok(Datum::Bytes(bytes.into())),

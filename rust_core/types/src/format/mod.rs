@@ -6,6 +6,7 @@ pub mod binary;
 mod bytes;
 pub(crate) mod characters;
 pub(crate) mod datetime;
+pub(crate) mod multirange;
 pub(crate) mod packed;
 pub(crate) mod range;
 pub mod record;

@@ -11,11 +11,13 @@ use crate::datetime::Today;
 use crate::json::path::Path;
 use crate::lexical::too_short;
 use crate::packed::address::{self, Address};
+use crate::packed::identifiers::{self, Snapshot};
+use crate::packed::money::Money;
 use crate::packed::{bits, hstore, query_of};
 use crate::type_id::builtin_types;
 use crate::vector::half;
 use crate::vector::sparse::{self, Sparse};
-use crate::{Datum, Meter, TypeId, vector};
+use crate::{Datum, Locales, Meter, TypeId, vector};
 
 /// Converts the packed bytes of a type's values. Both readers apply the type modifier.
 pub(crate) struct Forms {
@@ -38,6 +40,7 @@ pub(crate) struct TextInput<'a> {
     pub typmod: i32,
     pub meter: &'a Meter,
     pub today: Today<'a>,
+    pub locales: Locales,
 }
 
 macro_rules! derive_forms {
@@ -57,6 +60,11 @@ builtin_types!(derive_forms);
 
 fn take_rest<'a>(reader: &mut Reader<'a>) -> &'a [u8] {
     std::mem::replace(reader, Reader::new(&[])).rest()
+}
+
+/// Reads a value of a fixed length, which is packed as its binary form.
+fn read_fixed(ty: TypeId, _: i32, reader: &mut Reader<'_>) -> Result<Datum> {
+    Ok(Datum::packed(ty, reader.take(ty.length() as usize).map_err(|_| too_short())?))
 }
 
 /// The version of `jsonpath` in its binary form.
@@ -152,9 +160,7 @@ const MACADDR: Forms = Forms {
     is_valid: |bytes| bytes.len() == address::MAC_BYTES,
     read_text: |text, input| Ok(Datum::packed(input.ty, address::read_mac(text)?)),
     write_text: |_, bytes, out| address::write_mac(bytes, out),
-    read_binary: |ty, _, reader| {
-        Ok(Datum::packed(ty, reader.take(address::MAC_BYTES).map_err(|_| too_short())?))
-    },
+    read_binary: read_fixed,
     write_binary: |_, bytes, out| out.extend_from_slice(bytes),
     sort_key: None,
 };
@@ -169,5 +175,56 @@ const BITS: Forms = Forms {
         bits::fit(&bits::read_binary(take_rest(reader))?, (ty, typmod), false)
     },
     write_binary: |_, bytes, out| bits::write_binary(bytes, out),
+    sort_key: None,
+};
+
+const MACADDR8: Forms = Forms {
+    is_valid: |bytes| bytes.len() == 8,
+    read_text: |text, _| address::read_mac8(text),
+    read_binary: |ty, typmod, reader| match reader.rest().len() {
+        address::MAC_BYTES => Ok(address::widened_mac(take_rest(reader))),
+        _ => read_fixed(ty, typmod, reader),
+    },
+    ..MACADDR
+};
+
+const MONEY: Forms = Forms {
+    is_valid: |bytes| bytes.len() == 8,
+    read_text: |text, input| {
+        input.locales.check_money()?;
+        Money::read_text(text).map(Money::pack)
+    },
+    write_text: |_, bytes, out| Money::of(bytes).write_text(out),
+    read_binary: |_, _, reader| {
+        Ok(Money { cents: i64::from_be_bytes(reader.array().map_err(|_| too_short())?) }.pack())
+    },
+    write_binary: |_, bytes, out| out.extend(Money::of(bytes).cents.to_be_bytes()),
+    sort_key: None,
+};
+
+const XID8: Forms = Forms {
+    is_valid: |bytes| bytes.len() == 8,
+    read_text: |text, input| Ok(identifiers::read_xid(input.ty, text)),
+    write_text: |_, bytes, out| out.push_str(&identifiers::number(bytes).to_string()),
+    read_binary: read_fixed,
+    write_binary: |_, bytes, out| out.extend_from_slice(bytes),
+    sort_key: None,
+};
+
+const XID: Forms = Forms { is_valid: |bytes| bytes.len() == 4, ..XID8 };
+
+const TID: Forms = Forms {
+    is_valid: |bytes| bytes.len() == 6,
+    read_text: |text, _| identifiers::read_tid(text),
+    write_text: |_, bytes, out| out.push_str(&identifiers::tid_text(bytes)),
+    ..XID8
+};
+
+const SNAPSHOT: Forms = Forms {
+    is_valid: |bytes| Snapshot::read_binary(bytes).is_ok(),
+    read_text: |text, input| Ok(Snapshot::read_text(text)?.pack(input.ty)),
+    write_text: |_, bytes, out| out.push_str(&Snapshot::of(bytes).text()),
+    read_binary: |ty, _, reader| Ok(Snapshot::read_binary(take_rest(reader))?.pack(ty)),
+    write_binary: |_, bytes, out| out.extend_from_slice(bytes),
     sort_key: None,
 };

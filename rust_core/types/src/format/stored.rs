@@ -20,6 +20,7 @@ const BOUND: &str = "FOR VALUES ";
 /// Whether a literal of this type may depend on the clock, on formatting settings or on the search path.
 pub fn depends_on_session(ty: TypeId) -> bool {
     let ty = ty.element().unwrap_or(ty);
+    let ty = ty.member_range().unwrap_or(ty);
     matches!(ty.subtype().unwrap_or(ty).category(), Category::DateTime | Category::TimeSpan)
         || ty.is_composite()
         || ty.is_registered() && !ty.is_enum() && ty != TypeId::REGCONFIG

@@ -51,6 +51,9 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
         ValueRef::Packed(ty, row) if ty.is_row() => {
             crate::record::forms::write_text(row, format, out);
         }
+        ValueRef::Packed(ty, ranges) if ty.is_multirange() => {
+            super::multirange::write_text(ty, ranges, format, out);
+        }
         ValueRef::Packed(ty, range) if ty.is_range() => {
             super::range::write_text(ty, range, format, out);
         }
@@ -119,10 +122,11 @@ fn read_with(
         TypeId::PG_LSN => Datum::Lsn(parse_lsn(text)?),
         TypeId::UUID => Datum::Uuid(parse_uuid(text)?),
         TypeId::VECTOR => Datum::Vector(vector::forms::read_text(text, typmod)?),
+        _ if ty.is_multirange() => super::multirange::read_text(ty, text, read_part)?,
         _ if ty.is_range() => super::range::read_text(ty, text, read_part)?,
         _ if ty.is_packed() => (forms(ty).read_text)(
             text,
-            &TextInput { ty, typmod, meter: &cx.meter, today: today() },
+            &TextInput { ty, typmod, meter: &cx.meter, today: today(), locales: cx.format.locales },
         )?,
         TypeId::DATE => Datum::Date(read_date(text, today())?),
         TypeId::TIMESTAMPTZ => {

@@ -226,3 +226,29 @@ pub(crate) fn read_mac(text: &str) -> Result<Vec<u8>> {
         _ => Err(invalid_input(TypeId::MACADDR, text)),
     }
 }
+
+/// The middle bytes of a `macaddr8` that stands for a `macaddr`.
+pub(crate) const MAC_FILLER: [u8; 2] = [0xff, 0xfe];
+
+/// The `macaddr8` of six octets.
+pub(crate) fn widened_mac(bytes: &[u8]) -> Datum {
+    Datum::packed(TypeId::MACADDR8, [&bytes[..3], &MAC_FILLER, &bytes[3..]].concat())
+}
+
+/// Reads six or eight pairs of digits. One kind of separator may follow any pair.
+pub(crate) fn read_mac8(text: &str) -> Result<Datum> {
+    let separator = text.chars().find(|c| ":-.".contains(*c)).unwrap_or(':');
+    let mut rest = text.trim_ascii();
+    let mut octets = Vec::new();
+    while let Some((pair, after)) = rest.split_at_checked(2).filter(|_| !rest.starts_with('+'))
+        && let Ok(octet) = u8::from_str_radix(pair, 16)
+    {
+        octets.push(octet);
+        rest = after.strip_prefix(separator).unwrap_or(after);
+    }
+    match (octets.len(), rest) {
+        (MAC_BYTES, "") => Ok(widened_mac(&octets)),
+        (8, "") => Ok(Datum::packed(TypeId::MACADDR8, octets)),
+        _ => Err(invalid_input(TypeId::MACADDR8, text)),
+    }
+}

@@ -3,7 +3,8 @@
 //!
 //! ```text
 //! address  `inet`, `cidr` and `macaddr`      bits  `bit` and `bit varying`
-//! hstore   `hstore`
+//! hstore   `hstore`                          money `money`
+//! identifiers  `tid`, `xid`, `xid8` and snapshots
 //! ```
 //!
 //! `halfvec` and `sparsevec` are in `vector`; `tsvector` and `tsquery` are in the crate `text`. A `citext` and a
@@ -13,6 +14,8 @@
 pub(crate) mod address;
 pub(crate) mod bits;
 pub(crate) mod hstore;
+pub(crate) mod identifiers;
+pub(crate) mod money;
 
 use std::sync::Arc;
 

@@ -80,6 +80,20 @@ macro_rules! builtin_types { ($derive:ident) => { $derive! {
     INT2VECTOR = 22: "int2vector", "int2vector", array_of(T::INT2);
     TIMETZ = 1266, TIMETZ_ARRAY = 1270: "timetz", "time with time zone", base(DateTime, 12).styleless().with_modifiers().zoned().btree(10_041, "timetz_ops", 2000, 1358).since(Level(1)), forms super::datetime::TIMETZ;
     REFCURSOR = 1790, REFCURSOR_ARRAY = 2201: "refcursor", "refcursor", base(User, -1).sent_as_text().plain_input().since(Level(1)), forms REFCURSOR;
+    ANYMULTIRANGE = 4537: "anymultirange", "anymultirange", base(Pseudo, -1).btree(10_080, "multirange_ops", 4199, 4273).since(Level(1));
+    INT4MULTIRANGE = 4451, INT4MULTIRANGE_ARRAY = 6150: "int4multirange", "int4multirange", multirange_of(T::INT4RANGE).since(Level(1));
+    NUMMULTIRANGE = 4532, NUMMULTIRANGE_ARRAY = 6151: "nummultirange", "nummultirange", multirange_of(T::NUMRANGE).since(Level(1));
+    TSMULTIRANGE = 4533, TSMULTIRANGE_ARRAY = 6152: "tsmultirange", "tsmultirange", multirange_of(T::TSRANGE).since(Level(1));
+    TSTZMULTIRANGE = 4534, TSTZMULTIRANGE_ARRAY = 6153: "tstzmultirange", "tstzmultirange", multirange_of(T::TSTZRANGE).since(Level(1));
+    DATEMULTIRANGE = 4535, DATEMULTIRANGE_ARRAY = 6155: "datemultirange", "datemultirange", multirange_of(T::DATERANGE).since(Level(1));
+    INT8MULTIRANGE = 4536, INT8MULTIRANGE_ARRAY = 6157: "int8multirange", "int8multirange", multirange_of(T::INT8RANGE).since(Level(1));
+    MONEY = 790, MONEY_ARRAY = 791: "money", "money", base(Numeric, 8).btree(10_047, "money_ops", 2099, 377).since(Level(1)), forms MONEY;
+    MACADDR8 = 774, MACADDR8_ARRAY = 775: "macaddr8", "macaddr8", base(User, 8).plain_input().btree(10_026, "macaddr8_ops", 3371, 4119).since(Level(1)), forms MACADDR8;
+    TID = 27, TID_ARRAY = 1010: "tid", "tid", base(User, 6).plain_input().btree(10_050, "tid_ops", 2789, 2794).since(Level(1)), forms TID;
+    XID = 28, XID_ARRAY = 1011: "xid", "xid", base(User, 4).plain_input().since(Level(1)), forms XID;
+    XID8 = 5069, XID8_ARRAY = 271: "xid8", "xid8", base(User, 8).plain_input().btree(10_053, "xid8_ops", 5067, 5096).since(Level(1)), forms XID8;
+    PG_SNAPSHOT = 5038, PG_SNAPSHOT_ARRAY = 5039: "pg_snapshot", "pg_snapshot", base(User, -1).plain_input().since(Level(1)), forms SNAPSHOT;
+    TXID_SNAPSHOT = 2970, TXID_SNAPSHOT_ARRAY = 2949: "txid_snapshot", "txid_snapshot", base(User, -1).plain_input().since(Level(1)), forms SNAPSHOT;
 } } }
 
 pub(crate) use builtin_types;

@@ -27,6 +27,7 @@ pub(super) struct Record {
     pub element: Option<TypeId>,
     pub array: Option<TypeId>,
     pub subtype: Option<TypeId>,
+    pub member: Option<TypeId>,
     pub class: Option<OperatorClass>,
     pub ordered_as: Option<TypeId>,
     pub since: Option<Addition>,
@@ -51,6 +52,7 @@ const fn base(category: Category, length: i16) -> Record {
         element: None,
         array: None,
         subtype: None,
+        member: None,
         class: None,
         ordered_as: None,
         since: None,
@@ -74,6 +76,11 @@ const fn array_of(element: TypeId) -> Record {
 const fn range_of(subtype: TypeId) -> Record {
     Record { subtype: Some(subtype), is_packed: true, ..base(Category::Range, -1) }
         .ordered_as(TypeId::ANYRANGE)
+}
+
+const fn multirange_of(range: TypeId) -> Record {
+    Record { member: Some(range), is_packed: true, ..base(Category::Range, -1) }
+        .ordered_as(TypeId::ANYMULTIRANGE)
 }
 
 impl Record {
@@ -271,6 +278,34 @@ impl TypeId {
         LISTED.iter().copied().find(|it| it.subtype() == Some(self))
     }
 
+    /// The type of a multirange's ranges; `None` for other types.
+    pub fn member_range(self) -> Option<Self> {
+        built_in(self)?.member
+    }
+
+    /// Whether it is a multirange type.
+    pub fn is_multirange(self) -> bool {
+        self.member_range().is_some()
+    }
+
+    /// The multirange type of this range type.
+    pub fn multirange(self) -> Option<Self> {
+        LISTED.iter().copied().find(|it| it.member_range() == Some(self))
+    }
+
+    /// Whether its values, or its elements, have an equality operator.
+    pub fn has_equality(self) -> bool {
+        !matches!(
+            self.element().unwrap_or(self),
+            Self::JSON | Self::JSONPATH | Self::VOID | Self::PG_SNAPSHOT | Self::TXID_SNAPSHOT
+        )
+    }
+
+    /// Whether its values, or its elements, can be sorted.
+    pub fn has_order(self) -> bool {
+        self.has_equality() && self.element().unwrap_or(self) != Self::XID
+    }
+
     /// Whether an extension provides it, or its element type.
     pub fn is_of_extension(self) -> bool {
         built_in(self).is_some_and(|it| it.is_of_extension)
@@ -288,8 +323,9 @@ impl TypeId {
 
     /// Whether the session's time zone affects its values, elements or bounds.
     pub fn is_zoned(self) -> bool {
-        built_in(self)
-            .is_some_and(|it| it.is_zoned || it.element.or(it.subtype).is_some_and(Self::is_zoned))
+        built_in(self).is_some_and(|it| {
+            it.is_zoned || it.element.or(it.subtype).or(it.member).is_some_and(Self::is_zoned)
+        })
     }
 
     /// Whether `PARTITION_HASH` hashes its values as PostgreSQL does.

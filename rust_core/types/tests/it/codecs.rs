@@ -338,6 +338,14 @@ fn packed(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::INT4RANGE | TypeId::INT8RANGE | TypeId::NUMRANGE => {
             r"empty|[(\[][1-3]?,[3-5]?[)\]]"
         }
+        TypeId::INT4MULTIRANGE | TypeId::INT8MULTIRANGE | TypeId::NUMMULTIRANGE => {
+            r"\{([(\[][1-2]?,[2-4][)\]](,\[[4-6],7?\))?)?\}"
+        }
+        _ if ty.is_multirange() => r"\{(\(,2020-01-0[1-3]\)(,\[2020-01-0[3-5],\))?)?\}",
+        TypeId::MONEY | TypeId::XID | TypeId::XID8 => "-?[0-9]{1,12}",
+        TypeId::MACADDR8 => "[0f]{16}",
+        TypeId::TID => "[(][0-9]{1,4},[0-9]{1,4}[)]",
+        TypeId::PG_SNAPSHOT | TypeId::TXID_SNAPSHOT => "[1-3]:[7-9]:(4(,6)?)?",
         _ if ty.is_range() => r"empty|[(\[](2020-01-0[1-3])?,(2020-01-0[3-5]|infinity)?[)\]]",
         _ => "[01]{0,16}",
     };

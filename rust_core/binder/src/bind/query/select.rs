@@ -491,7 +491,7 @@ impl Binder<'_> {
     /// Refuses types that cannot be compared: `json`, where different texts can mean the same
     /// value, and `void`.
     pub(in crate::bind) fn comparable(&self, ty: TypeId, what: &str, location: i32) -> Result<()> {
-        if ![TypeId::JSON, TypeId::JSONPATH, TypeId::VOID].contains(&ty.element().unwrap_or(ty)) {
+        if ty.has_order() || what == "equality" && ty.has_equality() {
             return Ok(());
         }
         let message = format!("could not identify an {what} operator for type {}", ty.sql_name());

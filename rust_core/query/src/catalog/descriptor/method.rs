@@ -99,24 +99,19 @@ impl Kind {
 
     /// The default operator class of a type.
     pub fn default_class(self, ty: TypeId) -> Option<Class> {
-        let element = ty.element().unwrap_or(ty);
-        match (self, ty) {
-            _ if matches!(
-                element,
-                TypeId::JSON | TypeId::JSONPATH | TypeId::UNKNOWN | TypeId::VOID
-            ) =>
-            {
-                None
-            }
+match (self, ty) {
+_ if !ty.has_equality() || ty == TypeId::UNKNOWN => None,
+_ if !ty.has_order() => (self == Self::Hash).then_some(Class::Value),
+_ if ty.is_multirange() => matches!(self, Self::Gist | Self::Hash).then_some(Class::Value),
             (Self::Gin, TypeId::JSONB) | (Self::Gin | Self::Gist, TypeId::HSTORE) => {
                 Some(Class::Jsonb)
             }
             _ if ty.is_range() => (self != Self::Gin).then_some(Class::Value),
             (Self::Gin | Self::Gist, TypeId::TSVECTOR) => Some(Class::Lexeme),
             (Self::Gist, _)
-            | (Self::Brin, TypeId::BOOL | TypeId::JSONB)
+            | (Self::Brin, TypeId::BOOL | TypeId::JSONB | TypeId::MONEY | TypeId::XID8) | (Self::Gin, TypeId::TID | TypeId::XID8)
             | (_, TypeId::TSVECTOR | TypeId::TSQUERY)
-            | (Self::Hash, TypeId::BIT | TypeId::VARBIT) => None,
+            | (Self::Hash, TypeId::BIT | TypeId::VARBIT | TypeId::MONEY) => None,
             (Self::Gin, _) if ty.is_array() => Some(Class::Array),
             (Self::Brin, _) if ty.is_array() || ty.is_enum() => None,
             _ => (!ty.has_vectors()).then_some(Class::Value),

@@ -4,7 +4,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Int4, Int8, Kind};
-use crate::packed::address::Address;
+use crate::packed::address::{Address, MAC_BYTES, MAC_FILLER, widened_mac};
 use crate::packed::bytes_of;
 use crate::{Datum, Kernel, TypeId, oids};
 
@@ -82,11 +82,20 @@ fn difference(arguments: &[Datum]) -> Result<Datum> {
         .map_err(|_| out_of_range())
 }
 
-/// The `macaddr` whose bytes are computed from their position and those of the first and last argument.
+/// The MAC address whose bytes are computed from their position and those of the first and last argument.
 fn mac(arguments: &[Datum], of: fn(usize, u8, u8) -> u8) -> Datum {
     let pairs = bytes_of(&arguments[0]).iter().zip(bytes_of(&arguments[arguments.len() - 1]));
     let bytes: Vec<u8> = pairs.enumerate().map(|(at, (a, b))| of(at, *a, *b)).collect();
-    Datum::packed(TypeId::MACADDR, bytes)
+    Datum::packed(if bytes.len() == MAC_BYTES { TypeId::MACADDR } else { TypeId::MACADDR8 }, bytes)
+}
+
+fn narrowed_mac(bytes: &[u8]) -> Result<Datum> {
+    if bytes[3..5] != MAC_FILLER {
+        let message = "macaddr8 data out of range to convert to macaddr";
+        return Err(Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message)
+            .with_hint("The address must have the form xx:xx:xx:ff:fe:xx:xx:xx."));
+    }
+    Ok(Datum::packed(TypeId::MACADDR, [&bytes[..3], &bytes[5..]].concat()))
 }
 
 kernels! {
@@ -118,6 +127,9 @@ kernels! {
     INETMI_INT8 = |it, _| plus(&it[0], -i128::from(Int8::of(&it[1])));
     INETMI = |it, _| difference(it);
     MACADDR_TRUNC = |it, _| Ok(mac(it, |at, byte, _| if at < 3 { byte } else { 0 }));
+    MACADDR_WIDEN = |it, _| Ok(widened_mac(bytes_of(&it[0])));
+    MACADDR_NARROW = |it, _| narrowed_mac(bytes_of(&it[0]));
+    MACADDR_SET7BIT = |it, _| Ok(mac(it, |at, byte, _| if at == 0 { byte | 2 } else { byte }));
     MACADDR_NOT = |it, _| Ok(mac(it, |_, byte, _| !byte));
     MACADDR_AND = |it, _| Ok(mac(it, |_, a, b| a & b));
     MACADDR_OR = |it, _| Ok(mac(it, |_, a, b| a | b));
@@ -174,4 +186,18 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("(cidr) -> text", NETWORK_SHOW).oid(9861),
     function("(inet) -> bpchar", TO_BPCHAR).oid(9862),
     function("(cidr) -> bpchar", TO_BPCHAR).oid(9865),
+    function("macaddr8_eq(macaddr8, macaddr8)", super::EQ),
+    function("macaddr8_ne(macaddr8, macaddr8)", super::NE),
+    function("macaddr8_lt(macaddr8, macaddr8)", super::LT),
+    function("macaddr8_le(macaddr8, macaddr8)", super::LE),
+    function("macaddr8_gt(macaddr8, macaddr8)", super::GT),
+    function("macaddr8_ge(macaddr8, macaddr8)", super::GE),
+    function("macaddr8_not(macaddr8)", MACADDR_NOT),
+    function("macaddr8_and(macaddr8, macaddr8)", MACADDR_AND),
+    function("macaddr8_or(macaddr8, macaddr8)", MACADDR_OR),
+    function("macaddr8_set7bit(macaddr8)", MACADDR_SET7BIT),
+    function("macaddr8_cmp(macaddr8, macaddr8)", super::CMP),
+    function("trunc(macaddr8)", MACADDR_TRUNC),
+    function("macaddr8(macaddr)", MACADDR_WIDEN),
+    function("macaddr(macaddr8)", MACADDR_NARROW),
 ];

@@ -20,7 +20,11 @@ fn count(value: &Datum) -> usize {
     len(bytes_of(value))
 }
 
-fn bitwise(arguments: &[Datum], verb: &str, of: fn(bool, bool) -> bool) -> Result<Datum> {
+pub(super) fn bitwise(
+    arguments: &[Datum],
+    verb: &str,
+    of: fn(bool, bool) -> bool,
+) -> Result<Datum> {
     if count(&arguments[0]) != count(&arguments[1]) {
         let message = format!("cannot {verb} bit strings of different sizes");
         return Err(Error::new(LENGTH_MISMATCH, message));

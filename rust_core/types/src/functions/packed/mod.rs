@@ -2,6 +2,10 @@
 
 pub(crate) mod addresses;
 pub(crate) mod bits;
+pub(crate) mod fold;
+pub(crate) mod identifiers;
+pub(crate) mod money;
+pub(crate) mod multiranges;
 pub(crate) mod ranges;
 pub(crate) mod text_search;
 pub(crate) mod vectors;
@@ -22,6 +26,8 @@ kernels! {
     GT = |it, _| Ok(Datum::Bool(order(it).is_gt()));
     GE = |it, _| Ok(Datum::Bool(order(it).is_ge()));
     CMP = |it, _| Ok(Datum::Int4(order(it) as i32));
+    LARGER = |it, _| Ok(it[usize::from(order(it).is_le())].clone());
+    SMALLER = |it, _| Ok(it[usize::from(order(it).is_ge())].clone());
 }
 
 /// The cast between two types with the same packed form.

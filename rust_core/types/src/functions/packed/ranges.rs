@@ -6,9 +6,14 @@ use crate::format::range::{Bounds, Cut, pack, unpack};
 use crate::functions::definition::{Function, function};
 use crate::{Datum, Kernel};
 
-fn bounds(range: &Datum) -> Bounds {
+/// The bounds of a range, or the outermost ones of a multirange.
+pub(super) fn bounds(range: &Datum) -> Bounds {
     let Datum::Packed(ty, bytes) = range else { panic!("expected a range, got {range:?}") };
-    unpack(*ty, bytes)
+    let Some(member) = ty.member_range() else { return unpack(*ty, bytes) };
+    let ranges = crate::format::multirange::ranges(bytes);
+    let [lower, _] = unpack(member, ranges.first()?)?;
+    let [_, upper] = unpack(member, ranges.last()?)?;
+    Some([lower, upper])
 }
 
 /// A test that is false for an empty range.
@@ -25,7 +30,7 @@ fn contains(outer: &Datum, inner: Bounds) -> Datum {
     inner.map_or(Datum::Bool(true), |b| one(outer, |a| a[0] <= b[0] && b[1] <= a[1]))
 }
 
-fn point(value: &Datum) -> [Cut; 2] {
+pub(super) fn point(value: &Datum) -> [Cut; 2] {
     [false, true].map(|is_after| Cut { value: value.clone(), is_after })
 }
 

@@ -1,0 +1,117 @@
+//! `tid`, `xid`, `xid8`, `pg_snapshot` and `txid_snapshot`. A value is packed as its binary form.
+
+use phantom_base::{Error, Result, sqlstate};
+
+use crate::lexical::{invalid_input, is_space, too_short};
+use crate::{Datum, TypeId};
+
+/// An unsigned big-endian number.
+pub(crate) fn number(bytes: &[u8]) -> u64 {
+    bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+}
+
+/// Splits a text after its leading number, by the rules of C's `strtoul`. With `has_prefixes`,
+/// `0x` and `0` choose the radix.
+fn leading_number(text: &str, has_prefixes: bool) -> (u64, &str) {
+    let signed = text.trim_start_matches(is_space);
+    let bare = signed.strip_prefix(['-', '+']).unwrap_or(signed);
+    let (radix, bare) = match bare.as_bytes() {
+        [b'0', b'x' | b'X', ..] if has_prefixes => (16, &bare[2..]),
+        [b'0', ..] if has_prefixes => (8, bare),
+        _ => (10, bare),
+    };
+    let rest = bare.trim_start_matches(|c: char| c.is_digit(radix));
+    match u64::from_str_radix(&bare[..bare.len() - rest.len()], radix) {
+        Ok(value) if signed.starts_with('-') => (value.wrapping_neg(), rest),
+        Ok(value) => (value, rest),
+        Err(_) if rest.len() == bare.len() => (0, text),
+        Err(_) => (u64::MAX, rest),
+    }
+}
+
+/// Reads an `xid` or an `xid8`. PostgreSQL 15 takes any text for one.
+pub(crate) fn read_xid(ty: TypeId, text: &str) -> Datum {
+    let (value, _) = leading_number(text, true);
+    Datum::packed(ty, &value.to_be_bytes()[8 - ty.length() as usize..])
+}
+
+/// Reads `(block,offset)`.
+pub(crate) fn read_tid(text: &str) -> Result<Datum> {
+    let read = || {
+        let (block, offset) = text.split_once(')')?.0.split_once('(')?.1.split_once(',')?;
+        let signed = |it: &str| match it {
+            "" => Some(0),
+            _ => it.trim_start_matches(is_space).parse::<i64>().ok(),
+        };
+        let block = signed(block).filter(|it| (i32::MIN.into()..=u32::MAX.into()).contains(it))?;
+        let offset = u16::try_from(signed(offset)?).ok()?;
+        Some([(block as u32).to_be_bytes().as_slice(), &offset.to_be_bytes()].concat())
+    };
+    Ok(Datum::packed(TypeId::TID, read().ok_or_else(|| invalid_input(TypeId::TID, text))?))
+}
+
+pub(crate) fn tid_text(bytes: &[u8]) -> String {
+    format!("({},{})", number(&bytes[..4]), number(&bytes[4..]))
+}
+
+/// The transactions below `xmax`, without the running ones. Those are at least `xmin`.
+pub(crate) struct Snapshot {
+    pub xmin: u64,
+    pub xmax: u64,
+    pub running: Vec<u64>,
+}
+
+impl Snapshot {
+    /// `None` if the numbers are out of order.
+    fn new(xmin: u64, xmax: u64, mut running: Vec<u64>) -> Option<Self> {
+        running.dedup();
+        // The lower half of a transaction's ID is never zero.
+        let is_valid = xmin as u32 != 0
+            && xmax as u32 != 0
+            && xmin <= xmax
+            && running.is_sorted()
+            && running.iter().all(|it| (xmin..xmax).contains(it));
+        is_valid.then_some(Self { xmin, xmax, running })
+    }
+
+    pub fn read_binary(bytes: &[u8]) -> Result<Self> {
+        let (head, rest) = bytes.split_at_checked(20).ok_or_else(too_short)?;
+        let running = rest.chunks(8).map(number).collect();
+        let snapshot = Self::new(number(&head[4..12]), number(&head[12..]), running);
+        snapshot.filter(|_| rest.len() as u64 == 8 * number(&head[..4])).ok_or_else(|| {
+            Error::new(sqlstate::INVALID_BINARY_REPRESENTATION, "invalid external pg_snapshot data")
+        })
+    }
+
+    pub fn of(bytes: &[u8]) -> Self {
+        Self::read_binary(bytes).expect("the bytes were checked when they were read")
+    }
+
+    pub fn pack(&self, ty: TypeId) -> Datum {
+        let mut out = (self.running.len() as u32).to_be_bytes().to_vec();
+        for id in [self.xmin, self.xmax].iter().chain(&self.running) {
+            out.extend(id.to_be_bytes());
+        }
+        Datum::packed(ty, out)
+    }
+
+    /// Reads `xmin:xmax:running,..`.
+    pub fn read_text(text: &str) -> Result<Self> {
+        let id = |text| match leading_number(text, false) {
+            (id, "") => Some(id),
+            _ => None,
+        };
+        let read = || {
+            let (xmin, rest) = text.split_once(':')?;
+            let (xmax, running) = rest.split_once(':')?;
+            let running = running.split_terminator(',').map(id).collect::<Option<_>>()?;
+            Self::new(id(xmin)?, id(xmax)?, running)
+        };
+        read().ok_or_else(|| invalid_input(TypeId::PG_SNAPSHOT, text))
+    }
+
+    pub fn text(&self) -> String {
+        let running: Vec<String> = self.running.iter().map(u64::to_string).collect();
+        format!("{}:{}:{}", self.xmin, self.xmax, running.join(","))
+    }
+}
