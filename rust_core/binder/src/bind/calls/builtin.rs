@@ -90,9 +90,6 @@ impl Overload {
         let signatures = unsupported::beside(wanted(&ours), wanted(&all));
         match choose(given, &signatures) {
             Some(at) if at < ours.len() => Ok(ours.swap_remove(at)),
-            Some(_) if site.name() == "substring" => {
-                Err(binder.unsupported(site.location, "substring by a pattern of SIMILAR TO"))
-            }
             chosen => {
                 Err(no_function(binder, site, given, Unresolved::of(chosen, given, &signatures)))
             }

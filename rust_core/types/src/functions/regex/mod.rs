@@ -3,20 +3,22 @@
 //! A pattern is compiled once for a batch where it is the same in all rows, as it nearly always is.
 
 mod groups;
+mod passes;
 mod pattern;
 mod program;
+mod references;
 mod similar;
 mod syntax;
 mod tree;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::definition::{Function, function, set_function};
-use super::lanes::{Int4, Kind, Text};
+use super::definition::{Function, function, set_function, sql_function};
+use super::lanes::{Kind, Text};
 use super::sets::{RowsFn, Whole};
 use crate::value::array::Array;
-use crate::{Argument, Column, Datum, EvalContext, Kernel, Selection, TypeId, ValueRef};
-use groups::Found;
+use crate::{Addition, Argument, Column, Datum, EvalContext, Kernel, Selection, TypeId, ValueRef};
+use passes::Found;
 use pattern::Pattern;
 pub(crate) use similar::{SIMILAR_TO_ESCAPE, SIMILAR_TO_ESCAPE_WITH};
 use syntax::Flags;
@@ -58,7 +60,7 @@ impl PatternCache {
             ..Flags::default()
         };
         meter.spend(self.position(pattern, flags).map_or(COMPILING_STEPS, |_| 0))?;
-        Ok(self.pattern(pattern, flags)?.is_match(text))
+        self.pattern(pattern, flags)?.is_match(text, meter)
     }
 }
 
@@ -128,19 +130,21 @@ macro_rules! pattern_kernels {
 pub(super) use pattern_kernels;
 
 pattern_kernels! {
-    REGEXEQ -> BOOL = |arguments, last, _| matches(arguments, last, Flags::default());
-    REGEXNE -> BOOL = |arguments, last, _| not(&matches(arguments, last, Flags::default())?);
-    ICREGEXEQ -> BOOL = |arguments, last, _| matches(arguments, last, IGNORING_CASE);
-    ICREGEXNE -> BOOL = |arguments, last, _| not(&matches(arguments, last, IGNORING_CASE)?);
-    REGEXP_LIKE -> BOOL = |arguments, last, _| {
+    REGEXEQ -> BOOL = |arguments, last, cx| matches(arguments, last, cx, Flags::default());
+    REGEXNE -> BOOL = |arguments, last, cx| not(&matches(arguments, last, cx, Flags::default())?);
+    ICREGEXEQ -> BOOL = |arguments, last, cx| matches(arguments, last, cx, IGNORING_CASE);
+    ICREGEXNE -> BOOL = |arguments, last, cx| not(&matches(arguments, last, cx, IGNORING_CASE)?);
+    REGEXP_LIKE -> BOOL = |arguments, last, cx| {
         let flags = flags(arguments, 2, "regexp_like")?;
-        matches(arguments, last, flags)
+        matches(arguments, last, cx, flags)
     };
     REGEXSUBSTR -> TEXT = substring;
     REGEXP_REPLACE -> TEXT = replace;
     REGEXP_MATCH -> TEXT_ARRAY = captured;
     REGEXP_SPLIT_TO_ARRAY -> TEXT_ARRAY = split;
     REGEXP_COUNT -> INT4 = count;
+    REGEXP_INSTR -> INT4 = position;
+    REGEXP_SUBSTR -> TEXT = matched_text;
 }
 
 const IGNORING_CASE: Flags = Flags {
@@ -176,9 +180,14 @@ fn flags(arguments: &[Datum], at: usize, function: &str) -> Result<Flags> {
     })
 }
 
-fn matches(arguments: &[Datum], last: &mut PatternCache, flags: Flags) -> Result<Datum> {
+fn matches(
+    arguments: &[Datum],
+    last: &mut PatternCache,
+    cx: &EvalContext,
+    flags: Flags,
+) -> Result<Datum> {
     let pattern = last.pattern(text(&arguments[1]), flags)?;
-    Ok(Datum::Bool(pattern.is_match(text(&arguments[0]))))
+    Ok(Datum::Bool(pattern.is_match(text(&arguments[0]), &cx.meter)?))
 }
 
 fn not(value: &Datum) -> Result<Datum> {
@@ -196,7 +205,7 @@ fn part(text: &str, found: &Found, at: usize) -> Datum {
 fn substring(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let whole = Text::of(&arguments[0]);
     let pattern = last.pattern(Text::of(&arguments[1]), Flags::default())?;
-    let found = pattern.find(whole, 0, &cx.meter)?;
+    let found = pattern.matches(whole, &cx.meter).find(0)?;
     Ok(found.map_or(Datum::Null, |found| part(whole, &found, pattern.groups().min(1))))
 }
 
@@ -205,7 +214,7 @@ fn captured(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> R
     let flags = flags(arguments, 2, "regexp_match")?;
     let whole = Text::of(&arguments[0]);
     let pattern = last.pattern(Text::of(&arguments[1]), flags)?;
-    let found = pattern.find(whole, 0, &cx.meter)?;
+    let found = pattern.matches(whole, &cx.meter).find(0)?;
     Ok(found.map_or(Datum::Null, |found| parts_of(whole, &found, pattern.groups())))
 }
 
@@ -247,9 +256,10 @@ fn each(
     mut take: impl FnMut(&Found, usize, usize) -> Result<bool>,
 ) -> Result<()> {
     let mut pace = cx.meter.pace();
-    let mut next = Some(from);
+    let mut matches = pattern.matches(whole, &cx.meter);
+    let mut next = (from <= whole.len()).then_some(from);
     while let Some(from) = next {
-        let Some(found) = pattern.find(whole, from, &cx.meter)? else { break };
+        let Some(found) = matches.find(from)? else { break };
         let place = found.first().cloned().flatten().expect("a match has a position");
         pace.step(1 + place.end - from)?;
         if !take(&found, place.start, place.end)? {
@@ -260,10 +270,12 @@ fn each(
     pace.end()
 }
 
-/// `regexp_replace(text, pattern, replacement[, flags])`
+/// `regexp_replace(text, pattern, replacement[, start[, n]][, flags])`
 fn replace(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
-    let given = arguments.get(3).map_or("", |flags| Text::of(flags));
-    if given.starts_with(|c: char| c.is_ascii_digit()) {
+    let from = start_offset(arguments, 3)?;
+    let number = parameter(arguments, 4, "n", 0)?;
+    let given = arguments[3..].last().and_then(Datum::as_str).unwrap_or("");
+    if arguments.len() == 4 && given.starts_with(|c: char| c.is_ascii_digit()) {
         let message = format!("invalid regular expression option: \"{}\"", &given[..1]);
         return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message).with_hint(
             "If you meant to use regexp_replace() with a start parameter, cast the fourth argument to integer explicitly.",
@@ -275,12 +287,19 @@ fn replace(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Re
     let pattern =
         last.pattern(Text::of(&arguments[1]), Flags { is_global: false, ignores_groups, ..flags })?;
     let (mut out, mut kept) = (String::new(), 0);
-    each((whole, 0), pattern, cx, |found, start, end| {
+    // The number 0 stands for all matches.
+    let number = if arguments.len() > 4 { number } else { usize::from(!flags.is_global) };
+    let mut seen = 0;
+    each((whole, from), pattern, cx, |found, start, end| {
+        seen += 1;
+        if seen < number {
+            return Ok(true);
+        }
         out.push_str(&whole[kept..start]);
         write_replacement(whole, replacement, found, &mut out);
         cx.meter.afford(out.len())?;
         kept = end;
-        Ok(flags.is_global)
+        Ok(number == 0)
     })?;
     out.push_str(&whole[kept..]);
     Ok(Datum::text(&out))
@@ -337,22 +356,74 @@ fn split(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Resu
 fn count(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let flags = flags(arguments, 3, "regexp_count")?;
     let whole = Text::of(&arguments[0]);
-    let start = arguments.get(2).map_or(1, Int4::of);
-    if start <= 0 {
-        let message = format!("invalid value for parameter \"start\": {start}");
-        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
-    }
+    let from = start_offset(arguments, 2)?;
     let pattern = last.pattern(Text::of(&arguments[1]), Flags { ignores_groups: true, ..flags })?;
-    let from = whole.char_indices().nth(start as usize - 1).map(|(at, _)| at);
-    let from = from.or((whole.chars().count() == start as usize - 1).then_some(whole.len()));
     let mut count = 0;
-    if let Some(from) = from {
-        each((whole, from), pattern, cx, |_, _, _| {
-            count += 1;
-            Ok(true)
-        })?;
-    }
+    each((whole, from), pattern, cx, |_, _, _| {
+        count += 1;
+        Ok(true)
+    })?;
     Ok(Datum::Int4(count))
+}
+
+fn invalid_parameter(name: &str, value: impl std::fmt::Display) -> Error {
+    let message = format!("invalid value for parameter \"{name}\": {value}");
+    Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+}
+
+/// An optional integer argument, whose default is its least value.
+fn parameter(arguments: &[Datum], at: usize, name: &str, least: i64) -> Result<usize> {
+    let value = arguments.get(at).and_then(Datum::as_i64).unwrap_or(least);
+    if value < least { Err(invalid_parameter(name, value)) } else { Ok(value as usize) }
+}
+
+/// The byte offset that the argument `start` names. It may lie beyond the text.
+fn start_offset(arguments: &[Datum], at: usize) -> Result<usize> {
+    let whole = Text::of(&arguments[0]);
+    let mut offsets = whole.char_indices().map(|(at, _)| at).chain([whole.len()]);
+    Ok(offsets.nth(parameter(arguments, at, "start", 1)? - 1).unwrap_or(usize::MAX))
+}
+
+/// The span that the arguments `start`, `n` and `subexpr` select. The last one follows the flags.
+fn selected(
+    arguments: &[Datum],
+    function: &str,
+    flags_at: usize,
+    last: &mut PatternCache,
+    cx: &EvalContext,
+) -> Result<Option<std::ops::Range<usize>>> {
+    let from = start_offset(arguments, 2)?;
+    let mut left = parameter(arguments, 3, "n", 1)?;
+    let group = parameter(arguments, flags_at + 1, "subexpr", 0)?;
+    let flags = Flags { ignores_groups: group == 0, ..flags(arguments, flags_at, function)? };
+    let pattern = last.pattern(Text::of(&arguments[1]), flags)?;
+
+    // A pattern without groups counts as its own first group.
+    let group = if group == 1 { pattern.groups().min(1) } else { group };
+    let mut span = None;
+    each((Text::of(&arguments[0]), from), pattern, cx, |found, _, _| {
+        left -= 1;
+        span = found.get(group).filter(|_| left == 0).cloned().flatten();
+        Ok(left > 0)
+    })?;
+    Ok(span)
+}
+
+/// `regexp_instr(text, pattern[, start[, n[, endoption[, flags[, subexpr]]]]])`
+fn position(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
+    let side = parameter(arguments, 4, "endoption", 0)?;
+    if side > 1 {
+        return Err(invalid_parameter("endoption", side));
+    }
+    let span = selected(arguments, "regexp_instr", 5, last, cx)?;
+    let before = span.map(|it| &Text::of(&arguments[0])[..[it.start, it.end][side]]);
+    Ok(Datum::Int4(before.map_or(0, |it| it.chars().count() as i32 + 1)))
+}
+
+/// `regexp_substr(text, pattern[, start[, n[, flags[, subexpr]]]])`
+fn matched_text(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
+    let span = selected(arguments, "regexp_substr", 4, last, cx)?;
+    Ok(span.map_or(Datum::Null, |it| Datum::text(&Text::of(&arguments[0])[it])))
 }
 
 #[rustfmt::skip] // A line a function.
@@ -383,6 +454,22 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("regexp_count(text, text, int4, text)", REGEXP_COUNT),
     function("regexp_like(text, text)", REGEXP_LIKE),
     function("regexp_like(text, text, text)", REGEXP_LIKE),
+    function("regexp_instr(text, text)", REGEXP_INSTR).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_instr(text, text, int4)", REGEXP_INSTR).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_instr(text, text, int4, int4)", REGEXP_INSTR).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_instr(text, text, int4, int4, int4)", REGEXP_INSTR).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_instr(text, text, int4, int4, int4, text)", REGEXP_INSTR).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_instr(text, text, int4, int4, int4, text, int4)", REGEXP_INSTR).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_substr(text, text)", REGEXP_SUBSTR).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_substr(text, text, int4)", REGEXP_SUBSTR).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_substr(text, text, int4, int4)", REGEXP_SUBSTR).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_substr(text, text, int4, int4, text)", REGEXP_SUBSTR).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_substr(text, text, int4, int4, text, int4)", REGEXP_SUBSTR).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_replace(text, text, text, int4, int4, text)", REGEXP_REPLACE).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_replace(text, text, text, int4, int4)", REGEXP_REPLACE).collated("regular expression").since(Addition::Level(1)),
+    function("regexp_replace(text, text, text, int4)", REGEXP_REPLACE).collated("regular expression").since(Addition::Level(1)),
+    sql_function("substring(text, text, text)", "substring($1, similar_to_escape($2, $3))").since(Addition::Level(1)),
+    sql_function("similar_escape(text, text)", "similar_to_escape($1, coalesce($2, chr(92)))").since(Addition::Level(1)),
 ];
 
 #[cfg(test)]
@@ -391,7 +478,7 @@ mod tests {
 
     fn found(text: &str, pattern: &str) -> Option<String> {
         let pattern = Pattern::new(pattern, Flags::default()).unwrap();
-        let found = pattern.find(text, 0, &crate::Meter::default()).unwrap()?;
+        let found = pattern.matches(text, &crate::Meter::default()).find(0).unwrap()?;
         found[0].clone().map(|place| text[place].to_owned())
     }
 

@@ -10,8 +10,8 @@ use regex_automata::util::look::Look;
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{self, HirKind};
 
-use super::syntax::too_complex;
-use super::tree::{Count, Kind, Node, Preference};
+use super::syntax::{Written, too_complex};
+use super::tree::{Around, Count, Kind, Node, Preference};
 
 const INSTRUCTIONS_MAX: usize = 100_000;
 
@@ -21,6 +21,8 @@ pub(super) enum Instruction {
     /// Consumes a character of the class with this number.
     Character(usize),
     Constraint(Look),
+    /// Requires the lookaround constraint with this number.
+    Around(usize),
     /// Also continues at the target.
     Fork(usize),
     Jump(usize),
@@ -55,6 +57,8 @@ impl Class {
 pub(super) struct Part {
     pub states: Range<usize>,
     pub is_shortest: bool,
+    /// If so, its instructions accept more than it matches.
+    pub has_references: bool,
     pub shape: Shape,
 }
 
@@ -65,8 +69,10 @@ pub(super) enum Shape {
     Group(usize, Box<Part>),
     Sequence(Vec<Part>),
     Alternation(Vec<Part>),
-    /// Zero or more iterations: a copy of the operand for each, or a single one if there is no bound.
-    Iteration(Vec<Part>),
+    /// A copy of the operand for each iteration. Without a bound, the last one repeats.
+    Iteration(Count, Vec<Part>),
+    /// Repetitions of the text of the group with this number.
+    Reference(Count, usize),
 }
 
 pub(super) struct Program {
@@ -75,14 +81,21 @@ pub(super) struct Program {
     /// For each state, the forks and jumps that target it.
     pub sources: Vec<Vec<usize>>,
     pub root: Part,
+    pub arounds: Vec<Around<Part>>,
+    pub ignores_case: bool,
 }
 
 impl Program {
     /// # Errors
     /// `2201B` if the pattern is too large.
-    pub fn new(tree: &Node, ignores_case: bool) -> Result<Self> {
+    pub fn new(written: &Written) -> Result<Self> {
+        let ignores_case = written.flags.ignores_case;
         let mut compiler = Compiler { ignores_case, ..Compiler::default() };
-        let root = compiler.part(tree)?;
+        let root = compiler.part(&written.tree)?;
+        let mut arounds = Vec::new();
+        for &Around { ref operand, is_behind, is_negated } in &written.arounds {
+            arounds.push(Around { operand: compiler.part(operand)?, is_behind, is_negated });
+        }
         let Compiler { instructions, classes, .. } = compiler;
 
         let mut sources = vec![Vec::new(); instructions.len() + 1];
@@ -91,7 +104,7 @@ impl Program {
                 sources[*target].push(state);
             }
         }
-        Ok(Self { instructions, classes, sources, root })
+        Ok(Self { instructions, classes, sources, root, arounds, ignores_case })
     }
 }
 
@@ -104,6 +117,10 @@ struct Compiler<'a> {
     leaves: Map<&'a str, Instruction>,
     /// The number of nodes compiled. Repetitions of an empty node cost time but no instructions.
     nodes: usize,
+    /// The contents of the groups, by their numbers.
+    groups: Map<usize, &'a Node>,
+    /// Whether a group is being compiled again, in the place of a reference to it.
+    is_in_reference: bool,
 }
 
 impl<'a> Compiler<'a> {
@@ -120,7 +137,12 @@ impl<'a> Compiler<'a> {
     /// The instructions from `start` on, as a part without groups.
     fn plain_since(&self, start: usize, preference: Option<Preference>) -> Part {
         let is_shortest = preference == Some(Preference::Shortest);
-        Part { states: start..self.next_state(), is_shortest, shape: Shape::Plain }
+        Part {
+            states: start..self.next_state(),
+            is_shortest,
+            has_references: false,
+            shape: Shape::Plain,
+        }
     }
 
     fn part(&mut self, node: &'a Node) -> Result<Part> {
@@ -131,24 +153,64 @@ impl<'a> Compiler<'a> {
         }
 
         let shape = match &node.kind {
+            Kind::Constraint(_) | Kind::Around(_) if self.is_in_reference => Shape::Plain,
+            Kind::Around(number) => {
+                self.instructions.push(Instruction::Around(*number));
+                Shape::Plain
+            }
+            Kind::Reference(number) => {
+                self.reference(*number)?;
+                Shape::Reference(Count { least: 1, most: Some(1) }, *number)
+            }
             Kind::Character(text) | Kind::Constraint(text) => {
                 let instruction = self.leaf(text)?;
                 self.instructions.push(instruction);
                 Shape::Plain
             }
-            Kind::Group(number, child) => Shape::Group(*number, Box::new(self.part(child)?)),
+            Kind::Group(number, child) => {
+                self.groups.insert(*number, child);
+                Shape::Group(*number, Box::new(self.part(child)?))
+            }
             Kind::Sequence(items) => Shape::Sequence(self.sequence(items)?),
             Kind::Alternation(branches) => Shape::Alternation(self.alternation(branches)?),
             // The earlier iterations choose their span together, and the last one sets the groups.
-            Kind::Repetition(Count { least: least @ 1.., most }, child) if node.has_groups => {
+            Kind::Repetition(Count { least: least @ 1.., most }, child)
+                if node.has_groups && !node.has_references =>
+            {
                 self.repetition(Count { least: least - 1, most: most.map(|it| it - 1) }, child)?;
                 let earlier = self.plain_since(start, node.preference);
                 Shape::Sequence(vec![earlier, self.part(child)?])
             }
-            Kind::Repetition(count, child) => Shape::Iteration(self.repetition(*count, child)?),
+            Kind::Repetition(count, child) => {
+                let copies = self.repetition(*count, child)?;
+                match child.kind {
+                    Kind::Reference(number) => Shape::Reference(*count, number),
+                    _ => Shape::Iteration(*count, copies),
+                }
+            }
         };
         let shape = if node.has_groups { shape } else { Shape::Plain };
-        Ok(Part { states: start..self.next_state(), is_shortest: node.is_shortest(), shape })
+        Ok(Part {
+            states: start..self.next_state(),
+            is_shortest: node.is_shortest(),
+            has_references: node.has_references,
+            shape,
+        })
+    }
+
+    /// Accepts all texts that a group could have captured. Inside such a copy, a reference accepts
+    /// any text, which bounds the depth.
+    fn reference(&mut self, number: usize) -> Result<()> {
+        if self.is_in_reference {
+            let start = self.next_state();
+            let any = self.leaf("(?s:.)")?;
+            self.instructions.extend([Instruction::Fork(start + 3), any, Instruction::Jump(start)]);
+        } else if let Some(group) = self.groups.get(&number).copied() {
+            self.is_in_reference = true;
+            self.part(group)?;
+            self.is_in_reference = false;
+        }
+        Ok(())
     }
 
     /// As in PostgreSQL, a run of items without groups is one part while their preferences agree.

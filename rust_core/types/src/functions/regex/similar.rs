@@ -1,6 +1,6 @@
 //! SIMILAR TO: SQL's patterns written as regular expressions.
 
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Result, SqlState, sqlstate};
 
 use crate::functions::lanes::{Text, by_row};
 
@@ -22,46 +22,47 @@ by_row! {
 fn written(pattern: &str, escape: Option<char>) -> Result<String> {
     let mut out = String::from("^(?:");
     let mut characters = pattern.chars().peekable();
-    let mut in_brackets = false;
+    // The text between two separators is a group. The part before it takes as little as it can.
+    let mut separators = ["){1,1}?(", "){1,1}(?:"].into_iter();
+    let mut brackets = 0;
     while let Some(c) = characters.next() {
-        if Some(c) == escape {
-            let Some(next) = characters.next() else {
-                out.push_str("\\\\");
-                break;
-            };
-            if next == '"' && !in_brackets {
-                return Err(Error::unsupported("a separator in a pattern of SIMILAR TO"));
-            }
-            if !next.is_alphanumeric() {
-                out.push('\\');
-            }
-            out.push(next);
-        } else if in_brackets {
-            if c == '\\' {
-                out.push('\\');
-            }
-            out.push(c);
-            in_brackets = c != ']';
-        } else {
-            match c {
-                '[' => {
-                    out.push(c);
-                    in_brackets = true;
-                    // A closing bracket at the start of a class is a literal member.
-                    for member in ['^', ']'] {
-                        if characters.next_if_eq(&member).is_some() {
-                            out.push(member);
-                        }
-                    }
+        match c {
+            _ if Some(c) == escape => match characters.next() {
+                Some('"') if brackets == 0 => {
+                    out += separators.next().ok_or_else(third_separator)?
                 }
-                '%' => out.push_str(".*"),
-                '_' => out.push('.'),
-                '(' => out.push_str("(?:"),
-                '\\' | '.' | '^' | '$' => out.extend(['\\', c]),
-                _ => out.push(c),
+                Some(next) => out.extend(['\\', next]),
+                None => {}
+            },
+            '\\' => out.push_str("\\\\"),
+            '[' => {
+                out.push(c);
+                brackets += 1;
+                // A closing bracket at the start of a class is a literal member.
+                for member in ['^', ']'] {
+                    out.extend(
+                        characters
+                            .next_if(|it| brackets == 1 && *it == member && Some(member) != escape),
+                    );
+                }
             }
+            _ if brackets > 0 => {
+                out.push(c);
+                brackets -= usize::from(c == ']');
+            }
+            '%' => out.push_str(".*"),
+            '_' => out.push('.'),
+            '(' => out.push_str("(?:"),
+            '.' | '^' | '$' => out.extend(['\\', c]),
+            _ => out.push(c),
         }
     }
     out.push_str(")$");
     Ok(out)
+}
+
+fn third_separator() -> Error {
+    let message =
+        "SQL regular expression may not contain more than two escape-double-quote separators";
+    Error::new(SqlState(*b"2200C"), message)
 }

@@ -2,14 +2,14 @@
 //!
 //! Differences are made explicit: `.` matches line breaks, `$` matches only at the end of the text,
 //! character classes follow ctype `C.UTF-8`, and brackets contain no operators. Errors are
-//! PostgreSQL's. The library lacks lookaround and back references, so these are refused by name.
+//! PostgreSQL's. The library lacks lookaround and back references, so only the tree has these.
 
 use std::iter::Peekable;
 use std::str::Chars;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::tree::{Count, Kind, Node, Preference};
+use super::tree::{Around, Count, Kind, Node, Preference};
 
 /// The largest count in a `{m,n}` quantifier, as in PostgreSQL.
 const REPETITIONS_MAX: u32 = 255;
@@ -77,6 +77,8 @@ pub(super) struct Written {
     /// The pattern.
     pub pattern: String,
     pub tree: Node,
+    /// The lookaround constraints. Each follows those inside it.
+    pub arounds: Vec<Around<Node>>,
     /// The flags, with the embedded options applied.
     pub flags: Flags,
     /// The number of capture groups.
@@ -99,7 +101,15 @@ pub(super) fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
     if !flags.is_literal {
         rest = embedded(rest, &mut flags)?;
     }
-    let mut writer = Writer { rest: rest.chars().peekable(), flags, out: String::new(), groups: 0 };
+    let mut writer = Writer {
+        rest: rest.chars().peekable(),
+        flags,
+        out: String::new(),
+        groups: 0,
+        open_groups: Vec::new(),
+        arounds: Vec::new(),
+        is_in_around: false,
+    };
     if flags.ignores_case {
         writer.out.push_str("(?i)");
     }
@@ -113,7 +123,7 @@ pub(super) fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
             return Err(invalid("parentheses () not balanced"));
         }
     }
-    Ok(Written { pattern: writer.out, tree, flags, groups: writer.groups })
+    Ok(Written { pattern: writer.out, tree, arounds: writer.arounds, flags, groups: writer.groups })
 }
 
 /// Parses embedded options such as `(?i)` at the start of a pattern, and returns the rest.
@@ -146,6 +156,9 @@ struct Writer<'a> {
     flags: Flags,
     out: String,
     groups: usize,
+    open_groups: Vec<usize>,
+    arounds: Vec<Around<Node>>,
+    is_in_around: bool,
 }
 
 /// The maximum nesting depth of a pattern, since the parser recurses.
@@ -209,7 +222,7 @@ impl Writer<'_> {
     fn quantifier(&mut self, atom: Node, start: usize) -> Result<Node> {
         let Some((least, most, is_fixed)) = self.repetitions()? else { return Ok(atom) };
         let count = Count { least, most };
-        if matches!(atom.kind, Kind::Constraint(_)) {
+        if matches!(atom.kind, Kind::Constraint(_) | Kind::Around(_)) {
             return Err(invalid("quantifier operand invalid"));
         }
         let is_shortest = self.rest.next_if_eq(&'?').is_some();
@@ -294,7 +307,16 @@ impl Writer<'_> {
         let next = self.rest.next().expect("the caller peeked at a character");
         match next {
             '(' => return self.group(depth),
-            '[' => self.bracket()?,
+            '[' => {
+                for (name, boundary) in [("[:<:]]", "\\b{start}"), ("[:>:]]", "\\b{end}")] {
+                    if self.rest.clone().take(name.len()).eq(name.chars()) {
+                        self.rest.nth(name.len() - 1);
+                        self.out.push_str(boundary);
+                        return Ok(self.leaf(Kind::Constraint, start));
+                    }
+                }
+                self.bracket()?;
+            }
             '.' => self.out.push_str(if self.flags.stops_at_line { "[^\\n]" } else { "(?s:.)" }),
             '^' => {
                 self.out.push_str(if self.flags.anchors_lines { "(?m:^)" } else { "\\A" });
@@ -315,35 +337,60 @@ impl Writer<'_> {
     }
 
     fn group(&mut self, depth: usize) -> Result<Node> {
-        let mut number = None;
         if self.rest.next_if_eq(&'?').is_some() {
-            match self.rest.next() {
-                Some(':') => self.out.push_str("(?:"),
-
-                Some('=' | '!' | '<') => {
-                    return Err(Error::unsupported(
-                        "lookahead or lookbehind in a regular expression",
-                    ));
+            let is_behind = self.rest.next_if_eq(&'<').is_some();
+            return match self.rest.next() {
+                Some(':') if !is_behind => self.enclosed("(?:", depth),
+                Some(sign @ ('=' | '!')) => {
+                    let was_in_around = std::mem::replace(&mut self.is_in_around, true);
+                    let operand = self.enclosed("(?:", depth)?;
+                    self.is_in_around = was_in_around;
+                    self.arounds.push(Around { operand, is_behind, is_negated: sign == '!' });
+                    Ok(Node::new(Kind::Around(self.arounds.len() - 1), None))
                 }
-                _ => return Err(invalid("quantifier operand invalid")),
-            }
-        } else {
-            self.groups += 1;
-            number = Some(self.groups);
-            self.out.push('(');
+                _ => Err(invalid("quantifier operand invalid")),
+            };
         }
+
+        // Parentheses in a constraint capture nothing.
+        if self.is_in_around {
+            return self.enclosed("(?:", depth);
+        }
+        self.groups += 1;
+        let number = self.groups;
+        self.open_groups.push(number);
+        let inner = self.enclosed("(", depth)?;
+        self.open_groups.pop();
+        Ok(Node::new(Kind::Group(number, Box::new(inner)), None))
+    }
+
+    /// Parses up to a closing parenthesis.
+    fn enclosed(&mut self, opening: &str, depth: usize) -> Result<Node> {
+        self.out.push_str(opening);
         let inner = self.alternatives(depth + 1)?;
         if self.rest.next() != Some(')') {
             return Err(invalid("parentheses () not balanced"));
         }
         self.out.push(')');
-        Ok(match number {
-            Some(number) => Node::new(Kind::Group(number, Box::new(inner)), None),
-            None => inner,
-        })
+        Ok(inner)
+    }
+
+    /// Parses a back reference after its backslash. Several digits that name no group are octal instead.
+    fn reference(&mut self) -> Result<Option<usize>> {
+        let digits: String = self.rest.clone().take_while(char::is_ascii_digit).collect();
+        let is_reference = |it: &usize| !digits.starts_with('0') && *it <= self.groups.max(9);
+        let Some(number) = digits.parse().ok().filter(is_reference) else { return Ok(None) };
+        if self.is_in_around || number > self.groups || self.open_groups.contains(&number) {
+            return Err(invalid("invalid backreference number"));
+        }
+        self.rest.nth(digits.len() - 1);
+        Ok(Some(number))
     }
 
     fn escape(&mut self) -> Result<Node> {
+        if let Some(number) = self.reference()? {
+            return Ok(Node::new(Kind::Reference(number), None));
+        }
         let start = self.out.len();
         let next = self.rest.next().ok_or_else(|| invalid("invalid escape \\ sequence"))?;
         let place = match next {
@@ -353,9 +400,6 @@ impl Writer<'_> {
             'M' => "\\b{end}",
             'y' => "\\b",
             'Y' => "\\B",
-            '1'..='9' => {
-                return Err(Error::unsupported("a back reference in a regular expression"));
-            }
             _ => "",
         };
         if !place.is_empty() {
@@ -388,6 +432,13 @@ impl Writer<'_> {
             't' => '\t',
             'v' => '\u{b}',
             '0' => self.digits(0, 2, 8)?,
+            '1'..='7' if self.rest.peek().is_some_and(char::is_ascii_digit) => {
+                let mut code = letter as u8 - b'0';
+                while let Some(digit) = self.rest.next_if(|c| c.is_digit(8) && code < 0o40) {
+                    code = code * 8 + (digit as u8 - b'0');
+                }
+                char::from(code)
+            }
             'u' => self.digits(4, 4, 16)?,
             'U' => self.digits(8, 8, 16)?,
             'x' => self.digits(1, 255, 16)?,

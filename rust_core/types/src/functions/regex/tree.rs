@@ -20,11 +20,23 @@ pub(super) enum Kind {
     Character(String),
     /// An anchor or a word boundary, in the library's syntax.
     Constraint(String),
+    /// The lookaround constraint with this number.
+    Around(usize),
+    /// A back reference to the group with this number.
+    Reference(usize),
     /// A capture group and its number.
     Group(usize, Box<Node>),
     Sequence(Vec<Node>),
     Alternation(Vec<Node>),
     Repetition(Count, Box<Node>),
+}
+
+/// A lookahead or lookbehind constraint.
+#[derive(Debug)]
+pub(super) struct Around<T> {
+    pub operand: T,
+    pub is_behind: bool,
+    pub is_negated: bool,
 }
 
 /// A subexpression.
@@ -35,22 +47,27 @@ pub(super) struct Node {
     pub preference: Option<Preference>,
     /// Whether both preferences occur in it.
     pub is_mixed: bool,
+    /// Whether it has groups, or references to some.
     pub has_groups: bool,
+    pub has_references: bool,
 }
 
 impl Node {
     /// A node without a preference of its own takes the first one among its children.
     pub fn new(kind: Kind, own: Option<Preference>) -> Self {
         let children = match &kind {
-            Kind::Character(_) | Kind::Constraint(_) => &[],
+            Kind::Character(_) | Kind::Constraint(_) | Kind::Around(_) | Kind::Reference(_) => &[],
             Kind::Group(_, child) | Kind::Repetition(_, child) => std::slice::from_ref(&**child),
             Kind::Sequence(children) | Kind::Alternation(children) => children.as_slice(),
         };
         let preference = own.or_else(|| children.iter().find_map(|child| child.preference));
         let is_mixed = children.iter().any(|child| child.conflicts_with(preference));
-        let has_groups =
-            matches!(kind, Kind::Group(..)) || children.iter().any(|child| child.has_groups);
-        Self { kind, preference, is_mixed, has_groups }
+        let has_references =
+            matches!(kind, Kind::Reference(_)) || children.iter().any(|it| it.has_references);
+        let has_groups = has_references
+            || matches!(kind, Kind::Group(..))
+            || children.iter().any(|child| child.has_groups);
+        Self { kind, preference, is_mixed, has_groups, has_references }
     }
 
     /// The expression that matches only the empty text.
@@ -85,7 +102,7 @@ impl Node {
             Kind::Character(_) | Kind::Constraint(_) => true,
             Kind::Group(_, child) => child.is_flat(),
             Kind::Sequence(items) => items.iter().all(Self::is_flat),
-            Kind::Alternation(_) => false,
+            Kind::Alternation(_) | Kind::Around(_) | Kind::Reference(_) => false,
             Kind::Repetition(_, child) => matches!(child.kind, Kind::Character(_)),
         }
     }
