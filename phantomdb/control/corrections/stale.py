@@ -22,6 +22,8 @@ _CORRECTED = rf"""
     | \bregexp_(match|matches|replace)\b
     | \bsubstring\b(?!"?\s*\(\s*[$\w]+(\s*,|\s+from)\s*\d+\s*([,)]|for\b))
     | \bkeyvalue\b
+    | \bsimilar(\s+to|_to_escape)\b
+    | \b(at\s+time\s+zone|timezone"?\s*\()(?!\s*'(utc|\w+/[^']+)')
     | "char"
     | \bto_(char|date|timestamp)\b"""
 

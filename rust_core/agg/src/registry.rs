@@ -181,6 +181,7 @@ const DEFINITIONS: &[Builtin<Function>] = &[
     builtin("stddev(float8)", STDDEV_SAMP),
     builtin("stddev(numeric)", STDDEV_SAMP),
     builtin("value of a group(anyelement) -> anyelement aggregate nonstrict", F::First).oid(9050).since(Addition::Level(1)),
+    builtin("any_value(anyelement) -> anyelement aggregate nonstrict", F::First).oid(9229).yielding().since(Addition::Level(1)),
     builtin("bit_and(int2)", F::BitAnd),
     builtin("bit_or(int2)", F::BitOr),
     builtin("bit_and(int4)", F::BitAnd),

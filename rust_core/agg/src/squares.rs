@@ -42,7 +42,13 @@ impl Squares {
                     }
                 };
                 values.add(&value)?;
-                squares.add(&value.multiply(&value)?)?;
+                let square = value.multiply(&value)?;
+                if square.scale() < 2 * value.scale() {
+                    return Err(phantom_base::Error::unsupported(
+                        "the variance of numbers with over 8191 decimals",
+                    ));
+                }
+                squares.add(&square)?;
             }
             (Self::Floats(_), value) => panic!("expected a float, got {value:?}"),
         }

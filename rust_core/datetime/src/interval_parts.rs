@@ -152,5 +152,7 @@ pub fn bin(stride: Interval, micros: i64, origin: i64) -> Result<i64> {
     }
     let since = micros.checked_sub(origin).ok_or_else(|| overflow("interval out of range"))?;
     let begin = origin.checked_add(since - since.rem_euclid(width));
-    begin.ok_or_else(|| overflow("timestamp out of range"))
+    begin
+        .filter(|it| crate::instant_in_range(*it))
+        .ok_or_else(|| overflow("timestamp out of range"))
 }

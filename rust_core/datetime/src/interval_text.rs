@@ -272,7 +272,10 @@ impl Sum {
     /// Adds an amount of `unit` days, and carries a fractional day into microseconds.
     fn add_days(&mut self, (whole, fraction): Amount, unit: i32) -> Step {
         let exact = fraction * f64::from(unit);
-        let whole = whole.checked_mul(unit.into()).ok_or(Fault::Range)? + exact.trunc() as i64;
+        let whole = whole
+            .checked_mul(unit.into())
+            .ok_or(Fault::Range)?
+            .saturating_add(exact.trunc() as i64);
         let days = i32::try_from(whole).map_err(|_| Fault::Range)?;
         self.days = self.days.checked_add(days).ok_or(Fault::Range)?;
         self.add_micros((0, exact - exact.trunc()), MICROS_PER_DAY)
@@ -400,7 +403,7 @@ fn mask(unit: Unit, fraction: f64) -> u32 {
     }
 }
 
-const MASK_TIME: u32 = 4 | 8 | 16;
+const MASK_TIME: u32 = 1 | 2 | 4 | 8 | 16;
 
 /// The unit of a bare number: the smallest field in the type's mask.
 fn last_field(wanted: i32) -> Unit {
@@ -420,11 +423,12 @@ fn amount(field: &str, unit: Unit, all_negative: bool) -> Step<(Unit, Amount)> {
     let digits = field.trim_start_matches(['+', '-']);
     let end = digits.find(|c: char| !c.is_ascii_digit()).unwrap_or(digits.len());
     let (whole, rest) = digits.split_at(end);
-    let magnitude: i64 = match whole {
+    let magnitude: u64 = match whole {
         "" => 0,
         _ => whole.parse().map_err(|_| Fault::Range)?,
     };
     let sign = if is_negative || all_negative { -1 } else { 1 };
+    let signed = |value: i128| i64::try_from(i128::from(sign) * value).map_err(|_| Fault::Range);
 
     // `years-months` ignores the given unit.
     if let Some(months) = rest.strip_prefix('-') {
@@ -438,8 +442,8 @@ fn amount(field: &str, unit: Unit, all_negative: bool) -> Step<(Unit, Amount)> {
         if months >= MONTHS_PER_YEAR.into() {
             return Err(Fault::Range);
         }
-        let all = magnitude.checked_mul(MONTHS_PER_YEAR.into()).ok_or(Fault::Range)? + months;
-        return Ok((Unit::Month, (sign * all, 0.0)));
+        let all = i128::from(magnitude) * i128::from(MONTHS_PER_YEAR) + i128::from(months);
+        return Ok((Unit::Month, (signed(all)?, 0.0)));
     }
 
     let fraction: f64 = match rest {
@@ -447,7 +451,7 @@ fn amount(field: &str, unit: Unit, all_negative: bool) -> Step<(Unit, Amount)> {
         _ if rest.starts_with('.') => rest.parse().map_err(|_| Fault::Format)?,
         _ => return Err(Fault::Format),
     };
-    Ok((unit, (sign * magnitude, sign as f64 * fraction)))
+    Ok((unit, (signed(magnitude.into())?, f64::from(sign) * fraction)))
 }
 
 /// `hh:mm`, `hh:mm:ss.ffffff`, `mm:ss.ffffff` in microseconds; hours may be any number.

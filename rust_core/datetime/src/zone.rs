@@ -160,8 +160,18 @@ impl TimeZone {
     /// name, else its last earlier one, else the zone's own offset.
     pub fn offset_of_abbreviation(&self, abbreviation: &str, local_micros: i64) -> i32 {
         let own = self.offset_of_local(local_micros);
-        let Rules::Named(rules) = &self.rules else { return own };
         let instant = local_micros.saturating_sub(i64::from(own) * MICROS_PER_SECOND);
+        self.abbreviated_offset(abbreviation, instant, own)
+    }
+
+    /// Like `offset_of_abbreviation`, at an instant.
+    pub fn offset_of_abbreviation_at(&self, abbreviation: &str, instant: i64) -> i32 {
+        self.abbreviated_offset(abbreviation, instant, self.offset_at(instant).seconds)
+    }
+
+    /// `own` is the result if the zone never has the abbreviation.
+    fn abbreviated_offset(&self, abbreviation: &str, instant: i64, own: i32) -> i32 {
+        let Rules::Named(rules) = &self.rules else { return own };
         let here = self.offset_at(instant);
         if here.abbreviation.eq_ignore_ascii_case(abbreviation) {
             return here.seconds;

@@ -106,24 +106,30 @@ impl Config {
 
     /// Turns a token into its lexeme.
     pub fn lexize(&self, kind: Kind, token: &str) -> Lexized {
+        let dictionary = self.dictionary(kind).filter(|_| token.len() <= LEXEME_BYTES_MAX);
+        dictionary.map_or(Lexized::Ignored, |it| it.stem(token))
+    }
+
+    /// The configuration whose dictionary takes a kind of token.
+    pub fn dictionary(&self, kind: Kind) -> Option<&Self> {
         match kind {
-            _ if token.len() > LEXEME_BYTES_MAX => Lexized::Ignored,
-            Kind::Blank | Kind::Tag | Kind::Protocol | Kind::Entity => Lexized::Ignored,
+            Kind::Blank | Kind::Tag | Kind::Protocol | Kind::Entity => None,
             // Russian texts quote English words.
             Kind::AsciiWord | Kind::AsciiHyphenated | Kind::AsciiPart if self.name == "russian" => {
-                Self::of(ENGLISH).expect("English is built in").stem(token)
+                Self::of(ENGLISH)
             }
             Kind::AsciiWord
             | Kind::AsciiHyphenated
             | Kind::AsciiPart
             | Kind::Word
             | Kind::Hyphenated
-            | Kind::Part => self.stem(token),
-            _ => lexeme(lower(token)),
+            | Kind::Part => Some(self),
+            _ => CONFIGS.iter().find(|it| it.algorithm.is_none()),
         }
     }
 
-    fn stem(&self, word: &str) -> Lexized {
+    /// Looks a word up in its own dictionary.
+    pub fn stem(&self, word: &str) -> Lexized {
         let lowered = lower(word);
         let algorithm = self.algorithm.filter(|_| word.len() <= STEMMED_BYTES_MAX);
         let Some(algorithm) = algorithm else { return lexeme(lowered) };

@@ -60,6 +60,17 @@ fn read_list(mut rest: &str) -> Option<Vec<(String, String)>> {
     }
 }
 
+/// Checks the length of an option that is copied into the headline.
+fn marker(option: &str, value: String) -> Result<String> {
+    if i16::try_from(value.len()).is_ok() {
+        return Ok(value);
+    }
+    Err(Error::new(
+        sqlstate::INVALID_PARAMETER_VALUE,
+        format!("value for \"{option}\" is too long"),
+    ))
+}
+
 impl Options {
     fn read(text: &str) -> Result<Self> {
         let invalid = |message: String| Error::new(sqlstate::INVALID_PARAMETER_VALUE, message);
@@ -83,9 +94,9 @@ impl Options {
                 "minwords" => least = number()?,
                 "shortword" => short = number()?,
                 "maxfragments" => fragments = number()?,
-                "startsel" => start = value,
-                "stopsel" => stop = value,
-                "fragmentdelimiter" => delimiter = value,
+                "startsel" => start = marker("StartSel", value)?,
+                "stopsel" => stop = marker("StopSel", value)?,
+                "fragmentdelimiter" => delimiter = marker("FragmentDelimiter", value)?,
                 "highlightall" => {
                     has_all = ["1", "on", "true", "t", "y", "yes"]
                         .contains(&&*value.to_ascii_lowercase());

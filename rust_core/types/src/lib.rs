@@ -42,6 +42,7 @@ mod packed;
 mod packed_rows;
 pub mod postgres;
 mod quoting;
+mod regex;
 mod sequences;
 mod signature;
 mod type_id;

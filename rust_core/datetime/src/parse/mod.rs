@@ -188,7 +188,7 @@ pub fn read_zoned_time(text: &str, today: Today<'_>) -> Result<(i64, i32)> {
 pub fn local_in(name: &str, micros: i64) -> Result<i64> {
     let seconds = match Place::named(name)? {
         Place::Offset(seconds) => seconds,
-        Place::Abbreviated(zone, word) => zone.offset_of_abbreviation(&word, micros),
+        Place::Abbreviated(zone, word) => zone.offset_of_abbreviation_at(&word, micros),
         Place::Zone(zone) => zone.offset_at(micros).seconds,
         Place::Session => unreachable!("a name is not the session's zone"),
     };

@@ -28,7 +28,9 @@ pub fn pg_proc(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     // Our own functions implement syntax for which PostgreSQL has none, so they are omitted.
     let functions =
         signatures().filter(|row| row.is_of_postgres()).chain(large_objects::signatures());
-    let aggregates = AGGREGATES.iter().filter(|row| !Extension::is_missing(catalog, row.ret));
+    let aggregates = AGGREGATES
+        .iter()
+        .filter(|row| !row.properties.is_yielding && !Extension::is_missing(catalog, row.ret));
     for row in functions.chain(aggregates.map(|row| &row.signature)) {
         add_built_in(row, rows)?;
     }

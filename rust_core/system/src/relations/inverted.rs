@@ -35,7 +35,7 @@ pub fn pg_opclass(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             let ty = match taken {
                 TypeId::ANYARRAY => TypeId::INT4_ARRAY,
                 TypeId::ANYRANGE => TypeId::INT4RANGE,
-TypeId::ANYMULTIRANGE => TypeId::INT4MULTIRANGE,
+                TypeId::ANYMULTIRANGE => TypeId::INT4MULTIRANGE,
                 TypeId::ANYENUM => TypeId(phantom_types::FIRST_USER_OID),
                 ty => ty,
             };

@@ -61,7 +61,7 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             Category::Pseudo | Category::Unknown => "p",
             Category::Enum => "e",
             Category::Range if ty.is_multirange() => "m",
-Category::Range => "r",
+            Category::Range => "r",
             Category::Composite => "c",
             _ => "b",
         };

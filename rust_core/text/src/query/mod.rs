@@ -11,6 +11,7 @@
 mod matching;
 mod order;
 mod parse;
+mod rewrite;
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

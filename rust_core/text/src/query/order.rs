@@ -42,7 +42,7 @@ fn write_node(node: &Node<'_>, key: &mut Vec<u8>) {
 }
 
 /// The checksum of a lexeme. No library has it, since it combines CRC-32's reflected table with unreflected shifts.
-fn legacy_crc(lexeme: &str) -> u32 {
+pub(super) fn legacy_crc(lexeme: &str) -> u32 {
     let entry = |index: u32| (0..8).fold(index, |crc, _| (crc >> 1) ^ ((crc & 1) * 0xEDB8_8320));
     !lexeme.bytes().fold(u32::MAX, |crc, byte| entry((crc >> 24) ^ u32::from(byte)) ^ (crc << 8))
 }

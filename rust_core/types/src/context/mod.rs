@@ -57,6 +57,8 @@ pub struct VolatileState {
     /// `phantom.lock_token()`: set by the leader that reads the rows of a point plan.
     pub(crate) lock_token: Option<i64>,
     wall_clock: WallClock,
+    /// The time in the last result of `uuidv7()`, which the next one must exceed.
+    pub(crate) uuid_ticks: Cell<i64>,
 }
 
 /// The clock of `clock_timestamp()`, if the evaluation has one.
@@ -197,6 +199,7 @@ impl Default for VolatileState {
             row_version,
             lock_token: None,
             wall_clock: WallClock(None),
+            uuid_ticks: Cell::default(),
         }
     }
 }

@@ -71,7 +71,7 @@ fn read_fixed(ty: TypeId, _: i32, reader: &mut Reader<'_>) -> Result<Datum> {
 const JSONPATH_VERSION: u8 = 1;
 
 fn read_path(text: &str) -> Result<Datum> {
-    Ok(Datum::packed(TypeId::JSONPATH, Path::parse(text)?.to_string().into_bytes()))
+    Ok(Datum::packed(TypeId::JSONPATH, Path::parse_input(text)?.to_string().into_bytes()))
 }
 
 const JSONPATH: Forms = Forms {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::definition::{Function, function};
+use super::definition::{Function, function, sql_function};
 use super::lanes::{Bool, Bytes, Int4, Int8, Kind, Text, by_row};
 use super::like::like;
 use crate::format::{read_escaped, read_hex, write_hex};
-use crate::{Datum, Kernel, format};
+use crate::{Addition, Datum, Kernel, format};
 
 /// The length of a line of base64.
 const LINE_CHARACTERS: usize = 76;
@@ -258,6 +258,17 @@ fn invalid(message: impl Into<String>) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
+by_row! {
+    REVERSE(Bytes) -> Bytes = |bytes| Ok(bytes.iter().rev().copied().collect());
+    CRC32(Bytes) -> Int8 = |bytes| Ok(crc32fast::hash(bytes).into());
+    CRC32C(Bytes) -> Int8 = |bytes| Ok(crc32c::crc32c(bytes).into());
+    LIKE_ESCAPE(Bytes, Bytes) -> Bytes = |pattern, escape| {
+        let widened = |bytes: &[u8]| bytes.iter().copied().map(char::from).collect::<String>();
+        let escaped = super::like::with_backslashes(&widened(pattern), &widened(escape))?;
+        Ok(escaped.chars().map(|it| it as u8).collect())
+    };
+}
+
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("octet_length(bytea)", BYTEAOCTETLEN),
@@ -286,4 +297,10 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("bit_count(bytea)", BYTEA_BIT_COUNT),
     function("ltrim(bytea, bytea)", BYTEALTRIM),
     function("rtrim(bytea, bytea)", BYTEARTRIM),
+    function("like_escape(bytea, bytea)", LIKE_ESCAPE).since(Addition::Level(1)),
+    sql_function("convert(bytea, name, name)", "convert_to(convert_from($1, $2), $3)").since(Addition::Level(1)),
+    sql_function("length(bytea, name)", "length(convert_from($1, $2))").since(Addition::Level(1)),
+    function("reverse(bytea) -> bytea", REVERSE).oid(9236).yielding().since(Addition::Level(1)),
+    function("crc32(bytea) -> int8", CRC32).oid(9237).yielding().since(Addition::Level(1)),
+    function("crc32c(bytea) -> int8", CRC32C).oid(9238).yielding().since(Addition::Level(1)),
 ];

@@ -1,7 +1,7 @@
 //! Integer arithmetic. Overflow raises 22003 and never wraps.
 
 use super::definition::{Function, function};
-use super::lanes::{Int2, Int4, Int8, Kind, binary, by_row, unary};
+use super::lanes::{Int2, Int4, Int8, Kind, Text, binary, by_row, unary};
 use super::{division_by_zero, out_of_range};
 
 const INT2: &str = "smallint";
@@ -109,6 +109,13 @@ fn divisor(a: i128, b: i128) -> i128 {
     if b == 0 { a.abs() } else { divisor(b, a % b) }
 }
 
+by_row! {
+    INT4_TO_BIN(Int4) -> Text = |value| Ok(format!("{value:b}"));
+    INT8_TO_BIN(Int8) -> Text = |value| Ok(format!("{value:b}"));
+    INT4_TO_OCT(Int4) -> Text = |value| Ok(format!("{value:o}"));
+    INT8_TO_OCT(Int8) -> Text = |value| Ok(format!("{value:o}"));
+}
+
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("int4mul(int4, int4)", INT4MUL),
@@ -187,4 +194,8 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("gcd(int8, int8)", INT8GCD),
     function("lcm(int4, int4)", INT4LCM),
     function("lcm(int8, int8)", INT8LCM),
+    function("to_bin(int4) -> text", INT4_TO_BIN).oid(9239).yielding().since(Addition::Level(1)),
+    function("to_bin(int8) -> text", INT8_TO_BIN).oid(9240).yielding().since(Addition::Level(1)),
+    function("to_oct(int4) -> text", INT4_TO_OCT).oid(9241).yielding().since(Addition::Level(1)),
+    function("to_oct(int8) -> text", INT8_TO_OCT).oid(9242).yielding().since(Addition::Level(1)),
 ];

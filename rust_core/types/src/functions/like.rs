@@ -181,7 +181,7 @@ fn ends_with_escape() -> Error {
 }
 
 /// Rewrites a pattern with a custom escape character, or none, to use backslashes.
-fn with_backslashes(pattern: &str, escape: &str) -> Result<String> {
+pub(super) fn with_backslashes(pattern: &str, escape: &str) -> Result<String> {
     let mut characters = escape.chars();
     let escape = characters.next();
     if characters.next().is_some() {

@@ -28,19 +28,26 @@ pub(crate) mod integer;
 pub mod json;
 pub(crate) mod lanes;
 pub(crate) mod like;
+pub(crate) mod lsn;
 pub(crate) mod names;
 pub(crate) mod numeric;
 pub(crate) mod packed;
+pub(crate) mod parsing;
+pub(crate) mod random;
+pub(crate) mod ranks;
 pub(crate) mod records;
 pub(crate) mod regex;
 pub(crate) mod rows;
 pub(crate) mod session;
 pub mod sets;
+pub(crate) mod support;
 pub(crate) mod tables;
 pub(crate) mod text;
 pub(crate) mod times;
 mod timetz;
+pub(crate) mod transcendental;
 pub(crate) mod unicode;
+pub(crate) mod uuid;
 pub(crate) mod vectors;
 
 pub use text::{lower, upper};
@@ -54,6 +61,7 @@ pub(crate) const MODULES: &[&[definition::Function]] = &[
     arrays::assign::FUNCTIONS,
     arrays::build::FUNCTIONS,
     arrays::percentile::FUNCTIONS,
+    arrays::reorder::FUNCTIONS,
     bytes::FUNCTIONS,
     cache::FUNCTIONS,
     cast::FUNCTIONS,
@@ -76,9 +84,11 @@ pub(crate) const MODULES: &[&[definition::Function]] = &[
     json::hstore::FUNCTIONS,
     json::path::FUNCTIONS,
     json::records::FUNCTIONS,
+    json::reshape::FUNCTIONS,
     json::rows::FUNCTIONS,
     json::subscripts::FUNCTIONS,
     like::FUNCTIONS,
+    lsn::FUNCTIONS,
     names::FUNCTIONS,
     names::citus::FUNCTIONS,
     names::labels::FUNCTIONS,
@@ -90,13 +100,18 @@ pub(crate) const MODULES: &[&[definition::Function]] = &[
     packed::money::FUNCTIONS,
     packed::multiranges::FUNCTIONS,
     packed::ranges::FUNCTIONS,
+    packed::text_parts::FUNCTIONS,
     packed::text_search::FUNCTIONS,
     packed::vectors::FUNCTIONS,
+    parsing::FUNCTIONS,
+    random::FUNCTIONS,
+    ranks::FUNCTIONS,
     records::FUNCTIONS,
     regex::FUNCTIONS,
     rows::FUNCTIONS,
     session::FUNCTIONS,
     sets::FUNCTIONS,
+    support::FUNCTIONS,
     tables::FUNCTIONS,
     text::FUNCTIONS,
     times::datetime::FUNCTIONS,
@@ -104,7 +119,9 @@ pub(crate) const MODULES: &[&[definition::Function]] = &[
     times::make::FUNCTIONS,
     times::periods::FUNCTIONS,
     timetz::FUNCTIONS,
+    transcendental::FUNCTIONS,
     unicode::FUNCTIONS,
+    uuid::FUNCTIONS,
     vectors::FUNCTIONS,
 ];
 

@@ -7,7 +7,7 @@ use phantom_base::{Error, Result, sqlstate};
 use super::definition::{Function, function};
 use super::lanes::{Decimal, Float8, Int4, Int8, Kind, binary, by_row, unary};
 use super::out_of_range;
-use crate::{Datum, Kernel, Meter, Numeric};
+use crate::{Addition, Datum, Kernel, Meter, Numeric};
 
 binary! {
     NUMERIC_ADD(Decimal, Decimal) -> Decimal = |a, b| a.add(b);
@@ -143,6 +143,33 @@ const WIDTH_BUCKET_FLOAT8: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Datum::Int4(bucket.min(count - 1) + 1))
 });
 
+/// The greatest common divisor, at the greater of the two scales.
+fn divisor(a: &Numeric, b: &Numeric, meter: &crate::Meter) -> Result<Numeric> {
+    if !a.is_finite() || !b.is_finite() {
+        return Ok(Numeric::NAN);
+    }
+    let mut kept = a.abs();
+    let mut rest = b.abs();
+    while rest.signum() != 0 {
+        meter.spend(kept.size_bytes())?;
+        let next = kept.remainder_within(&rest, meter)?;
+        kept = std::mem::replace(&mut rest, next);
+    }
+    kept.add(&rest)
+}
+
+by_row! {
+    GCD(Decimal, Decimal) -> Decimal = |a, b; cx| divisor(a, b, &cx.meter);
+    LCM(Decimal, Decimal) -> Decimal = |a, b; cx| {
+        let divisor = divisor(a, b, &cx.meter)?;
+        if divisor.is_nan() || divisor.signum() == 0 {
+            return Ok(divisor);
+        }
+        let factor = a.divide_within(&divisor, &cx.meter)?.trunc(0)?;
+        factor.multiply_within(b, &cx.meter)?.abs().round(divisor.scale() as i32)
+    };
+}
+
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("width_bucket(float8, float8, float8, int4)", WIDTH_BUCKET_FLOAT8),
@@ -181,4 +208,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("scale(numeric)", NUMERIC_SCALE),
     function("min_scale(numeric)", NUMERIC_MIN_SCALE),
     function("trim_scale(numeric)", NUMERIC_TRIM_SCALE),
+    function("gcd(numeric, numeric)", GCD).since(Addition::Level(1)),
+    function("lcm(numeric, numeric)", LCM).since(Addition::Level(1)),
 ];

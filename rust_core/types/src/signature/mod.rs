@@ -90,6 +90,9 @@ pub struct Properties {
     pub is_distance: bool,
     /// Whether `VARIADIC NULL` passes no values, instead of making the result NULL.
     pub ignores_null_array: bool,
+    /// Whether any user's routine that can take a call is preferred. PostgreSQL 15 leaves the name free,
+    /// so schemas may define it.
+    pub is_yielding: bool,
 }
 
 impl Properties {
@@ -101,6 +104,7 @@ impl Properties {
         ascii_variant: None,
         is_distance: false,
         ignores_null_array: false,
+        is_yielding: false,
     };
 }
 
@@ -218,6 +222,12 @@ impl<B> Builtin<B> {
     /// See `Properties::ignores_null_array`.
     pub const fn ignores_null_array(mut self) -> Self {
         self.properties.ignores_null_array = true;
+        self
+    }
+
+    /// See `Properties::is_yielding`.
+    pub const fn yielding(mut self) -> Self {
+        self.properties.is_yielding = true;
         self
     }
 

@@ -60,6 +60,7 @@ impl Binder<'_> {
                     elements.iter().zip(locations.iter().copied()).collect();
                 let common = self.common_type(&shapes, "ARRAY")?;
                 super::domain_arrays::convert_alternatives(self, common, &mut elements)?;
+                super::polymorphic::check_element(common)?;
                 let ty = if is_nested { Some(common) } else { common.array() };
                 let ty = self.at(array.location, ty.ok_or_else(|| no_array_type(common)))?;
                 (ty, NO_TYPMOD, Context::Implicit)

@@ -12,6 +12,7 @@ pub mod domains;
 pub(super) mod fields;
 mod frame;
 mod function;
+mod hypothetical;
 pub(super) mod operator;
 pub(super) mod percentile;
 pub(super) mod polymorphic;

@@ -1,4 +1,4 @@
-//! `percentile_cont`, `percentile_disc` and `mode`, the supported aggregates WITHIN GROUP.
+//! `percentile_cont`, `percentile_disc` and `mode`. The other aggregates WITHIN GROUP are in `hypothetical`.
 //!
 //! A call becomes a function of its fraction and of `array_agg(value ORDER BY value)` without NULLs.
 //! Several percentiles of one value therefore share one sort.
@@ -18,8 +18,6 @@ use crate::bind::{Binder, inner, unsupported};
 
 /// The OID of `array_agg(anynonarray)`.
 const ARRAY_AGG: u32 = 2335;
-/// PostgreSQL's other aggregates WITHIN GROUP.
-const ABSENT: [&str; 4] = ["rank", "dense_rank", "percent_rank", "cume_dist"];
 
 pub(in crate::bind) fn is_percentile(name: &str) -> bool {
     matches!(name, "percentile_cont" | "percentile_disc" | "mode")
@@ -33,9 +31,6 @@ impl Binder<'_> {
         call: &protobuf::FuncCall,
     ) -> Result<Expr> {
         let location = call.location;
-        if ABSENT.contains(&name) {
-            return Err(self.unsupported(location, format!("{name} WITHIN GROUP")));
-        }
         self.check_aggregate_place(location)?;
 
         // The sort expressions follow the direct arguments in the signature.
@@ -47,6 +42,9 @@ impl Binder<'_> {
         let order: Vec<&SortBy> = order.collect();
         for by in &order {
             arguments.push(self.in_aggregate(|binder| binder.child(by.node.as_deref()))?);
+        }
+        if let Some(last_step) = super::hypothetical::last_step(name) {
+            return super::hypothetical::bind(self, call, last_step, arguments, &order, filter);
         }
         let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
         let site = CallSite::of(self, call)?;

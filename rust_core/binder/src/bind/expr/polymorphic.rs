@@ -75,3 +75,8 @@ pub(super) fn no_array_type(element: TypeId) -> Error {
     let message = format!("could not find array type for data type {}", element.sql_name());
     Error::new(sqlstate::UNDEFINED_OBJECT, message)
 }
+
+/// Refuses arrays of `int2vector` and `oidvector`, which are not arrays of two dimensions.
+pub(super) fn check_element(ty: TypeId) -> Result<()> {
+    if ty.is_vector() { Err(Error::unsupported(format!("type {ty}[]"))) } else { Ok(()) }
+}

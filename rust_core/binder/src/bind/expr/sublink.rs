@@ -68,6 +68,9 @@ impl Binder<'_> {
             let message = "subquery must return only one column";
             return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
         }
+        if let [JoinTree::Derived(of)] = query.from.as_slice() {
+            super::polymorphic::check_element(of.types[0])?;
+        }
         let (ty, typmod) = (column.ty, NO_TYPMOD);
         self.subquery_collations.insert(self.next_subquery, column.collation);
         let array = self.subquery(SubqueryKind::Scalar, Nested::of(query), (ty, typmod));

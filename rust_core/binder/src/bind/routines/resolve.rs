@@ -16,7 +16,7 @@ use crate::bind::calls::{CallSite, builtin, no_overload, value_of};
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::collation;
 use crate::bind::expr::domains::result_domain;
-use crate::bind::expr::operator::{Unresolved, choose_with_domains};
+use crate::bind::expr::operator::{Unresolved, choose, choose_with_domains};
 use crate::bind::expr::{domains, location_of, polymorphic};
 use crate::bind::names::qualified;
 use crate::bind::query::rows::{column, set_named};
@@ -194,8 +194,8 @@ fn best_overload(
 
 /// Whether a name is that of a built-in aggregate, window function or set-returning function.
 fn is_special(call: &FuncCall, name: &str) -> bool {
-    set_named(call).is_some_and(|it| !it.properties.is_of_extension)
-        || builtin::aggregates(name).next().is_some()
+    set_named(call).is_some_and(|it| !it.properties.is_of_extension && !it.properties.is_yielding)
+        || builtin::aggregates(name).any(|it| !it.properties.is_yielding)
         || window_functions::named(name).next().is_some()
 }
 
@@ -203,6 +203,7 @@ fn is_special(call: &FuncCall, name: &str) -> bool {
 fn is_built_in(call: &FuncCall, name: &str) -> bool {
     catalog::procedures_named(name).next().is_some()
         || set_named(call).is_some()
+        || builtin::aggregates(name).next().is_some()
         || TypeId::from_name(name).is_some()
         || ["current_schema", "current_schemas", "pg_typeof"].contains(&name)
 }
@@ -212,6 +213,24 @@ fn is_replaced(procedure: &catalog::Signature, routines: &[Arc<Routine>]) -> boo
     let types = || procedure.args.iter().map(|ty| ty.0);
     procedure.properties.is_of_extension
         && routines.iter().any(|it| it.inputs().map(|it| it.declared.oid()).eq(types()))
+}
+
+/// The argument types of the built-in functions that compete with routines for a call.
+fn competing_built_ins(
+    binder: &Binder<'_>,
+    site: &CallSite<'_>,
+    routines: &[Arc<Routine>],
+    arguments: &[Argument],
+) -> Vec<Vec<TypeId>> {
+    let types: Vec<TypeId> = arguments.iter().map(Argument::ty).collect();
+    let fits = |routine| {
+        Candidate::of(routine, site, arguments, binder.context.catalog)
+            .is_some_and(|it| choose(&types, &[it.types]).is_some())
+    };
+    let visible = catalog::procedures_named(site.name()).filter(|it| {
+        !(is_replaced(it, routines) || it.properties.is_yielding && routines.iter().any(fits))
+    });
+    builtin::overloads(site, &types, visible).into_iter().map(|it| it.wanted).collect()
 }
 
 /// A call with the types of its arguments, for errors.
@@ -445,10 +464,8 @@ impl Binder<'_> {
         let words = &site.words;
         let types: Vec<TypeId> = arguments.iter().map(Argument::ty).collect();
         let mut signatures: Vec<Vec<TypeId>> = match words[..] {
-            [name] if arguments.iter().all(|it| matches!(it.value, ArgumentValue::Value(_))) => {
-                let visible =
-                    catalog::procedures_named(name).filter(|it| !is_replaced(it, routines));
-                builtin::overloads(&site, &types, visible).into_iter().map(|it| it.wanted).collect()
+            [_] if arguments.iter().all(|it| matches!(it.value, ArgumentValue::Value(_))) => {
+                competing_built_ins(self, &site, routines, arguments)
             }
             _ => Vec::new(),
         };

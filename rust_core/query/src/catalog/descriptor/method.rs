@@ -99,17 +99,20 @@ impl Kind {
 
     /// The default operator class of a type.
     pub fn default_class(self, ty: TypeId) -> Option<Class> {
-match (self, ty) {
-_ if !ty.has_equality() || ty == TypeId::UNKNOWN => None,
-_ if !ty.has_order() => (self == Self::Hash).then_some(Class::Value),
-_ if ty.is_multirange() => matches!(self, Self::Gist | Self::Hash).then_some(Class::Value),
+        match (self, ty) {
+            _ if !ty.has_equality() || ty == TypeId::UNKNOWN => None,
+            _ if !ty.has_order() => (self == Self::Hash).then_some(Class::Value),
+            _ if ty.is_multirange() => {
+                matches!(self, Self::Gist | Self::Hash).then_some(Class::Value)
+            }
             (Self::Gin, TypeId::JSONB) | (Self::Gin | Self::Gist, TypeId::HSTORE) => {
                 Some(Class::Jsonb)
             }
             _ if ty.is_range() => (self != Self::Gin).then_some(Class::Value),
             (Self::Gin | Self::Gist, TypeId::TSVECTOR) => Some(Class::Lexeme),
             (Self::Gist, _)
-            | (Self::Brin, TypeId::BOOL | TypeId::JSONB | TypeId::MONEY | TypeId::XID8) | (Self::Gin, TypeId::TID | TypeId::XID8)
+            | (Self::Brin, TypeId::BOOL | TypeId::JSONB | TypeId::MONEY | TypeId::XID8)
+            | (Self::Gin, TypeId::TID | TypeId::XID8)
             | (_, TypeId::TSVECTOR | TypeId::TSQUERY)
             | (Self::Hash, TypeId::BIT | TypeId::VARBIT | TypeId::MONEY) => None,
             (Self::Gin, _) if ty.is_array() => Some(Class::Array),

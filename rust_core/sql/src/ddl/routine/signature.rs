@@ -91,12 +91,15 @@ fn check_determined(parameters: &[Parameter], output: Declared) -> Result<()> {
         _ => None,
     };
     let Some(is_compatible) = family(output) else { return Ok(()) };
-let is_range = |it: Declared| matches!(TypeId(it.oid()), TypeId::ANYRANGE | TypeId::ANYMULTIRANGE);
-let mut inputs = parameters.iter().filter(|it| it.mode.is_input()).map(|it| it.declared);
-if inputs.any(|it| family(it) == Some(is_compatible) && (is_range(it) || !is_range(output))) {
+    let is_range =
+        |it: Declared| matches!(TypeId(it.oid()), TypeId::ANYRANGE | TypeId::ANYMULTIRANGE);
+    let mut inputs = parameters.iter().filter(|it| it.mode.is_input()).map(|it| it.declared);
+    if inputs.any(|it| family(it) == Some(is_compatible) && (is_range(it) || !is_range(output))) {
         return Ok(());
     }
-    let types = if is_range(output) { "anyrange or anymultirange" } else if is_compatible {
+    let types = if is_range(output) {
+        "anyrange or anymultirange"
+    } else if is_compatible {
         "anycompatible, anycompatiblearray, anycompatiblenonarray, anycompatiblerange, or \
          anycompatiblemultirange"
     } else {

@@ -6,6 +6,7 @@
 pub(crate) mod assign;
 pub(crate) mod build;
 pub(crate) mod percentile;
+pub(crate) mod reorder;
 
 use std::sync::Arc;
 

@@ -26,7 +26,7 @@ pub fn set_random_key(key: [u8; 32]) {
 }
 
 /// Fills a buffer with bytes that cannot be predicted from earlier ones, unlike those of `random()`.
-fn fill_random(out: &mut [u8], cx: &EvalContext) {
+pub(super) fn fill_random(out: &mut [u8], cx: &EvalContext) {
     let key = RANDOM_KEY.get().copied().unwrap_or_default();
     for block in out.chunks_mut(32) {
         let nonce = [cx.draws.next_u64(), cx.draws.next_u64()].map(u64::to_le_bytes);

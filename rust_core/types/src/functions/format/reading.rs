@@ -15,7 +15,7 @@ const YEARS_MAX: i64 = 10_000_000;
 
 /// The fields parsed from a text.
 #[derive(Default)]
-pub(super) struct Fields {
+pub(crate) struct Fields {
     year: i64,
     /// How many digits the template has for the year.
     year_digits: usize,
@@ -46,6 +46,10 @@ pub(super) struct Fields {
     zone_sign: i64,
     zone_hour: i64,
     zone_minute: i64,
+    /// Whether a field of a date was read.
+    pub has_date: bool,
+    /// Whether a field of a time was read.
+    pub has_time: bool,
 }
 
 /// A position in the text, and the field that is read there.
@@ -62,6 +66,10 @@ struct Reader<'a> {
 
 fn unreadable(message: impl Into<String>) -> Error {
     Error::new(sqlstate::INVALID_DATETIME_FORMAT, message)
+}
+
+fn too_short() -> Error {
+    unreadable("input string is too short for datetime format")
 }
 
 fn is_separator(character: char) -> bool {
@@ -102,6 +110,17 @@ impl Reader<'_> {
             };
             if takes { self.skip() } else { self.skipped -= 1 }
         }
+    }
+
+    fn exact_text(&mut self, text: &str, is_quoted: bool) -> Result<()> {
+        let kind = if is_quoted { "character" } else { "separator" };
+        for wanted in text.chars() {
+            if self.rest.chars().next().ok_or_else(too_short)? != wanted {
+                return Err(unreadable(format!("unmatched format {kind} \"{wanted}\"")));
+            }
+            self.skip();
+        }
+        Ok(())
     }
 
     fn invalid(&self, value: &str, detail: impl Into<String>) -> Error {
@@ -207,21 +226,44 @@ fn is_numeric(piece: &Piece) -> bool {
 
 /// Reads the fields of a text. Fields of the template beyond the end of the text are not given.
 pub(super) fn read(text: &str, template: &str, locales: Locales) -> Result<Fields> {
+    read_with(text, template, locales, false)
+}
+
+/// Checks that a template has only the separators of the SQL standard.
+pub(crate) fn check_separators(template: &str, locales: Locales) -> Result<()> {
+    for piece in pieces(template, locales)? {
+        if let Piece::Text(text, false) = piece
+            && let Some(other) = text.chars().find(|it| !"-./,':; ".contains(*it))
+        {
+            return Err(unreadable(format!("invalid datetime format separator: \"{other}\"")));
+        }
+    }
+    Ok(())
+}
+
+/// Like `read`. With `is_exact`, the text must match the whole template, as the SQL standard requires.
+pub(crate) fn read_with(
+    text: &str,
+    template: &str,
+    locales: Locales,
+    is_exact: bool,
+) -> Result<Fields> {
     let mut reader =
         Reader { whole: text, rest: text, skipped: 0, name: String::new(), is_open: false };
 
     // FX turns off the skipping of blanks.
-    let is_fixed = template.starts_with("FX") || template.starts_with("fx");
+    let is_fixed = is_exact || template.starts_with("FX") || template.starts_with("fx");
     let pieces = pieces(template, locales)?;
     let mut fields = Fields::default();
     for (at, piece) in pieces.iter().enumerate() {
         if reader.rest.is_empty() {
-            break;
+            return if is_exact { Err(too_short()) } else { Ok(fields) };
         }
         if !is_fixed && (at == 0 || matches!(piece, Piece::Field { .. })) {
             reader.skip_blanks();
         }
         match piece {
+            Piece::Text(text, is_quoted) if is_exact => reader.exact_text(text, *is_quoted)?,
             Piece::Text(text, is_quoted) => reader.text(text, *is_quoted, is_fixed),
             Piece::Field { field, word, case, is_tight, ending } => {
                 reader.name = match case {
@@ -233,6 +275,9 @@ pub(super) fn read(text: &str, template: &str, locales: Locales) -> Result<Field
                 // A field's width is enforced only if another number follows it directly.
                 reader.is_open =
                     *is_tight || ending.is_some() || !pieces.get(at + 1).is_some_and(is_numeric);
+                fields.has_time |= field.is_of_time();
+                fields.has_date |=
+                    !field.is_of_time() && !matches!(field, Field::ZoneHour | Field::ZoneMinute);
                 fields.choose_convention(*field)?;
                 fields.read(*field, word, &mut reader)?;
                 if ending.is_some() {
@@ -244,6 +289,9 @@ pub(super) fn read(text: &str, template: &str, locales: Locales) -> Result<Field
                 }
             }
         }
+    }
+    if is_exact && !reader.rest.trim_ascii().is_empty() {
+        return Err(unreadable("trailing characters remain in input string after datetime format"));
     }
     Ok(fields)
 }

@@ -69,6 +69,22 @@ pub(crate) enum Field {
     ZoneOffset,
 }
 
+impl Field {
+    /// Whether it is a part of a time of day.
+    pub fn is_of_time(self) -> bool {
+        matches!(
+            self,
+            Self::Hour12
+                | Self::Hour24
+                | Self::Minute
+                | Self::Second
+                | Self::SecondOfDay
+                | Self::Fraction(_)
+                | Self::HalfOfDay(_)
+        )
+    }
+}
+
 /// The letter case of a printed word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Case {

@@ -7,6 +7,7 @@ pub(crate) mod hstore;
 pub(crate) mod path;
 pub mod pieces;
 pub(crate) mod records;
+pub(crate) mod reshape;
 pub(crate) mod rows;
 pub(crate) mod subscripts;
 
@@ -441,9 +442,11 @@ fn write(value: ValueRef<'_>, format: &SessionFormat, out: &mut String) {
             if let Some(at) = out[start..].find(' ') {
                 out.replace_range(start + at..=start + at, "T");
             }
+            let end = out.trim_end_matches(" BC").len();
             let has_short_zone = matches!(value, ValueRef::TimestampTz(_))
-                && matches!(out.as_bytes(), [.., b'+' | b'-', b'0'..=b'9', b'0'..=b'9']);
-            out.push_str(if has_short_zone { ":00\"" } else { "\"" });
+                && matches!(out.as_bytes()[..end], [.., b'+' | b'-', b'0'..=b'9', b'0'..=b'9']);
+            out.insert_str(end, if has_short_zone { ":00" } else { "" });
+            out.push('"');
         }
         _ => {
             let mut text = String::new();

@@ -7,6 +7,7 @@ pub(crate) mod identifiers;
 pub(crate) mod money;
 pub(crate) mod multiranges;
 pub(crate) mod ranges;
+pub(crate) mod text_parts;
 pub(crate) mod text_search;
 pub(crate) mod vectors;
 

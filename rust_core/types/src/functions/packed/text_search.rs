@@ -4,13 +4,14 @@
 
 use phantom_base::{Error, Result, Set, SqlState, sqlstate};
 use phantom_text::config::Config;
+use phantom_text::headline;
 use phantom_text::query::{self, Operator, Query, Syntax};
 use phantom_text::rank::{Ranking, WEIGHTS};
 use phantom_text::vector::{self, Builder, Entry, Position, Vector, weight_of};
-use phantom_text::{headline, tokens};
 
 use crate::functions::arrays::{given, made};
 use crate::functions::definition::{Function, function, set_function};
+use crate::functions::json::reshape::{Strip, rewritten};
 use crate::functions::lanes::{Char, Int4, Kind, Text};
 use crate::functions::sets::{RowsFn, Whole};
 use crate::json::{self, Json, Token, Tokens, View};
@@ -61,7 +62,7 @@ fn lexeme(entry: Entry<'_>) -> Datum {
 }
 
 /// The configuration of a call, and its other arguments.
-fn configured<'a>(
+pub(super) fn configured<'a>(
     arguments: &'a [Datum],
     cx: &EvalContext,
 ) -> Result<(&'static Config, &'a [Datum])> {
@@ -267,8 +268,13 @@ fn rank(arguments: &[Datum], by_covers: bool, cx: &EvalContext) -> Result<Datum>
 
 fn to_headline(arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
     let (config, of) = configured(arguments, cx)?;
-    let texts = (Text::of(&of[0]), of.get(2).map_or("", Text::of));
-    Ok(Datum::text(&headline::of(config, texts, &query(&of[1]), &cx.meter)?))
+    let wanted = query(&of[1]);
+    let options = of.get(2).map_or("", Text::of);
+    let marked = |text: &str| headline::of(config, (text, options), &wanted, &cx.meter);
+    match &of[0] {
+        Datum::Text(text) => Ok(Datum::text(&marked(text)?)),
+        document => rewritten(document, Strip::Nothing, cx, |text| marked(&text)),
+    }
 }
 
 kernels! {
@@ -298,6 +304,7 @@ kernels! {
     TSQ_MCONTAINED = |it, _| Ok(contains(&it[1], &it[0]));
     TS_RANK = |it, cx| rank(it, false, cx);
     TS_RANK_CD = |it, cx| rank(it, true, cx);
+    TS_REWRITE = |it, cx| tsquery(query(&it[0]).rewritten(&query(&it[1]), &query(&it[2]), &cx.meter)?.pack());
     TS_HEADLINE = |it, cx| to_headline(it, cx);
 }
 
@@ -312,22 +319,6 @@ pub(crate) const UNNEST: RowsFn = |types, arguments, _| {
         let weights = each(TypeId::TEXT_ARRAY, |it| Datum::text(&it.letter().to_string()));
         rows.push_row(&[lexeme(entry), positions, weights]);
     }
-    Ok(Whole::of(rows.into_columns()))
-};
-
-/// `ts_parse(parser, text)`: the kind and the text of each token.
-const PARSE: RowsFn = |types, arguments, cx| {
-    let (parser, text) = (Text::of(&arguments[0]), Text::of(&arguments[1]));
-    if !["default", "pg_catalog.default"].contains(&parser) {
-        let message = format!("text search parser \"{parser}\" does not exist");
-        return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
-    }
-    cx.meter.afford(text.len() * 24)?;
-    let mut rows = Batch::with_types(types);
-    tokens::split(text, &cx.meter, |kind, token| {
-        rows.push_row(&[Datum::Int4(kind as i32), Datum::text(token)]);
-        Ok(())
-    })?;
     Ok(Whole::of(rows.into_columns()))
 };
 
@@ -375,7 +366,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("ts_rank_cd(tsvector, tsquery, int4)", TS_RANK_CD),
     function("ts_rank_cd(tsvector, tsquery)", TS_RANK_CD),
     function("length(tsvector)", TSVECTOR_LENGTH),
-    set_function("ts_parse(text, text)", PARSE).since(Addition::TextSearch),
     function("ts_headline(regconfig, text, tsquery, text)", TS_HEADLINE),
     function("ts_headline(regconfig, text, tsquery)", TS_HEADLINE),
     function("to_tsvector(regconfig, text)", TO_TSVECTOR),
@@ -403,4 +393,13 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("phraseto_tsquery(regconfig, text)", PHRASETO_TSQUERY),
     function("websearch_to_tsquery(regconfig, text)", WEBSEARCH_TO_TSQUERY),
     function("websearch_to_tsquery(text)", WEBSEARCH_TO_TSQUERY),
+    function("ts_headline(regconfig, jsonb, tsquery, text)", TS_HEADLINE).since(Addition::Level(1)),
+    function("ts_headline(regconfig, jsonb, tsquery)", TS_HEADLINE).since(Addition::Level(1)),
+    function("ts_headline(jsonb, tsquery, text)", TS_HEADLINE).since(Addition::Level(1)),
+    function("ts_headline(jsonb, tsquery)", TS_HEADLINE).since(Addition::Level(1)),
+    function("ts_headline(regconfig, json, tsquery, text)", TS_HEADLINE).since(Addition::Level(1)),
+    function("ts_headline(regconfig, json, tsquery)", TS_HEADLINE).since(Addition::Level(1)),
+    function("ts_headline(json, tsquery, text)", TS_HEADLINE).since(Addition::Level(1)),
+    function("ts_headline(json, tsquery)", TS_HEADLINE).since(Addition::Level(1)),
+    function("ts_rewrite(tsquery, tsquery, tsquery)", TS_REWRITE).since(Addition::Level(1)),
 ];

@@ -8,20 +8,18 @@ mod pattern;
 mod program;
 mod references;
 mod similar;
-mod syntax;
-mod tree;
 
 use phantom_base::{Error, Result, sqlstate};
 
 use super::definition::{Function, function, set_function, sql_function};
 use super::lanes::{Kind, Text};
 use super::sets::{RowsFn, Whole};
+use crate::regex::syntax::Flags;
 use crate::value::array::Array;
 use crate::{Addition, Argument, Column, Datum, EvalContext, Kernel, Selection, TypeId, ValueRef};
 use passes::Found;
 use pattern::Pattern;
 pub(crate) use similar::{SIMILAR_TO_ESCAPE, SIMILAR_TO_ESCAPE_WITH};
-use syntax::Flags;
 
 /// The last compiled patterns, which the next row usually reuses.
 #[derive(Default)]

@@ -14,8 +14,8 @@ use regex_automata::{Anchored, Input, Match, MatchKind, meta};
 
 use super::passes::{Found, Search};
 use super::program::Program;
-use super::syntax::{Flags, Written, too_complex, write};
 use crate::Meter;
+use crate::regex::syntax::{Flags, Written, too_complex, write};
 
 /// The maximum size of a compiled pattern, in bytes.
 const COMPILED_BYTES_MAX: usize = 1 << 20;

@@ -10,8 +10,8 @@ use regex_automata::util::look::Look;
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{self, HirKind};
 
-use super::syntax::{Written, too_complex};
-use super::tree::{Around, Count, Kind, Node, Preference};
+use crate::regex::syntax::{Written, too_complex};
+use crate::regex::tree::{Around, Count, Kind, Node, Preference};
 
 const INSTRUCTIONS_MAX: usize = 100_000;
 

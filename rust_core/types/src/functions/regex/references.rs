@@ -9,8 +9,8 @@ use phantom_base::{Result, Set};
 
 use super::passes::{LiveStates, Search};
 use super::program::{Part, Shape};
-use super::tree::Count;
 use crate::functions::lower;
+use crate::regex::tree::Count;
 
 /// The cost of trying a span, in visits of states.
 const TRY_VISITS: usize = 20;

@@ -8,7 +8,9 @@ use super::{Rows, RowsFn};
 use crate::functions::arrays;
 use crate::functions::lanes::{Bool, Int4, Kind};
 use crate::functions::numeric::NUMERIC_ADD;
-use crate::functions::times::interval::{TIMESTAMP_PL_INTERVAL, TIMESTAMPTZ_PL_INTERVAL};
+use crate::functions::times::interval::{
+    ADD_IN_ZONE, TIMESTAMP_PL_INTERVAL, TIMESTAMPTZ_PL_INTERVAL,
+};
 use crate::{Column, Datum, EvalContext, Interval, Kernel, Nulls, Numeric, TypeId, Values};
 
 fn wrong(message: impl Into<String>) -> Error {
@@ -87,6 +89,8 @@ struct Steps {
     stop: Datum,
     step: Datum,
     add: Kernel,
+    /// A third argument of `add`.
+    zone: Option<Datum>,
     /// How a value past the end compares with `stop`.
     beyond: Ordering,
 }
@@ -99,7 +103,9 @@ impl Rows for Steps {
                 break;
             }
             column.push(&next);
-            self.next = Some(self.add.call((true, self.ty), &[next, self.step.clone()], cx)?);
+            let operands = [next, self.step.clone(), self.zone.clone().unwrap_or(Datum::Null)];
+            let count = 2 + usize::from(self.zone.is_some());
+            self.next = Some(self.add.call((true, self.ty), &operands[..count], cx)?);
         }
         Ok(if column.is_empty() { Vec::new() } else { vec![column] })
     }
@@ -119,7 +125,7 @@ fn steps(
         return Err(no_step());
     }
     let (next, stop) = (Some(arguments[0].clone()), arguments[1].clone());
-    Ok(Box::new(Steps { ty, next, stop, step, add, beyond: sign }))
+    Ok(Box::new(Steps { ty, next, stop, step, add, zone: arguments.get(3).cloned(), beyond: sign }))
 }
 
 pub(crate) const GENERATE_SERIES_NUMERIC: RowsFn = |types, arguments, _| {
@@ -151,3 +157,5 @@ pub(crate) const GENERATE_SERIES_TIMESTAMP: RowsFn =
     |types, arguments, _| by_interval(types, arguments, TIMESTAMP_PL_INTERVAL);
 pub(crate) const GENERATE_SERIES_TIMESTAMPTZ: RowsFn =
     |types, arguments, _| by_interval(types, arguments, TIMESTAMPTZ_PL_INTERVAL);
+pub(super) const GENERATE_SERIES_IN_ZONE: RowsFn =
+    |types, arguments, _| by_interval(types, arguments, ADD_IN_ZONE);

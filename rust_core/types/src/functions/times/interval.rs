@@ -13,7 +13,7 @@ use crate::functions::division_by_zero;
 use crate::functions::lanes::{
     Bool, Date, Decimal, Float8, Int4, Kind, Span, Text, Time, Timestamp, TimestampTz, by_row,
 };
-use crate::{Datum, Interval, Kernel, TimeZone};
+use crate::{Addition, Datum, Interval, Kernel, TimeZone};
 
 by_row! {
     INTERVAL_UM(Span) -> Span = |a| a.negate();
@@ -124,7 +124,7 @@ fn back(a: Interval) -> Interval {
 
 /// Adds an interval to a timestamp, or to an instant in `zone`: first months and days in local
 /// time, then microseconds. Fails with 22008.
-fn shift(micros: i64, a: Interval, zone: Option<&TimeZone>) -> Result<i64> {
+pub(crate) fn shift(micros: i64, a: Interval, zone: Option<&TimeZone>) -> Result<i64> {
     if !is_finite_instant(micros) {
         return Ok(micros);
     }
@@ -199,6 +199,15 @@ fn finite_bin(stride: Interval, micros: i64, origin: i64) -> Result<i64> {
     bin(stride, micros, origin)
 }
 
+by_row! {
+    ADD_IN_ZONE(TimestampTz, Span, Text) -> TimestampTz = |instant, span, zone| {
+        shift(instant, span, Some(&crate::datetime::zone_offset(zone)?))
+    };
+    SUBTRACT_IN_ZONE(TimestampTz, Span, Text) -> TimestampTz = |instant, span, zone| {
+        shift(instant, back(span), Some(&crate::datetime::zone_offset(zone)?))
+    };
+}
+
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("interval_um(interval)", INTERVAL_UM),
@@ -240,4 +249,8 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("date_bin(interval, timestamptz, timestamptz)", TIMESTAMPTZ_BIN),
     function("extract(text, time)", EXTRACT_TIME),
     function("extract(text, interval)", EXTRACT_INTERVAL),
+    function("date_add(timestamptz, interval) -> timestamptz stable", TIMESTAMPTZ_PL_INTERVAL).oid(9253).yielding().since(Addition::Level(1)),
+    function("date_add(timestamptz, interval, text) -> timestamptz", ADD_IN_ZONE).oid(9254).yielding().since(Addition::Level(1)),
+    function("date_subtract(timestamptz, interval) -> timestamptz stable", TIMESTAMPTZ_MI_INTERVAL).oid(9255).yielding().since(Addition::Level(1)),
+    function("date_subtract(timestamptz, interval, text) -> timestamptz", SUBTRACT_IN_ZONE).oid(9256).yielding().since(Addition::Level(1)),
 ];

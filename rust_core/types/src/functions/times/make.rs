@@ -4,12 +4,15 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::datetime::overflow;
 use crate::datetime::{
-    Civil, MICROS_PER_DAY, date_in_range, days_of_month, instant_in_range, instant_of_local,
-    interval_out_of_range,
+    Civil, MICROS_PER_DAY, date_in_range, days_of_month, instant_in, instant_in_range,
+    instant_of_local, interval_out_of_range,
 };
-use crate::functions::definition::{Function, function};
-use crate::functions::lanes::{Float8, Int4, Kind};
-use crate::{Datum, Interval, Kernel};
+use crate::format::datetime::ZonedTime;
+use crate::format::read_text;
+use crate::functions::definition::{Function, function, sql_function};
+use crate::functions::lanes::{Float8, Int4, Kind, Text};
+use crate::packed::bytes_of;
+use crate::{Addition, Datum, Interval, Kernel, NO_TYPMOD, TypeId};
 
 const MAKE_INTERVAL: Kernel = Kernel::scalar(|arguments, _| {
     let whole = |at: usize| i64::from(Int4::of(&arguments[at]));
@@ -50,6 +53,28 @@ const MAKE_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
     let civil = Civil::of_micros(local_of(arguments)?);
     let micros = instant_of_local(&civil, &cx.format.time_zone);
     micros.map(Datum::TimestampTz).ok_or_else(|| overflow("timestamp out of range"))
+});
+
+/// Unlike elsewhere, a zone that is a signed number counts east as positive.
+const MAKE_TIMESTAMPTZ_IN_ZONE: Kernel = Kernel::scalar(|arguments, cx| {
+    let local = local_of(arguments)?;
+    let zone = Text::of(&arguments[6]);
+    let invalid = |message| Error::new(sqlstate::INVALID_PARAMETER_VALUE, message);
+    if zone.starts_with(|c: char| c.is_ascii_digit()) {
+        return Err(invalid(format!(
+            "invalid input syntax for type numeric time zone: \"{zone}\""
+        ))
+        .with_hint("Begin the offset with a sign."));
+    }
+    if !zone.starts_with(['+', '-']) {
+        return instant_in(zone, local).map(Datum::TimestampTz);
+    }
+
+    let midnight = read_text(TypeId::TIMETZ, NO_TYPMOD, &format!("00:00{zone}"), cx)
+        .map_err(|_| invalid(format!("numeric time zone \"{zone}\" out of range")))?;
+    let instant = Some(local + ZonedTime::of(bytes_of(&midnight)).utc_micros())
+        .filter(|it| instant_in_range(*it));
+    instant.map(Datum::TimestampTz).ok_or_else(|| overflow("timestamp out of range"))
 });
 
 /// A timestamp from year, month, day, hour, minute and seconds. Fails with 22008.
@@ -109,4 +134,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("make_interval(int4, int4, int4, int4, int4, int4, float8)", MAKE_INTERVAL),
     function("make_date(int4, int4, int4)", MAKE_DATE),
     function("make_time(int4, int4, float8)", MAKE_TIME),
+    function("make_timestamptz(int4, int4, int4, int4, int4, float8, text)", MAKE_TIMESTAMPTZ_IN_ZONE).since(Addition::Level(1)),
+    sql_function("timeofday()", "to_char(clock_timestamp(), 'Dy Mon DD HH24:MI:SS.US YYYY TZ')").since(Addition::Level(1)),
 ];

@@ -50,6 +50,8 @@ pub(crate) enum Step {
     Filter(Expr),
     /// One of `METHODS`.
     Method(&'static str),
+    /// `.datetime()`, with its template.
+    Datetime(Option<String>),
 }
 
 /// The level `last` of `.**`.

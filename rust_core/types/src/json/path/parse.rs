@@ -7,6 +7,7 @@ use super::{COMPARISON, Expr, LAST_LEVEL, METHODS, Path, SIGN, Step, priority, w
 use crate::TypeId;
 use crate::json::{Json, View, scalar};
 use crate::lexical::invalid_input;
+use crate::regex::syntax;
 
 /// The limit on the operators and steps of a path, and on its nesting. Parsing and evaluation recurse.
 const PARTS_MAX: usize = 256;
@@ -18,12 +19,28 @@ struct Parser<'a> {
     /// The number of filters and of subscripts around the next token.
     filters: usize,
     subscripts: usize,
+    checks_patterns: bool,
 }
 
 impl Path {
     pub fn parse(text: &str) -> Result<Self> {
-        let mut parser =
-            Parser { tokens: Tokens::new(text)?, parts: 0, depth: 0, filters: 0, subscripts: 0 };
+        Self::read(text, false)
+    }
+
+    /// Like `parse`, for a new value, whose regular expressions must be valid too.
+    pub fn parse_input(text: &str) -> Result<Self> {
+        Self::read(text, true)
+    }
+
+    fn read(text: &str, checks_patterns: bool) -> Result<Self> {
+        let mut parser = Parser {
+            tokens: Tokens::new(text)?,
+            parts: 0,
+            depth: 0,
+            filters: 0,
+            subscripts: 0,
+            checks_patterns,
+        };
         if parser.tokens.next == Token::End {
             return Err(invalid_input(TypeId::JSONPATH, text));
         }
@@ -66,6 +83,15 @@ impl Parser<'_> {
         self.require(expr.is_predicate() == is_predicate).map(|()| expr)
     }
 
+    fn like_regex(&mut self, left: Expr) -> Result<Expr> {
+        let pattern = self.string()?;
+        let flags = self.flags()?;
+        if self.checks_patterns && !flags.contains('q') {
+            syntax::write(&pattern, syntax::Flags::default())?;
+        }
+        Ok(Expr::Like(left.into(), pattern, flags))
+    }
+
     fn bracketed(&mut self, is_predicate: bool) -> Result<Expr> {
         self.expect("(")?;
         let expr = self.operand(0, is_predicate)?;
@@ -91,7 +117,7 @@ impl Parser<'_> {
             self.tokens.take()?;
 
             left = match operator {
-                "like_regex" => Expr::Like(left.into(), self.string()?, self.flags()?),
+                "like_regex" => self.like_regex(left)?,
                 "starts with" => {
                     self.expect("with")?;
                     self.require(matches!(
@@ -221,8 +247,9 @@ impl Parser<'_> {
             (_, Some(method)) if self.skip("(")? => {
                 self.expect(")").map(|()| Step::Method(method))?
             }
-            _ if near.eq_ignore_ascii_case("datetime") && self.is_at("(") => {
-                return Err(Error::unsupported("the jsonpath method datetime()"));
+            _ if near.eq_ignore_ascii_case("datetime") && self.skip("(")? => {
+                let template = if self.is_at(")") { None } else { Some(self.string()?) };
+                self.expect(")").map(|()| Step::Datetime(template))?
             }
             (Token::Word(name) | Token::String(name), _) => Step::Member(name),
             (Token::Symbol("*"), _) => Step::Members,

@@ -88,6 +88,9 @@ impl Display for Step {
                 write!(f, ".**{{{} to {}}}", level(*first), level(*last))
             }
             Self::Filter(predicate) => write!(f, "?({predicate})"),
+            Self::Datetime(template) => {
+                write!(f, ".datetime({})", template.as_deref().map(quoted).unwrap_or_default())
+            }
             Self::Method(name) => write!(f, ".{name}()"),
         }
     }

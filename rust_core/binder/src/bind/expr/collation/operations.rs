@@ -43,6 +43,10 @@ pub(super) fn adapt(expr: &mut Expr, collation: Collation) -> Result<()> {
             on_keys(&mut differs, collator);
             *expr = value.clone().only_if(differs);
         }
+        ExprKind::Call(procedure, arguments) if name_of(*procedure) == "array_sort" => {
+            arguments[0].collate(collator.deterministic());
+            expr.uncollate();
+        }
         ExprKind::Call(procedure, _) | ExprKind::AnyOf { procedure, .. } => {
             match name_of(*procedure) {
                 "<" | "<=" | ">" | ">=" | "width_bucket" => on_keys(expr, collator),
@@ -53,8 +57,10 @@ pub(super) fn adapt(expr: &mut Expr, collation: Collation) -> Result<()> {
                 }
                 "lower" => map_case(expr, catalog::COLLATED_LOWER, collation),
                 "upper" => map_case(expr, catalog::COLLATED_UPPER, collation),
-                "initcap" if collation.locale().is_some_and(|it| it.provider == "i") => {
-                    return Err(Error::unsupported("initcap under an ICU collation")
+                name @ ("initcap" | "casefold")
+                    if collation.locale().is_some_and(|it| it.provider == "i") =>
+                {
+                    return Err(Error::unsupported(format!("{name} under an ICU collation"))
                         .with_hint("Give its argument COLLATE \"C.utf8\"."));
                 }
                 name => check_matching(name, collator)?,
@@ -84,7 +90,9 @@ fn map_case(expr: &mut Expr, variant: u32, collation: Collation) {
 
 /// Refuses a function that would match parts of texts by other rules than the collator's.
 fn check_matching(name: &str, collator: &Collator) -> Result<()> {
-    if collator.is_turkic() && matches!(name, "~~*" | "!~~*" | "~*" | "!~*" | "initcap") {
+    if collator.is_turkic()
+        && matches!(name, "~~*" | "!~~*" | "~*" | "!~*" | "initcap" | "casefold")
+    {
         return Err(Error::unsupported(format!("{name} under a Turkic collation"))
             .with_hint("Use lower() or upper()."));
     }

@@ -5,15 +5,19 @@ use std::rc::Rc;
 
 use phantom_base::{Error, SqlState, sqlstate};
 
+use super::moments::Moment;
 use super::object_ids::ObjectIds;
 use crate::float::parse_float;
+use crate::functions::format::reading::check_separators;
 use crate::functions::regex::PatternCache;
 use crate::json::path::{Expr, LAST_LEVEL, Path, Step};
 use crate::json::{self, Json, Members, View, scalar};
-use crate::{Meter, Numeric};
+use crate::{EvalContext, Locales, Meter, Numeric};
 
 /// The cost of visiting an item, in steps of the meter.
 const ITEM_STEPS: usize = 50;
+/// The cost of reading a date or a time.
+const DATETIME_STEPS: usize = 10_000;
 
 /// The reason why an evaluation ends early.
 pub(super) enum Halt {
@@ -56,6 +60,9 @@ pub(super) struct Evaluation<'a> {
     pub ids: RefCell<ObjectIds<'a>>,
     pub regex: RefCell<&'a mut PatternCache>,
     pub meter: &'a Meter,
+    pub locales: Locales,
+    /// Set if comparisons may use the session's time zone.
+    pub session: Option<&'a EvalContext>,
 }
 
 /// The values of `@` and `last`, and whether a step that does not fit its item yields nothing instead of an error.
@@ -73,7 +80,10 @@ impl Evaluation<'_> {
 
     /// Appends the items of the whole path.
     pub fn collect(&self, items: &mut Vec<Vec<u8>>) -> Flow {
-        self.each(&self.path.expr, self.outermost(), &mut |item| self.keep(item, items))
+        self.each(&self.path.expr, self.outermost(), &mut |item| match Moment::of_item(item) {
+            Some(moment) => emit(&View::String(&moment.text()), &mut |it| self.keep(it, items)),
+            None => self.keep(item, items),
+        })
     }
 
     /// Whether an expression has an item. A strict path is evaluated to its end, for its errors.
@@ -239,6 +249,7 @@ impl Evaluation<'_> {
             }
             (Step::Method("size"), _) if is_lax => return emit(&integer(1), out),
             (Step::Method("size"), _) => ("22039", "item method .size()", "array"),
+            (Step::Datetime(template), _) => return self.datetime(template.as_deref(), item, out),
             (Step::Method(name), _) => return self.method(name, item, out),
         };
 
@@ -306,6 +317,24 @@ impl Evaluation<'_> {
         Ok(())
     }
 
+    fn datetime(&self, template: Option<&str>, item: Json<'_>, out: Sink<'_>) -> Flow {
+        let View::String(text) = item.view() else {
+            return misfit(
+                "22031",
+                "jsonpath item method .datetime() can only be applied to a string",
+            );
+        };
+        self.meter.spend(DATETIME_STEPS + ITEM_STEPS * template.map_or(0, str::len))?;
+        let moment = match template {
+            Some(template) => {
+                check_separators(template, self.locales)?;
+                Moment::read(text, template, self.locales)
+            }
+            None => Moment::read_iso(text),
+        };
+        out(Json::new(&moment.map_err(Halt::Data)?.to_item()))
+    }
+
     /// `.keyvalue()`
     fn pairs(&self, object: Json<'_>, members: Members<'_>, out: Sink<'_>) -> Flow {
         let id = scalar(&integer(self.ids.borrow_mut().id_of(object, self.meter)?));
@@ -330,7 +359,7 @@ impl Evaluation<'_> {
             misfit("22036", format!("{kind} argument of jsonpath item method .double() is {why}"))
         };
         let number = match (name, item.view()) {
-            ("type", _) => return emit(&View::String(item.kind()), out),
+            ("type", _) => return emit(&View::String(kind_of(item)), out),
             ("keyvalue", View::Object(members)) => return self.pairs(item, members, out),
             ("keyvalue", _) => return only("2203C", "an object"),
             ("abs", View::Number(number)) => number.abs(),
@@ -379,7 +408,7 @@ impl Evaluation<'_> {
                 let pairs = left.iter().flat_map(|a| right.iter().map(move |b| (a, b)));
                 self.any(pairs.map(|(a, b)| {
                     self.meter.spend(ITEM_STEPS + a.len() + b.len())?;
-                    Ok(compare(operator, Json::new(a), Json::new(b)))
+                    Ok(compare(operator, Json::new(a), Json::new(b), self.session)?)
                 }))
             }
             Expr::Like(of, pattern, flags) => {
@@ -410,22 +439,32 @@ impl Evaluation<'_> {
     }
 }
 
-fn compare(operator: &str, a: Json<'_>, b: Json<'_>) -> Option<bool> {
+fn kind_of(item: Json<'_>) -> &'static str {
+    Moment::of_item(item).map_or_else(|| item.kind(), |it| it.ty().sql_name())
+}
+
+fn compare(
+    operator: &str,
+    a: Json<'_>,
+    b: Json<'_>,
+    session: Option<&EvalContext>,
+) -> Result<Option<bool>, Error> {
     if operator == "starts with" {
-        let (View::String(a), View::String(b)) = (a.view(), b.view()) else { return None };
-        return Some(a.starts_with(b));
+        let (View::String(a), View::String(b)) = (a.view(), b.view()) else { return Ok(None) };
+        return Ok(Some(a.starts_with(b)));
     }
-    let kinds = [a.kind(), b.kind()];
-    if kinds[0] != kinds[1] {
-        return kinds.contains(&"null").then_some(operator == "!=");
-    }
-    let order = a.is_scalar().then(|| a.compare(b))?;
-    Some(match operator {
+    let kinds = [a, b].map(kind_of);
+    let order = match Moment::of_item(a).zip(Moment::of_item(b)) {
+        Some((a, b)) => a.compare(b, session)?,
+        None if kinds[0] == kinds[1] => a.is_scalar().then(|| a.compare(b)),
+        None => return Ok(kinds.contains(&"null").then_some(operator == "!=")),
+    };
+    Ok(order.map(|order| match operator {
         "==" => order.is_eq(),
         "!=" => order.is_ne(),
         "<" => order.is_lt(),
         "<=" => order.is_le(),
         ">" => order.is_gt(),
         _ => order.is_ge(),
-    })
+    }))
 }

@@ -2,6 +2,7 @@
 //! the data are silent. The operators have only the first two, and are silent.
 
 mod evaluate;
+mod moments;
 mod object_ids;
 
 use std::cell::RefCell;
@@ -15,7 +16,7 @@ use crate::functions::sets::{RowsFn, Whole};
 use crate::json::path::Path;
 use crate::json::{self, Json, View};
 use crate::packed::text_of;
-use crate::{Column, Datum, EvalContext, Kernel, TypeId};
+use crate::{Addition, Column, Datum, EvalContext, Kernel, TypeId};
 use evaluate::{Evaluation, Halt};
 use object_ids::ObjectIds;
 
@@ -49,6 +50,8 @@ fn evaluated<T>(
         ids: RefCell::new(ObjectIds::new(jsonb(&arguments[0]), arguments.get(2).map(jsonb))),
         regex: RefCell::new(last),
         meter: &cx.meter,
+        locales: cx.format.locales,
+        session: arguments.get(4).map(|_| cx),
     });
     cx.meter.settle(held);
 
@@ -85,15 +88,32 @@ fn exists(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Res
     Ok(found.map_or(Datum::Null, Datum::Bool))
 }
 
+fn query_array(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
+    let array = json::array(&items(arguments, last, cx)?);
+    if json::is_whole(&array, 0) { Ok(made(array)) } else { Err(json::too_deep()) }
+}
+
+fn query_first(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
+    Ok(items(arguments, last, cx)?.into_iter().next().map_or(Datum::Null, made))
+}
+
+/// Adds a fifth argument, which lets the path use the session's time zone.
+fn zoned(arguments: &[Datum]) -> Vec<Datum> {
+    [arguments, &[Datum::Bool(true)]].concat()
+}
+
 pattern_kernels! {
     EXISTS -> BOOL = exists;
+    EXISTS_TZ -> BOOL = |it, last, cx| exists(&zoned(it), last, cx);
     MATCH -> BOOL = matches;
-    QUERY_ARRAY -> JSONB = |it, last, cx| {
-        let array = json::array(&items(it, last, cx)?);
-        if json::is_whole(&array, 0) { Ok(made(array)) } else { Err(json::too_deep()) }
-    };
-    QUERY_FIRST -> JSONB = |it, last, cx| Ok(items(it, last, cx)?.into_iter().next().map_or(Datum::Null, made));
+    MATCH_TZ -> BOOL = |it, last, cx| matches(&zoned(it), last, cx);
+    QUERY_ARRAY -> JSONB = query_array;
+    QUERY_ARRAY_TZ -> JSONB = |it, last, cx| query_array(&zoned(it), last, cx);
+    QUERY_FIRST -> JSONB = query_first;
+    QUERY_FIRST_TZ -> JSONB = |it, last, cx| query_first(&zoned(it), last, cx);
 }
+
+const QUERY_TZ: RowsFn = |types, arguments, cx| QUERY(types, &zoned(arguments), cx);
 
 const QUERY: RowsFn = |_, arguments, cx| {
     let items: Vec<Datum> =
@@ -110,4 +130,9 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("jsonb_path_match(jsonb, jsonpath, jsonb, bool)", MATCH),
     function("jsonb_path_exists_opr(jsonb, jsonpath)", EXISTS),
     function("jsonb_path_match_opr(jsonb, jsonpath)", MATCH),
+    function("jsonb_path_exists_tz(jsonb, jsonpath, jsonb, bool)", EXISTS_TZ).since(Addition::Level(1)),
+    function("jsonb_path_match_tz(jsonb, jsonpath, jsonb, bool)", MATCH_TZ).since(Addition::Level(1)),
+    set_function("jsonb_path_query_tz(jsonb, jsonpath, jsonb, bool)", QUERY_TZ).since(Addition::Level(1)),
+    function("jsonb_path_query_array_tz(jsonb, jsonpath, jsonb, bool)", QUERY_ARRAY_TZ).since(Addition::Level(1)),
+    function("jsonb_path_query_first_tz(jsonb, jsonpath, jsonb, bool)", QUERY_FIRST_TZ).since(Addition::Level(1)),
 ];

@@ -2,20 +2,20 @@
 
 /// Which match a subexpression takes if it has several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Preference {
+pub(crate) enum Preference {
     Longest,
     Shortest,
 }
 
 /// The bounds of a quantifier.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Count {
+pub(crate) struct Count {
     pub least: u32,
     pub most: Option<u32>,
 }
 
 #[derive(Debug)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// A character or a class, in the library's syntax.
     Character(String),
     /// An anchor or a word boundary, in the library's syntax.
@@ -33,7 +33,7 @@ pub(super) enum Kind {
 
 /// A lookahead or lookbehind constraint.
 #[derive(Debug)]
-pub(super) struct Around<T> {
+pub(crate) struct Around<T> {
     pub operand: T,
     pub is_behind: bool,
     pub is_negated: bool,
@@ -41,7 +41,7 @@ pub(super) struct Around<T> {
 
 /// A subexpression.
 #[derive(Debug)]
-pub(super) struct Node {
+pub(crate) struct Node {
     pub kind: Kind,
     /// `None` if it has no quantifier or alternation that could choose.
     pub preference: Option<Preference>,

@@ -17,7 +17,7 @@ const REPETITIONS_MAX: u32 = 255;
 /// Matching options, from a flags argument or from a prefix such as `(?i)`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
-pub(super) struct Flags {
+pub(crate) struct Flags {
     /// `i`: case-insensitive matching.
     pub ignores_case: bool,
     /// `n`, `p`: neither `.` nor `[^a]` matches a line break.
@@ -73,7 +73,7 @@ impl Flags {
 
 /// A pattern translated into the library's syntax.
 #[derive(Debug)]
-pub(super) struct Written {
+pub(crate) struct Written {
     /// The pattern.
     pub pattern: String,
     pub tree: Node,
@@ -89,7 +89,7 @@ pub(super) struct Written {
 ///
 /// # Errors
 /// `2201B` for an invalid pattern, `0A000` for an unsupported feature.
-pub(super) fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
+pub(crate) fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
     let mut rest = pattern;
     if let Some(literal) = rest.strip_prefix("***=") {
         (rest, flags.is_literal) = (literal, true);
@@ -142,12 +142,12 @@ fn embedded<'a>(pattern: &'a str, flags: &mut Flags) -> Result<&'a str> {
     Ok(rest)
 }
 
-pub(super) fn invalid(what: &str) -> Error {
+pub(crate) fn invalid(what: &str) -> Error {
     let message = format!("invalid regular expression: {what}");
     Error::new(sqlstate::INVALID_REGULAR_EXPRESSION, message)
 }
 
-pub(super) fn too_complex() -> Error {
+pub(crate) fn too_complex() -> Error {
     invalid("regular expression is too complex")
 }
 

@@ -1,0 +1,70 @@
+//! Functions behind PostgreSQL's protocol, indexes and aggregates, which schemas also call by name.
+
+use super::definition::{Function, function, sql_function};
+use super::packed::{GE, GT, LARGER, LE, LT, SMALLER};
+use crate::{Addition, Datum, Kernel, format};
+
+kernels! {
+    SEND = |it, _| {
+        let mut out = Vec::new();
+        format::write_binary(&it[0], &mut out);
+        Ok(Datum::Bytes(out.into()))
+    };
+}
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("boolsend(bool)", SEND).since(Addition::Level(1)),
+    function("byteasend(bytea)", SEND).since(Addition::Level(1)),
+    function("date_send(date)", SEND).since(Addition::Level(1)),
+    function("float4send(float4)", SEND).since(Addition::Level(1)),
+    function("float8send(float8)", SEND).since(Addition::Level(1)),
+    function("int2send(int2)", SEND).since(Addition::Level(1)),
+    function("int4send(int4)", SEND).since(Addition::Level(1)),
+    function("int8send(int8)", SEND).since(Addition::Level(1)),
+    function("interval_send(interval)", SEND).since(Addition::Level(1)),
+    function("numeric_send(numeric)", SEND).since(Addition::Level(1)),
+    function("oidsend(oid)", SEND).since(Addition::Level(1)),
+    function("textsend(text)", SEND).since(Addition::Level(1)),
+    function("time_send(time)", SEND).since(Addition::Level(1)),
+    function("timestamp_send(timestamp)", SEND).since(Addition::Level(1)),
+    function("timestamptz_send(timestamptz)", SEND).since(Addition::Level(1)),
+    function("uuid_send(uuid)", SEND).since(Addition::Level(1)),
+    function("date_larger(date, date)", LARGER).since(Addition::Level(1)),
+    function("float4larger(float4, float4)", LARGER).since(Addition::Level(1)),
+    function("float8larger(float8, float8)", LARGER).since(Addition::Level(1)),
+    function("int2larger(int2, int2)", LARGER).since(Addition::Level(1)),
+    function("int4larger(int4, int4)", LARGER).since(Addition::Level(1)),
+    function("int8larger(int8, int8)", LARGER).since(Addition::Level(1)),
+    function("interval_larger(interval, interval)", LARGER).since(Addition::Level(1)),
+    function("numeric_larger(numeric, numeric)", LARGER).since(Addition::Level(1)),
+    function("oidlarger(oid, oid)", LARGER).since(Addition::Level(1)),
+    function("time_larger(time, time)", LARGER).since(Addition::Level(1)),
+    function("timestamp_larger(timestamp, timestamp)", LARGER).since(Addition::Level(1)),
+    function("timestamptz_larger(timestamptz, timestamptz)", LARGER).since(Addition::Level(1)),
+    function("date_smaller(date, date)", SMALLER).since(Addition::Level(1)),
+    function("float4smaller(float4, float4)", SMALLER).since(Addition::Level(1)),
+    function("float8smaller(float8, float8)", SMALLER).since(Addition::Level(1)),
+    function("int2smaller(int2, int2)", SMALLER).since(Addition::Level(1)),
+    function("int4smaller(int4, int4)", SMALLER).since(Addition::Level(1)),
+    function("int8smaller(int8, int8)", SMALLER).since(Addition::Level(1)),
+    function("interval_smaller(interval, interval)", SMALLER).since(Addition::Level(1)),
+    function("numeric_smaller(numeric, numeric)", SMALLER).since(Addition::Level(1)),
+    function("oidsmaller(oid, oid)", SMALLER).since(Addition::Level(1)),
+    function("time_smaller(time, time)", SMALLER).since(Addition::Level(1)),
+    function("timestamp_smaller(timestamp, timestamp)", SMALLER).since(Addition::Level(1)),
+    function("timestamptz_smaller(timestamptz, timestamptz)", SMALLER).since(Addition::Level(1)),
+    function("bpchar_pattern_lt(bpchar, bpchar)", LT).since(Addition::Level(1)),
+    function("text_pattern_lt(text, text)", LT).since(Addition::Level(1)),
+    function("bpchar_pattern_le(bpchar, bpchar)", LE).since(Addition::Level(1)),
+    function("text_pattern_le(text, text)", LE).since(Addition::Level(1)),
+    function("bpchar_pattern_gt(bpchar, bpchar)", GT).since(Addition::Level(1)),
+    function("text_pattern_gt(text, text)", GT).since(Addition::Level(1)),
+    function("bpchar_pattern_ge(bpchar, bpchar)", GE).since(Addition::Level(1)),
+    function("text_pattern_ge(text, text)", GE).since(Addition::Level(1)),
+    sql_function("int4inc(int4)", "$1 + 1").since(Addition::Level(1)),
+    sql_function("int8inc(int8)", "$1 + 1").since(Addition::Level(1)),
+    sql_function("numeric_inc(numeric)", "$1 + 1").since(Addition::Level(1)),
+    sql_function("booland_statefunc(bool, bool)", "$1 AND $2").since(Addition::Level(1)),
+    sql_function("boolor_statefunc(bool, bool)", "$1 OR $2").since(Addition::Level(1)),
+];

@@ -1,0 +1,4 @@
+//! The parser of regular expressions. `functions::regex` matches them.
+
+pub(crate) mod syntax;
+pub(crate) mod tree;
