@@ -45,7 +45,7 @@ class Spelling(Enum):
         | date | time(stamp)?(\(\d\))?\ with(out)?\ time\ zone | (int4|int8|date|ts|tstz)range
         | inet | cidr | macaddr | "?bit"?(\ varying)?(\(\d+\))? | tsvector | tsquery | regconfig
         | hstore | sparsevec(\(\d+\))? | int2vector | oidvector
-        | (int4|int8|date|ts|tstz)multirange | money | macaddr8 | tid | xid8
+        | (int4|int8|date|ts|tstz)multirange | money | macaddr8 | tid | xid8 | ltree
     """
     CASE = "citext"
     PADDING = "bpchar"

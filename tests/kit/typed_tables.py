@@ -8,6 +8,7 @@ from kit.edge_values import ENUM, SCALARS, arrays_of
 
 PRELUDE = f"""
     CREATE EXTENSION citext; CREATE EXTENSION hstore; CREATE EXTENSION vector;
+    CREATE EXTENSION ltree;
     CREATE TYPE {ENUM} AS ENUM ('sad', '', 'a "b", (c)')
 """
 #: The types that the server has, without arrays, pseudo-types and the rows of tables.
@@ -20,6 +21,9 @@ SAMPLES = SCALARS | {
     "text": ["", " ", "NULL", "\\N", '\t\r\n"(,)\\', "é\U0010ffff"],
     "citext": ["", "Émile", "a,b"],
     "hstore": ["", '"a b"=>NULL, c=>"\\""'],
+    "ltree": ["", "a.b_1", "é"],
+    "lquery": ["*", "a.!b|c*{1,2}"],
+    "ltxtquery": ["a", "a & !(b | c@)"],
     "int8range": ["empty", "(,9223372036854775807)"],
     "tsrange": ["empty", '("0001-01-01 BC",infinity]'],
     "tstzrange": ["(,)", '["2024-03-31 02:30:00.000001+02",)'],
@@ -56,7 +60,7 @@ SPELLINGS = {
     "halfvec": ("[0,7]", "[-0,7]"),
 }
 #: The types that no key can have.
-UNORDERED = ("json", "jsonpath", "tsquery", "xid", "pg_snapshot", "txid_snapshot")
+UNORDERED = ("json", "jsonpath", "tsquery", "xid", "pg_snapshot", "txid_snapshot", "lquery", "ltxtquery")
 WITHOUT_ARRAYS = ("int2vector", "oidvector")
 
 

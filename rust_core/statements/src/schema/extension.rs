@@ -5,8 +5,8 @@
 
 use phantom_query::catalog::{CatalogSnapshot, Index, InvertedKind, Table};
 use phantom_types::functions::extensions::{
-    BTREE_GIN_MARKER, CITEXT_MARKER, HSTORE_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER,
-    UNACCENT_MARKER, UUID_OSSP_MARKER, marker_of_type,
+    BTREE_GIN_MARKER, CITEXT_MARKER, FUZZYSTRMATCH_MARKER, HSTORE_MARKER, LTREE_MARKER,
+    PG_TRGM_MARKER, PGCRYPTO_MARKER, UNACCENT_MARKER, UUID_OSSP_MARKER, marker_of_type,
 };
 use phantom_types::inverted::Class;
 use phantom_types::{TypeId, vector};
@@ -43,6 +43,8 @@ pub const EXTENSIONS: &[Extension] = &[
     Extension { name: "unaccent", version: "1.1", comment: "removes accents from text", marker: UNACCENT_MARKER, is_in_public: true },
     Extension { name: "pg_trgm", version: "1.6", comment: "text similarity measurement and index searching based on trigrams", marker: PG_TRGM_MARKER, is_in_public: true },
     Extension { name: "pgcrypto", version: "1.3", comment: "cryptographic functions", marker: PGCRYPTO_MARKER, is_in_public: true },
+    Extension { name: "fuzzystrmatch", version: "1.1", comment: "edit distances and phonetic codes", marker: FUZZYSTRMATCH_MARKER, is_in_public: true },
+    Extension { name: "ltree", version: "1.2", comment: "paths of labels in a tree", marker: LTREE_MARKER, is_in_public: true },
     Extension { name: "uuid-ossp", version: "1.1", comment: "generate universally unique identifiers (UUIDs)", marker: UUID_OSSP_MARKER, is_in_public: true },
 ];
 

@@ -152,9 +152,9 @@ impl Query<'_> {
         root.sort();
         target.sort();
 
-        let mut room = NODES_MAX;
+        let mut nodes_left = NODES_MAX;
         let mut copy = || {
-            room = room.checked_sub(substitute.count()).ok_or_else(too_complex)?;
+            nodes_left = nodes_left.checked_sub(substitute.count()).ok_or_else(too_complex)?;
             Ok(substitute.0.as_ref().map(|it| Tree { is_substitute: true, ..Tree::of(it, false) }))
         };
         root.replaced(&target, &mut copy, meter)?.map(|it| it.into_node(0)).transpose().map(Self)

@@ -97,7 +97,7 @@ pub fn write_binary<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
         ValueRef::Lsn(value) => out.extend_from_slice(&value.to_be_bytes()),
         ValueRef::Uuid(value) => out.extend_from_slice(&value),
         ValueRef::Packed(ty, row) if ty.is_row() || ty.is_range() || ty.is_multirange() => {
-            out.extend_from_slice(row)
+            out.extend_from_slice(row);
         }
         ValueRef::Packed(ty, value) => (forms(ty).write_binary)(ty, value, out),
         ValueRef::Vector(value) => vector::forms::write_binary(value, out),

@@ -13,7 +13,7 @@ use crate::lexical::too_short;
 use crate::packed::address::{self, Address};
 use crate::packed::identifiers::{self, Snapshot};
 use crate::packed::money::Money;
-use crate::packed::{bits, hstore, query_of};
+use crate::packed::{bits, hstore, ltree, query_of};
 use crate::type_id::builtin_types;
 use crate::vector::half;
 use crate::vector::sparse::{self, Sparse};
@@ -67,8 +67,16 @@ fn read_fixed(ty: TypeId, _: i32, reader: &mut Reader<'_>) -> Result<Datum> {
     Ok(Datum::packed(ty, reader.take(ty.length() as usize).map_err(|_| too_short())?))
 }
 
-/// The version of `jsonpath` in its binary form.
-const JSONPATH_VERSION: u8 = 1;
+/// The first byte of a binary form that is otherwise a text.
+const TEXT_VERSION: u8 = 1;
+
+fn versioned_text<'a>(ty: TypeId, reader: &mut Reader<'a>) -> Result<&'a str> {
+    if reader.u8().map_err(|_| too_short())? != TEXT_VERSION {
+        let message = format!("unsupported {ty} version number");
+        return Err(Error::new(sqlstate::INVALID_BINARY_REPRESENTATION, message));
+    }
+    validate_utf8(take_rest(reader))
+}
 
 fn read_path(text: &str) -> Result<Datum> {
     Ok(Datum::packed(TypeId::JSONPATH, Path::parse_input(text)?.to_string().into_bytes()))
@@ -78,14 +86,8 @@ const JSONPATH: Forms = Forms {
     is_valid: |bytes| str::from_utf8(bytes).is_ok(),
     read_text: |text, _| read_path(text),
     write_text: |_, bytes, out| out.push_str(&String::from_utf8_lossy(bytes)),
-    read_binary: |_, _, reader| {
-        if reader.u8().map_err(|_| too_short())? != JSONPATH_VERSION {
-            let message = "unsupported jsonpath version number";
-            return Err(Error::new(sqlstate::INVALID_BINARY_REPRESENTATION, message));
-        }
-        read_path(validate_utf8(take_rest(reader))?)
-    },
-    write_binary: |_, bytes, out| out.extend([JSONPATH_VERSION].iter().chain(bytes)),
+    read_binary: |ty, _, reader| read_path(versioned_text(ty, reader)?),
+    write_binary: |_, bytes, out| out.extend([TEXT_VERSION].iter().chain(bytes)),
     sort_key: None,
 };
 
@@ -227,4 +229,18 @@ const SNAPSHOT: Forms = Forms {
     read_binary: |ty, _, reader| Ok(Snapshot::read_binary(take_rest(reader))?.pack(ty)),
     write_binary: |_, bytes, out| out.extend_from_slice(bytes),
     sort_key: None,
+};
+
+const LQUERY: Forms = Forms {
+    read_text: |text, input| ltree::read_text(input.ty, text),
+    read_binary: |ty, _, reader| ltree::read_text(ty, versioned_text(ty, reader)?),
+    ..JSONPATH
+};
+
+const LTXTQUERY: Forms = LQUERY;
+
+/// The end of a label sorts before any character.
+const LTREE: Forms = Forms {
+    sort_key: Some(|bytes| bytes.iter().map(|it| if *it == b'.' { 1 } else { *it }).collect()),
+    ..LQUERY
 };

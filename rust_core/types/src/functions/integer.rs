@@ -3,6 +3,7 @@
 use super::definition::{Function, function};
 use super::lanes::{Int2, Int4, Int8, Kind, Text, binary, by_row, unary};
 use super::{division_by_zero, out_of_range};
+use crate::Addition;
 
 const INT2: &str = "smallint";
 const INT4: &str = "integer";

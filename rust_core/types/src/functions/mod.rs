@@ -70,6 +70,8 @@ pub(crate) const MODULES: &[&[definition::Function]] = &[
     digest::FUNCTIONS,
     domains::FUNCTIONS,
     extensions::citext::FUNCTIONS,
+    extensions::fuzzystrmatch::FUNCTIONS,
+    extensions::ltree::FUNCTIONS,
     extensions::passwords::FUNCTIONS,
     extensions::pg_trgm::FUNCTIONS,
     extensions::pgcrypto::FUNCTIONS,

@@ -120,7 +120,7 @@ fn type_named(name: &str, cx: &EvalContext) -> Result<(TypeId, i32)> {
                 && !lowered.contains("bpchar")
                 && !name.contains(['"', '.']) =>
         {
-            modifiers.push(1)
+            modifiers.push(1);
         }
         _ => {}
     }

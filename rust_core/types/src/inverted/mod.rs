@@ -7,6 +7,7 @@
 //! Indexes store items. The items of a value must never change within one `VERSION`.
 
 mod documents;
+mod paths;
 mod search;
 
 use phantom_base::Result;
@@ -47,6 +48,8 @@ pub enum Class {
     Lexeme,
     /// `inet_ops`: the network of an address.
     Network,
+    /// `gist_ltree_ops`: a path and its ancestors.
+    Path,
     /// `hash`, `brin` and `btree_gin`: the value's key. The planner derives the spans of keys.
     Value,
 }
@@ -90,6 +93,7 @@ impl Class {
                 Vector::new(bytes).entries().map(|entry| entry.lexeme.to_vec()).collect()
             }
             (Self::Network, Datum::Packed(_, bytes)) => vec![Address::of(bytes).network_key()],
+            (Self::Path, Datum::Packed(..)) => paths::items(value),
             (_, Datum::Null) => Vec::new(),
             _ => panic!("{self:?} does not index {value:?}"),
         };
@@ -109,20 +113,25 @@ impl Class {
             | (Self::Jsonb | Self::JsonbPath, 4050 | 9635, false)
             | (Self::Network, 929 | 930, true)
             | (Self::Network, 927 | 928, false)
+            | (Self::Path, 9316, true)
+            | (Self::Path, 9317, false)
             | (Self::Array, 2748, true)
             | (Self::Array, 2749, false) => Strategy::Contains,
             (Self::Jsonb, 4047 | 9632, true) => Strategy::HasKey,
             (Self::Jsonb, 4048 | 9633, true) => Strategy::HasAnyKey,
             (Self::Jsonb, 4049 | 9634, true) => Strategy::HasAllKeys,
             (Self::Array, 2749, true)
+            | (Self::Path, 9317 | 9318, true)
+            | (Self::Path, 9316 | 9319, false)
             | (Self::Array, 2748, false)
             | (Self::Network, 927 | 928, true)
             | (Self::Network, 929 | 930, false) => Strategy::IsContained,
             (Self::Array, 2747, _) | (Self::Network, 3551, _) => Strategy::Overlaps,
             (Self::Lexeme, 3634, true) | (Self::Lexeme, 3635, false) => Strategy::Matches,
-            (Self::Array, 744, _) | (Self::Trigram, 67, _) | (Self::Network, 920, _) => {
-                Strategy::Equals
-            }
+            (Self::Array, 744, _)
+            | (Self::Trigram, 67, _)
+            | (Self::Network, 920, _)
+            | (Self::Path, 9310, _) => Strategy::Equals,
             (Self::Trigram, 850 | 1633 | 9003, true) => Strategy::Like,
             (Self::Trigram, 9578, _) => Strategy::IsSimilar(Measure::Whole),
             (Self::Trigram, 9579, false) | (Self::Trigram, 9580, true) => {
@@ -143,6 +152,8 @@ impl Test {
         let own = || Ok(self.class.items(operand, cx)?.into_iter().map(Search::Item));
         Ok(match (self.strategy, operand) {
             (_, Datum::Null) => Search::NOTHING,
+            (Strategy::Contains, _) if self.class == Class::Path => paths::above(operand),
+            (Strategy::IsContained, _) if self.class == Class::Path => paths::below(operand)?,
             (Strategy::Matches, Datum::Packed(_, query)) => {
                 query_of(query).0.as_ref().map_or(Search::NOTHING, of_query)
             }

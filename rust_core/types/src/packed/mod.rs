@@ -15,6 +15,7 @@ pub(crate) mod address;
 pub(crate) mod bits;
 pub(crate) mod hstore;
 pub(crate) mod identifiers;
+pub(crate) mod ltree;
 pub(crate) mod money;
 
 use std::sync::Arc;

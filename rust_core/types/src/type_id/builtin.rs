@@ -94,6 +94,9 @@ macro_rules! builtin_types { ($derive:ident) => { $derive! {
     XID8 = 5069, XID8_ARRAY = 271: "xid8", "xid8", base(User, 8).plain_input().btree(10_053, "xid8_ops", 5067, 5096).since(Level(1)), forms XID8;
     PG_SNAPSHOT = 5038, PG_SNAPSHOT_ARRAY = 5039: "pg_snapshot", "pg_snapshot", base(User, -1).plain_input().since(Level(1)), forms SNAPSHOT;
     TXID_SNAPSHOT = 2970, TXID_SNAPSHOT_ARRAY = 2949: "txid_snapshot", "txid_snapshot", base(User, -1).plain_input().since(Level(1)), forms SNAPSHOT;
+    LTREE = 15_414, LTREE_ARRAY = 15_415: "ltree", "ltree", base(User, -1).sent_as_text().plain_input().of_extension().btree(9310, "ltree_ops", 9310, 0).since(Level(1)), forms LTREE;
+    LQUERY = 15_416, LQUERY_ARRAY = 15_417: "lquery", "lquery", base(User, -1).sent_as_text().plain_input().of_extension().since(Level(1)), forms LQUERY;
+    LTXTQUERY = 15_418, LTXTQUERY_ARRAY = 15_419: "ltxtquery", "ltxtquery", base(User, -1).sent_as_text().plain_input().of_extension().since(Level(1)), forms LTXTQUERY;
 } } }
 
 pub(crate) use builtin_types;

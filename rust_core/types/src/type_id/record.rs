@@ -297,7 +297,13 @@ impl TypeId {
     pub fn has_equality(self) -> bool {
         !matches!(
             self.element().unwrap_or(self),
-            Self::JSON | Self::JSONPATH | Self::VOID | Self::PG_SNAPSHOT | Self::TXID_SNAPSHOT
+            Self::JSON
+                | Self::JSONPATH
+                | Self::VOID
+                | Self::PG_SNAPSHOT
+                | Self::TXID_SNAPSHOT
+                | Self::LQUERY
+                | Self::LTXTQUERY
         )
     }
 

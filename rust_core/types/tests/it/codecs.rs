@@ -346,6 +346,8 @@ fn packed(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::MACADDR8 => "[0f]{16}",
         TypeId::TID => "[(][0-9]{1,4},[0-9]{1,4}[)]",
         TypeId::PG_SNAPSHOT | TypeId::TXID_SNAPSHOT => "[1-3]:[7-9]:(4(,6)?)?",
+        TypeId::LTREE | TypeId::LQUERY => "[a0]{1,2}([.][a0]){0,2}",
+        TypeId::LTXTQUERY => "!?[ab]([&|][ab]){0,2}",
         _ if ty.is_range() => r"empty|[(\[](2020-01-0[1-3])?,(2020-01-0[3-5]|infinity)?[)\]]",
         _ => "[01]{0,16}",
     };

@@ -371,6 +371,9 @@ fn packed(ty: TypeId) -> Vec<Datum> {
         TypeId::TID => &["(0,0)", "(4294967295,65535)"],
         TypeId::XID | TypeId::XID8 => &["0", "-1"],
         TypeId::PG_SNAPSHOT | TypeId::TXID_SNAPSHOT => &["1:1:", "1:18446744073709551615:1,5"],
+        TypeId::LTREE => &["", "a.b_c.a"],
+        TypeId::LQUERY => &["*{65535}", "*.!a|b%@*{,}"],
+        TypeId::LTXTQUERY => &["a", "!(a | b%) & c"],
         _ if ty.is_range() => &["empty", "(,)"],
         _ => &["", "1", "xffffffffffffffff0"],
     };

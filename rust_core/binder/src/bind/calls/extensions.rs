@@ -10,10 +10,12 @@ pub(in crate::bind) fn has_function(name: &str) -> bool {
         || phantom_agg::aggregates_named(name).any(|row| row.properties.is_of_extension)
 }
 
-/// Whether a function is one of pgcrypto's that are not implemented.
+/// Whether a function is an extension's that is not implemented.
 pub(in crate::bind) fn is_absent_function(name: &str) -> bool {
     let of_ciphers = ["encrypt", "decrypt", "encrypt_iv", "decrypt_iv", "armor", "dearmor"];
-    of_ciphers.contains(&name) || name.starts_with("pgp_")
+    of_ciphers.contains(&name)
+        || name.starts_with("pgp_")
+        || matches!(name, "dmetaphone" | "dmetaphone_alt")
 }
 
 /// Whether `OPERATOR(public.name)` is an operator of an extension.

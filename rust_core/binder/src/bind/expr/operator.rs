@@ -206,6 +206,7 @@ impl<'a> Unresolved<'a> {
 fn has_own(types: [TypeId; 2]) -> bool {
     let [left, right] = exact_types(types);
     types.contains(&TypeId::CHAR)
+        || types.contains(&TypeId::LTREE)
         || types.iter().any(|ty| ty.is_array())
         || catalog::operators_named("||").any(|row| (row.left, row.right) == (Some(left), right))
 }

@@ -110,10 +110,11 @@ impl Kind {
             }
             _ if ty.is_range() => (self != Self::Gin).then_some(Class::Value),
             (Self::Gin | Self::Gist, TypeId::TSVECTOR) => Some(Class::Lexeme),
+            (Self::Gist, TypeId::LTREE) => Some(Class::Path),
             (Self::Gist, _)
             | (Self::Brin, TypeId::BOOL | TypeId::JSONB | TypeId::MONEY | TypeId::XID8)
             | (Self::Gin, TypeId::TID | TypeId::XID8)
-            | (_, TypeId::TSVECTOR | TypeId::TSQUERY)
+            | (_, TypeId::TSVECTOR | TypeId::TSQUERY | TypeId::LTREE)
             | (Self::Hash, TypeId::BIT | TypeId::VARBIT | TypeId::MONEY) => None,
             (Self::Gin, _) if ty.is_array() => Some(Class::Array),
             (Self::Brin, _) if ty.is_array() || ty.is_enum() => None,

@@ -21,6 +21,12 @@ pub const CITEXT_MARKER: &str = "pg_citext";
 /// The marker schema of `hstore`.
 pub const HSTORE_MARKER: &str = "pg_hstore";
 
+/// The marker schema of `ltree`.
+pub const LTREE_MARKER: &str = "pg_ltree";
+
+/// The marker schema of `fuzzystrmatch`.
+pub const FUZZYSTRMATCH_MARKER: &str = "pg_fuzzystrmatch";
+
 /// The marker schema of `unaccent`.
 pub const UNACCENT_MARKER: &str = "pg_unaccent";
 
@@ -29,6 +35,7 @@ pub fn marker_of_type(ty: TypeId) -> Option<&'static str> {
     match ty {
         TypeId::CITEXT | TypeId::CITEXT_ARRAY => Some(CITEXT_MARKER),
         TypeId::HSTORE | TypeId::HSTORE_ARRAY => Some(HSTORE_MARKER),
+        _ if (TypeId::LTREE..=TypeId::LTXTQUERY_ARRAY).contains(&ty) => Some(LTREE_MARKER),
         _ => ty.has_vectors().then_some(crate::vector::EXTENSION_MARKER),
     }
 }
@@ -40,6 +47,8 @@ pub(super) fn qualify_calls(
     is_installed: impl Fn(&str) -> bool,
 ) -> String {
     let marker = |name| match procedures.oids(name).first()? {
+        9310..=9359 => Some(LTREE_MARKER),
+        9360..=9369 => Some(FUZZYSTRMATCH_MARKER),
         9560..=9569 => Some(UUID_OSSP_MARKER),
         9670..=9671 => Some(UNACCENT_MARKER),
         9630..=9669 => Some(HSTORE_MARKER),

@@ -1,6 +1,8 @@
-//! The functions of the extensions `citext`, `pg_trgm`, `pgcrypto`, `unaccent` and `uuid-ossp`.
+//! The functions of the extensions `citext`, `fuzzystrmatch`, `ltree`, `pg_trgm`, `pgcrypto`, `unaccent` and `uuid-ossp`.
 
 pub(crate) mod citext;
+pub(crate) mod fuzzystrmatch;
+pub(crate) mod ltree;
 pub(crate) mod passwords;
 pub(crate) mod pg_trgm;
 pub(crate) mod pgcrypto;
@@ -13,8 +15,8 @@ use super::digest::Algorithm;
 use crate::EvalContext;
 
 pub use crate::context::catalog_view::extensions::{
-    BTREE_GIN_MARKER, CITEXT_MARKER, HSTORE_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER,
-    UNACCENT_MARKER, UUID_OSSP_MARKER, marker_of_type,
+    BTREE_GIN_MARKER, CITEXT_MARKER, FUZZYSTRMATCH_MARKER, HSTORE_MARKER, LTREE_MARKER,
+    PG_TRGM_MARKER, PGCRYPTO_MARKER, UNACCENT_MARKER, UUID_OSSP_MARKER, marker_of_type,
 };
 
 static RANDOM_KEY: OnceLock<[u8; 32]> = OnceLock::new();

@@ -2,7 +2,7 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::{JSONB_DELETE_PATH, JSONB_SET, as_type, invalid, json_text, made, to_json};
+use super::{JSONB_DELETE_PATH, JSONB_SET, as_type, invalid, made, to_json};
 use crate::functions::arrays::given;
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Bool, Kind};
@@ -107,7 +107,7 @@ pub(crate) fn rewritten(
                 out += &std::mem::take(&mut key);
                 match token {
                     Token::String(quoted) => {
-                        json::write_quoted(&change(json::unquoted(quoted)?)?, &mut out)
+                        json::write_quoted(&change(json::unquoted(quoted)?)?, &mut out);
                     }
                     _ => out += &text[start..end],
                 }

@@ -195,7 +195,8 @@ impl<'a> Search<'a> {
         mut take_end: impl FnMut(usize) -> bool,
     ) -> Result<()> {
         let Program { instructions, classes, .. } = self.program;
-        let Buffers { visited, round, .. } = &mut self.buffers;
+        let visited = &mut self.buffers.visited;
+        let round = &mut self.buffers.round;
         let mut current = &mut self.buffers.current;
         let mut next = &mut self.buffers.next;
         current.clear();

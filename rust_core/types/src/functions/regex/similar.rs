@@ -29,7 +29,7 @@ fn written(pattern: &str, escape: Option<char>) -> Result<String> {
         match c {
             _ if Some(c) == escape => match characters.next() {
                 Some('"') if brackets == 0 => {
-                    out += separators.next().ok_or_else(third_separator)?
+                    out += separators.next().ok_or_else(third_separator)?;
                 }
                 Some(next) => out.extend(['\\', next]),
                 None => {}

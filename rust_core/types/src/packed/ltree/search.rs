@@ -1,0 +1,93 @@
+//! `ltxtquery`, such as `europe & russia*@ & !transport`. A word matches at any level of a path.
+
+use std::fmt;
+
+use phantom_base::{Error, Result, sqlstate};
+
+use super::words::{Scanner, Word};
+use crate::{Meter, TypeId};
+
+/// The most operators, and the most parentheses, since all walks recurse.
+const OPERATORS_MAX: usize = 250;
+
+pub(crate) enum Search<'a> {
+    Word(Word<'a>),
+    Not(Box<Self>),
+    And(Box<[Self; 2]>),
+    Or(Box<[Self; 2]>),
+}
+
+fn skip(scanner: &mut Scanner<'_>, sign: char) -> bool {
+    scanner.take_while(char::is_whitespace);
+    scanner.skip(sign)
+}
+
+impl<'a> Search<'a> {
+    pub fn parse(text: &'a str) -> Result<Self> {
+        if text.matches(['!', '&', '|']).count().max(text.matches('(').count()) > OPERATORS_MAX {
+            let message = format!("an ltxtquery can have at most {OPERATORS_MAX} operators");
+            return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message));
+        }
+        let mut scanner = Scanner::new(TypeId::LTXTQUERY, text);
+        let search = Self::any(&mut scanner)?;
+        scanner.require(scanner.rest.is_empty()).map(|()| search)
+    }
+
+    fn any(scanner: &mut Scanner<'a>) -> Result<Self> {
+        let mut left = Self::all(scanner)?;
+        while skip(scanner, '|') {
+            left = Self::Or([left, Self::all(scanner)?].into());
+        }
+        Ok(left)
+    }
+
+    fn all(scanner: &mut Scanner<'a>) -> Result<Self> {
+        let mut left = Self::operand(scanner)?;
+        while skip(scanner, '&') {
+            left = Self::And([left, Self::operand(scanner)?].into());
+        }
+        Ok(left)
+    }
+
+    fn operand(scanner: &mut Scanner<'a>) -> Result<Self> {
+        if skip(scanner, '!') {
+            return Ok(Self::Not(Self::operand(scanner)?.into()));
+        }
+        if !skip(scanner, '(') {
+            return scanner.word().map(Self::Word);
+        }
+        let inner = Self::any(scanner)?;
+        if skip(scanner, ')') { Ok(inner) } else { Err(scanner.error()) }
+    }
+
+    pub fn matches(&self, labels: &[&str], meter: &Meter) -> Result<bool> {
+        Ok(match self {
+            Self::Word(word) => {
+                for label in labels {
+                    if word.matches(label, meter)? {
+                        return Ok(true);
+                    }
+                }
+                false
+            }
+            Self::Not(of) => !of.matches(labels, meter)?,
+            Self::And(of) => of[0].matches(labels, meter)? && of[1].matches(labels, meter)?,
+            Self::Or(of) => of[0].matches(labels, meter)? || of[1].matches(labels, meter)?,
+        })
+    }
+}
+
+impl fmt::Display for Search<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let side = |it: &Self| {
+            if matches!(it, Self::Or(_)) { format!("( {it} )") } else { it.to_string() }
+        };
+        match self {
+            Self::Word(word) => word.fmt(f),
+            Self::Not(of) if matches!(**of, Self::Word(_)) => write!(f, "!{of}"),
+            Self::Not(of) => write!(f, "!( {of} )"),
+            Self::And(of) => write!(f, "{} & {}", side(&of[0]), side(&of[1])),
+            Self::Or(of) => write!(f, "{} | {}", side(&of[0]), side(&of[1])),
+        }
+    }
+}
