@@ -74,7 +74,7 @@ def test_every_type_number_is_answered(node: NodeProcess, form: int) -> None:
 
 def test_a_type_that_is_absent_is_named(node: NodeProcess) -> None:
     with Frontend.connect(node.pg.port) as db:
-        for oid, name in [(142, "xml"), (791, "money[]"), (600, "point")]:
+        for oid, name in [(142, "xml"), (719, "circle[]"), (600, "point")]:
             db.send(script(oid, b"1", TEXT))
             assert db.answer().error["M"] == f"type {name} is not supported"
 

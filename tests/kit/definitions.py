@@ -91,7 +91,7 @@ def types() -> Iterator[Type]:
     text = (CORE / "types/src/type_id/builtin.rs").read_text()
     for array, name, sql_name, record in entries(text, "macro_rules! builtin_types", TYPE):
         if not record.startswith(("base(Pseudo", "base(Unknown")):
-            order = re.search(r"\b(btree|ordered_as|oid_alias|range_of|array_of)\(", record)
+            order = re.search(r"\b(btree|ordered_as|oid_alias|(multi)?range_of|array_of)\(", record)
             yield Type(name, sql_name, bool(array), bool(order))
 
 

@@ -6,7 +6,7 @@ from kit.servers import postgres
 
 pytestmark = pytest.mark.slow
 AWKWARD = """
-    CREATE EXTENSION ltree;
+    CREATE EXTENSION cube;
     CREATE EXTENSION postgres_fdw;
     CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw;
     CREATE USER MAPPING FOR postgres SERVER far OPTIONS (password 'hunter2');
@@ -32,7 +32,7 @@ def test_check_lists_every_obstacle_and_writes_nothing(pair):
     snapshot = run(pair.source, "SELECT pg_current_snapshot()")
     result = pair.command("check", "--skip-table=fine", "--json", code=1)
     assert objects(result, "refused") == {
-        *("extension ltree", "extension postgres_fdw", "large objects", "dependent objects"),
+        *("extension cube", "extension postgres_fdw", "large objects", "dependent objects"),
         *("server far", "user mapping USER MAPPING postgres SERVER far"),
         *(f"table public.{it}" for it in ("sorted", "keyless", "deferred", "hidden")),
     }

@@ -30,14 +30,31 @@ def pattern(random, depth):
     return "|".join("".join(item(random, depth) for _ in range(it)) for it in lengths)
 
 
-def test_a_drawn_pattern_fills_its_groups_as_in_postgresql(oracle, node):
+def plain(random):
+    return pattern(random, random.randint(1, 2))
+
+
+def with_lookaround(random):
+    around = f"(?{random.choice(['=', '!', '<=', '<!'])}{pattern(random, 1)})"
+    return "".join(random.sample([around, item(random, 1), f"({pattern(random, 0)})"], 3))
+
+
+def with_references(random):
+    forms = [r"\1", r"\1", r"(\1)", rf"(\1|{item(random, 0)})", rf"(?:{item(random, 1)}\1)"]
+    reference = random.choice(forms) + random.choice([""] * 9 + [*QUANTIFIERS, "*?", "+?"])
+    group = f"({pattern(random, 0)})" + random.choice(["", "", "?", "+"])
+    return group + random.choice(["", item(random, 1)]) + reference + random.choice(["", "$", "b"])
+
+
+@pytest.mark.parametrize("draw", [plain, with_lookaround, with_references])
+def test_a_drawn_pattern_fills_its_groups_as_in_postgresql(oracle, node, draw):
     random, wrong = Random("groups"), []
     with (
         Database(oracle, "postgres").connect() as theirs,
         Database(node.pg.port, "postgres").connect() as ours,
     ):
         for _ in range(PATTERNS):
-            drawn = random.choice(["", "", "(?i)"]) + pattern(random, random.randint(1, 2))
+            drawn = random.choice(["", "", "(?i)"]) + draw(random)
             texts = ["".join(random.choices("aaaabbAé ", k=length)) for length in range(9)]
             query = f"SELECT t, regexp_match(t, '{drawn}') FROM unnest(ARRAY{texts}) t ORDER BY t"
             wanted, found = (result(db, query) for db in (theirs, ours))
@@ -53,3 +70,12 @@ def test_the_search_for_groups_can_be_cancelled(node):
         db.execute("SET statement_timeout = 200")
         with pytest.raises(psycopg.errors.QueryCanceled):
             db.execute("SELECT regexp_match(repeat('a', 20000000), '(a|(?:a*a*){255}b)')")
+
+
+@pytest.mark.slow
+def test_back_references_end_at_their_budget(node):
+    with (
+        Database(node.pg.port, "postgres").connect() as db,
+        pytest.raises(psycopg.errors.StatementTooComplex),
+    ):
+        db.execute(r"SELECT repeat('a', 1001) ~ '^(a*)(a*)(a*)(a*)\1\2\3\4$'")

@@ -34,4 +34,4 @@ def test_only_equal_values_share_a_normal_form(of, text, equal, other):
 
 def test_an_unknown_type_cannot_identify_a_row():
     assert ROW.is_comparable
-    assert not DataType("held", FIRST_USER_OID, -1, (built_in("money[]"),)).is_comparable
+    assert not DataType("held", FIRST_USER_OID, -1, (built_in("circle[]"),)).is_comparable
