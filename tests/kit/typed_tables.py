@@ -60,7 +60,16 @@ SPELLINGS = {
     "halfvec": ("[0,7]", "[-0,7]"),
 }
 #: The types that no key can have.
-UNORDERED = ("json", "jsonpath", "tsquery", "xid", "pg_snapshot", "txid_snapshot", "lquery", "ltxtquery")
+UNORDERED = (
+    "json",
+    "jsonpath",
+    "tsquery",
+    "xid",
+    "pg_snapshot",
+    "txid_snapshot",
+    "lquery",
+    "ltxtquery",
+)
 WITHOUT_ARRAYS = ("int2vector", "oidvector")
 
 

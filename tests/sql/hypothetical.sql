@@ -2,6 +2,8 @@ CREATE TABLE scores (id int PRIMARY KEY, a int, b text)
 
 INSERT INTO scores SELECT n, nullif(n % 5, 4), nullif(chr(97 + n % 3), 'c') FROM generate_series(1, 40) n
 
+SELECT dense_rank('{2}') WITHIN GROUP (ORDER BY ARRAY[a]) FROM scores
+
 SELECT id % 2, rank(2) WITHIN GROUP (ORDER BY a), dense_rank(2) WITHIN GROUP (ORDER BY a), percent_rank(2) WITHIN GROUP (ORDER BY a), cume_dist(2) WITHIN GROUP (ORDER BY a) FROM scores GROUP BY 1 ORDER BY 1
 
 SELECT id % 2, rank(1.5) WITHIN GROUP (ORDER BY a DESC), dense_rank(1.5) WITHIN GROUP (ORDER BY a DESC), percent_rank(1.5) WITHIN GROUP (ORDER BY a DESC), cume_dist(1.5) WITHIN GROUP (ORDER BY a DESC) FROM scores GROUP BY 1 ORDER BY 1

@@ -154,7 +154,11 @@ SELECT ts_headline('english', j, 'cat'), ts_headline('english', j::jsonb, 'cat',
 
 SELECT ts_headline('a', 'a'::tsquery, 'StopSel=' || repeat('x', 40000))
 
-SELECT q::text, t::text, s::text, ts_rewrite(q, t, s) FROM unnest('{a, a & b & c & d, (b & a | c) <-> !a, e | d | a:* | c}'::tsquery[]) q, unnest('{a, a & b, c | a, z}'::tsquery[]) t, unnest('{x, a & (y | z), ""}'::tsquery[]) s ORDER BY 1, 2, 3
+SELECT q::text, t::text, s::text, ts_rewrite(q, t, s) FROM unnest('{a, a & b & c & d, (b & a | c) <-> !a, e | d | a:* | c}'::tsquery[]) q, unnest('{a, a & b, c | a, z}'::tsquery[]) t, unnest('{x, a & (y | z)}'::tsquery[]) s ORDER BY 1, 2, 3
+
+SET client_min_messages = warning
+
+SELECT ts_rewrite(q, 'a', '') FROM unnest('{a, !a & b & c, (a | b) <-> a}'::tsquery[]) q
 
 SELECT ts_lexize('english_stem', 'Stars'), ts_lexize('english_stem', 'the'), ts_lexize('simple', 'The')
 

@@ -59,7 +59,9 @@ def absent_functions(oracle, node):
 
 def is_meant(pattern, name, types):
     wanted_name, _, wanted_type = pattern.partition(":")
-    return fnmatchcase(name, wanted_name) and any(fnmatchcase(it, wanted_type or "*") for it in types)
+    return fnmatchcase(name, wanted_name) and any(
+        fnmatchcase(it, wanted_type or "*") for it in types
+    )
 
 
 @pytest.mark.slow

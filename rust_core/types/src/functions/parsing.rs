@@ -36,8 +36,16 @@ const PARSE_IDENT: Kernel = Kernel::scalar(|arguments, _| {
     let malformed = || invalid(format!("string is not a valid identifier: \"{text}\""));
     let mut names = Column::new(TypeId::TEXT);
     let mut next = Some(text);
-    while let Some(start) = next {
-        let (name, rest) = identifier(start.trim_matches(is_space)).ok_or_else(malformed)?;
+    while let Some(start) = next.map(|it| it.trim_matches(is_space)) {
+        let (name, rest) = identifier(start).ok_or_else(|| {
+            malformed().with_detail(match start.as_bytes() {
+                [b'"', b'"', ..] => "Quoted identifier must not be empty.",
+                [b'"', ..] => "String has unclosed double quotes.",
+                [b'.', ..] => "No valid identifier before \".\".",
+                _ if names.is_empty() => "",
+                _ => "No valid identifier after \".\".",
+            })
+        })?;
         names.push_str(&name);
         next = rest.trim_start_matches(is_space).strip_prefix('.');
         if next.is_none() && !rest.is_empty() && Bool::of(&arguments[1]) {
@@ -95,9 +103,9 @@ fn size_bytes(text: &str) -> Result<i64> {
         if error.sqlstate == sqlstate::INVALID_TEXT_REPRESENTATION { malformed() } else { error }
     })?;
     let power = UNITS.iter().position(|it| unit.is_empty() || it.eq_ignore_ascii_case(unit));
-    number
-        .multiply(&Numeric::from_i128(1 << (10 * power.ok_or_else(malformed)?), 0))?
-        .to_i64("bigint")
+    let power =
+        power.ok_or_else(|| malformed().with_detail(format!("Invalid size unit: \"{unit}\".")))?;
+    number.multiply(&Numeric::from_i128(1 << (10 * power), 0))?.to_i64("bigint")
 }
 
 /// A type and its modifier, from a name such as `numeric(5, 2)[]`.

@@ -9,14 +9,15 @@ use phantom_query::bound::{Aggregate, Expr, ExprKind, Phase, SortKey, Test};
 use phantom_types::catalog::{self, Signature};
 use phantom_types::{NO_TYPMOD, TypeId};
 
+use super::array::of_elements;
 use super::coerce::Context;
 use super::composites::named_row;
-use super::not;
 use super::operator::Unresolved;
-use crate::bind::Binder;
+use super::{location_of, not};
 use crate::bind::calls::{CallSite, builtin};
 use crate::bind::query::select::order_of;
 use crate::bind::scope::Visible;
+use crate::bind::{Binder, inner};
 
 /// PostgreSQL's limit on the arguments of a call, which include the sort keys.
 const OPERANDS_MAX: usize = 100;
@@ -61,21 +62,26 @@ pub(super) fn bind(
     let mut is_before = Expr::truth(name == "cume_dist");
     let mut fields = Vec::new();
     let mut row = Vec::new();
-    for ((key, value), by) in keys.into_iter().zip(operands).zip(order).rev() {
+    for (at, (key, value)) in keys.into_iter().zip(operands).enumerate().rev() {
+        let location = inner(call.args.get(at)).map_or(location, location_of);
         let key = binder.settle(key, location)?;
         let ty = binder.common_type(&[(&key, location), (&value, location)], "WITHIN GROUP")?;
         binder.comparable(ty, "ordering", location)?;
         let key = binder.coerce(key, ty, NO_TYPMOD, Context::Implicit, location)?;
         let value = binder.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?;
-        is_before = precedes(binder, [&key, &value], order_of(by, 0)?, is_before)?;
-        fields.push(Visible { name: format!("f{}", fields.len()), value: key });
+        is_before = precedes(binder, [&key, &value], order_of(order[at], 0)?, is_before)?;
+        fields.push(Visible { name: format!("f{at}"), value: key });
         row.push(value);
     }
 
     let filter = filter.unwrap_or_else(|| Expr::truth(true));
     let counted = both(binder.copy(&filter)?, is_before);
-    let before =
-        count(binder, (name == "dense_rank").then(|| named_row(fields)), counted, location)?;
+    // Inside an array or a row, NULL counts as a value. Only an array keeps its collation.
+    let peers = match fields[0].value.ty.array().filter(|_| fields.len() == 1) {
+        Some(ty) => of_elements(ty, vec![fields.remove(0).value]),
+        None => named_row(fields),
+    };
+    let before = count(binder, (name == "dense_rank").then_some(peers), counted, location)?;
     let all = count(binder, None, filter, location)?;
     let kind = ExprKind::Call(last_step.oid, [before, all].into_iter().chain(row).collect());
     Ok(Expr { kind, ty: last_step.ret, typmod: NO_TYPMOD })

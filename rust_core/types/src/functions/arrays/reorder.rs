@@ -60,7 +60,7 @@ fn sorted(arguments: &[Datum]) -> Result<Datum> {
     if items.len() > 1 && !values.ty().has_order() {
         let message =
             format!("could not identify a comparison function for type {}", values.ty().sql_name());
-        return Err(Error::new(sqlstate::UNDEFINED_FUNCTION, message));
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
 
     items.sort_by(|a, b| {

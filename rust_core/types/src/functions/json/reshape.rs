@@ -131,7 +131,10 @@ fn set_lax(arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
         Some("delete_key") => call(JSONB_DELETE_PATH, &arguments[..2]),
         Some("return_target") => Ok(arguments[0].clone()),
         Some("raise_exception") => {
-            Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "JSON value must not be null"))
+            Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "JSON value must not be null")
+                .with_detail(
+                    "Exception was raised because null_value_treatment is \"raise_exception\".",
+                ))
         }
         _ => Err(invalid(
             r#"null_value_treatment must be "delete_key", "return_target", "use_json_null", or "raise_exception""#,

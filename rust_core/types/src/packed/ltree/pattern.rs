@@ -21,6 +21,9 @@ impl<'a> Level<'a> {
     fn parse(scanner: &mut Scanner<'a>) -> Result<Self> {
         let is_star = scanner.skip('*');
         let is_negated = is_star || scanner.skip('!');
+        if is_negated && !is_star && scanner.rest.starts_with(['*', '@', '%', '.', '|', '{']) {
+            return Err(scanner.error().with_detail("Empty labels are not allowed."));
+        }
         let mut words = Vec::new();
         while !is_star && (words.is_empty() || scanner.skip('|')) {
             words.push(scanner.word()?);
@@ -45,25 +48,33 @@ impl<'a> Level<'a> {
 
 /// Reads `{n}` or `{n,m}` after its brace. Either of two numbers may be missing.
 fn quantifier(scanner: &mut Scanner<'_>) -> Result<(usize, usize)> {
-    let wrong = |code, detail| Error::new(code, "lquery syntax error").with_detail(detail);
-    let number = |scanner: &mut Scanner<'_>, default| match scanner
-        .take_while(|c| c.is_ascii_digit())
-    {
-        "" => Ok(default),
-        digits => digits.parse().ok().filter(|it| *it <= LABELS_MAX).ok_or_else(|| {
-            wrong(sqlstate::PROGRAM_LIMIT_EXCEEDED, format!("A count can be at most {LABELS_MAX}."))
-        }),
-    };
     scanner.require(!scanner.rest.starts_with('}'))?;
-    let least = number(scanner, 0)?;
-    let most = if scanner.skip(',') { number(scanner, LABELS_MAX)? } else { least };
-    if least > most {
-        return Err(wrong(
-            sqlstate::SYNTAX_ERROR,
-            format!("The counts {least} and {most} are reversed."),
-        ));
-    }
+    let least = limit(scanner, "Low", 0)?.unwrap_or(0);
+    let most = if scanner.skip(',') {
+        limit(scanner, "High", least)?.unwrap_or(LABELS_MAX)
+    } else {
+        least
+    };
     if scanner.skip('}') { Ok((least, most)) } else { Err(scanner.error()) }
+}
+
+/// Reads one number of a quantifier, if it is there.
+fn limit(scanner: &mut Scanner<'_>, side: &str, least: usize) -> Result<Option<usize>> {
+    let digits = scanner.take_while(|c| c.is_ascii_digit());
+    let (code, problem) = match digits.parse() {
+        _ if digits.is_empty() => return Ok(None),
+        Ok(limit) if limit < least => (
+            sqlstate::SYNTAX_ERROR,
+            format!("Low limit ({least}) is greater than high limit ({limit})"),
+        ),
+        Ok(limit @ ..=LABELS_MAX) => return Ok(Some(limit)),
+        _ => (
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
+            format!("{side} limit ({digits}) exceeds the maximum allowed ({LABELS_MAX})"),
+        ),
+    };
+    let detail = format!("{problem}, at character {}.", scanner.position() - digits.len());
+    Err(Error::new(code, "lquery syntax error").with_detail(detail))
 }
 
 impl<'a> Pattern<'a> {

@@ -31,14 +31,20 @@ impl<'a> Scanner<'a> {
         Self { ty, whole, rest: whole }
     }
 
+    /// The number of the next character, from 1.
+    pub fn position(&self) -> usize {
+        self.whole.chars().count() - self.rest.chars().count() + 1
+    }
+
     pub fn error(&self) -> Error {
-        let position = self.whole.chars().count() - self.rest.chars().count() + 1;
-        let message = match self.ty {
-            TypeId::LTXTQUERY => "syntax error".to_owned(),
-            ty if self.rest.is_empty() => format!("{ty} syntax error"),
-            ty => format!("{ty} syntax error at character {position}"),
-        };
-        Error::new(sqlstate::SYNTAX_ERROR, message)
+        let error = |message| Error::new(sqlstate::SYNTAX_ERROR, message);
+        match self.ty {
+            TypeId::LTXTQUERY => error("syntax error".to_owned()),
+            ty if self.rest.is_empty() => {
+                error(format!("{ty} syntax error")).with_detail("Unexpected end of input.")
+            }
+            ty => error(format!("{ty} syntax error at character {}", self.position())),
+        }
     }
 
     pub fn require(&self, holds: bool) -> Result<()> {
@@ -58,8 +64,15 @@ impl<'a> Scanner<'a> {
 
     pub fn label(&mut self) -> Result<&'a str> {
         let label = self.take_while(|c| c.is_alphabetic() || c.is_ascii_digit() || c == '_');
-        if label.chars().count() > LABEL_CHARACTERS_MAX {
-            return Err(Error::new(SqlState(*b"42622"), "label string is too long"));
+        let length = label.chars().count();
+        if length > LABEL_CHARACTERS_MAX {
+            let detail = format!(
+                "Label length is {length}, must be at most {LABEL_CHARACTERS_MAX}, at character {}.",
+                self.position()
+            );
+            return Err(
+                Error::new(SqlState(*b"42622"), "label string is too long").with_detail(detail)
+            );
         }
         self.require(!label.is_empty()).map(|()| label)
     }
