@@ -61,14 +61,8 @@ SPELLINGS = {
 }
 #: The types that no key can have.
 UNORDERED = (
-    "json",
-    "jsonpath",
-    "tsquery",
-    "xid",
-    "pg_snapshot",
-    "txid_snapshot",
-    "lquery",
-    "ltxtquery",
+    *("json", "jsonpath", "tsquery", "lquery", "ltxtquery"),
+    *("xid", "pg_snapshot", "txid_snapshot", "refcursor"),
 )
 WITHOUT_ARRAYS = ("int2vector", "oidvector")
 

@@ -48,6 +48,7 @@ mod pieces;
 mod registry;
 mod regression;
 mod rounded;
+mod single;
 mod squares;
 mod states;
 mod sums;

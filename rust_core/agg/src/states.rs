@@ -14,6 +14,7 @@ use crate::pieces::Pieces;
 use crate::registry::{Aggregate, Function};
 use crate::regression::Pairs;
 use crate::rounded::Rounded;
+use crate::single::{add_bits, add_boolean, keep_extreme};
 use crate::squares::Squares;
 use crate::sums::{FloatSum, IntegerSum, LengthSum, NumericSum};
 use crate::vectors::VectorSum;
@@ -642,56 +643,4 @@ fn each_row(
             }
         }
     }
-}
-
-/// Keeps the first, the greater or the lesser value, and the new one on a tie. `heap_bytes` tracks the kept value.
-fn keep_extreme(
-    state: &mut Datum,
-    value: ValueRef<'_>,
-    function: Function,
-    heap_bytes: &mut usize,
-) {
-    if value.is_null() {
-        return;
-    }
-    let order = || value.compare(ValueRef::from(&*state));
-    let stays = !state.is_null()
-        && match function {
-            Function::Max => order().is_lt(),
-            Function::Min => order().is_gt(),
-            _ => true,
-        };
-    if stays {
-        return;
-    }
-    *heap_bytes = *heap_bytes - text_bytes(ValueRef::from(&*state)) + text_bytes(value);
-    *state = value.to_datum();
-}
-
-fn text_bytes(value: ValueRef<'_>) -> usize {
-    match value {
-        ValueRef::Text(text) | ValueRef::Padded(text) => text.len(),
-        ValueRef::Bytes(bytes) | ValueRef::Jsonb(bytes) | ValueRef::Packed(_, bytes) => bytes.len(),
-        ValueRef::Array(array) => array.size_bytes(),
-        _ => 0,
-    }
-}
-
-fn add_boolean(state: &mut Option<bool>, value: bool, all: bool) {
-    *state = Some(match *state {
-        None => value,
-        Some(before) if all => before && value,
-        Some(before) => before || value,
-    });
-}
-
-fn add_bits(state: &mut Option<i64>, value: Option<i64>, function: Function) {
-    *state = match (*state, value) {
-        (Some(a), Some(b)) => Some(match function {
-            Function::BitAnd => a & b,
-            Function::BitOr => a | b,
-            _ => a ^ b,
-        }),
-        (one, other) => one.or(other),
-    };
 }

@@ -302,6 +302,7 @@ impl TypeId {
                 | Self::VOID
                 | Self::PG_SNAPSHOT
                 | Self::TXID_SNAPSHOT
+                | Self::REFCURSOR
                 | Self::LQUERY
                 | Self::LTXTQUERY
         )

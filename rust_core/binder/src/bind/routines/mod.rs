@@ -27,6 +27,7 @@ mod presence;
 pub(super) mod pure;
 mod resolve;
 mod rows;
+mod shared_names;
 pub(super) mod staged;
 pub mod stars;
 pub(super) mod subqueries;

@@ -6,10 +6,10 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, SetCall};
 use phantom_query::catalog::Collation;
 use phantom_query::catalog::{CatalogSnapshot, Declared, Mode, Parameter, Routine, Volatility};
-use phantom_query::window_functions;
 use phantom_types::{Datum, KEPT_ROUTINES, NO_TYPMOD, TypeId, catalog, is_temporary};
 
 use super::rows::RowValue;
+use super::shared_names::{is_built_in, is_replaced, is_special};
 use crate::bind::access::{check_usage, may_use};
 use crate::bind::calls::matching::Matching;
 use crate::bind::calls::{CallSite, builtin, no_overload, value_of};
@@ -19,7 +19,7 @@ use crate::bind::expr::domains::result_domain;
 use crate::bind::expr::operator::{Unresolved, choose, choose_with_domains};
 use crate::bind::expr::{domains, location_of, polymorphic};
 use crate::bind::names::qualified;
-use crate::bind::query::rows::{column, set_named};
+use crate::bind::query::rows::column;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::{checks, constants};
 use crate::bind::{Binder, inner, large_objects, strings_of};
@@ -190,29 +190,6 @@ fn best_overload(
     choose_with_domains(&types, signatures, &|at, place| {
         at >= built_in && candidates[at - built_in].declared[place].is_domain()
     })
-}
-
-/// Whether a name is that of a built-in aggregate, window function or set-returning function.
-fn is_special(call: &FuncCall, name: &str) -> bool {
-    set_named(call).is_some_and(|it| !it.properties.is_of_extension && !it.properties.is_yielding)
-        || builtin::aggregates(name).any(|it| !it.properties.is_yielding)
-        || window_functions::named(name).next().is_some()
-}
-
-/// Whether a call has a meaning without any routine.
-fn is_built_in(call: &FuncCall, name: &str) -> bool {
-    catalog::procedures_named(name).next().is_some()
-        || set_named(call).is_some()
-        || builtin::aggregates(name).next().is_some()
-        || TypeId::from_name(name).is_some()
-        || ["current_schema", "current_schemas", "pg_typeof"].contains(&name)
-}
-
-/// Whether a user has defined a function like one of an extension, which PostgreSQL has only on request.
-fn is_replaced(procedure: &catalog::Signature, routines: &[Arc<Routine>]) -> bool {
-    let types = || procedure.args.iter().map(|ty| ty.0);
-    procedure.properties.is_of_extension
-        && routines.iter().any(|it| it.inputs().map(|it| it.declared.oid()).eq(types()))
 }
 
 /// The argument types of the built-in functions that compete with routines for a call.
