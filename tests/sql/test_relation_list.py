@@ -18,9 +18,7 @@ ABSENT = {
     "pg_depend does not record exactly the relations and columns that a routine uses": """
         routine_column_usage routine_sequence_usage routine_table_usage""",
     "sessions do not report this state": "pg_stat_gssapi pg_stat_progress_analyze pg_stat_ssl",
-    "a session's cursors and statements are not listed": "pg_cursors pg_prepared_statements",
     "abbreviations are parsed, but not listed": "pg_timezone_abbrevs",
-    "large objects are absent": "pg_largeobject",
 }
 RELATIONS = """
     SELECT relname, oid::regclass::text FROM pg_class
