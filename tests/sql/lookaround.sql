@@ -3,7 +3,7 @@ SELECT p, p ~ '^(?=.*\d)(?=.*[A-Z])(?!.*\s).{6,}$' FROM unnest(ARRAY['Secret1', 
 
 SELECT regexp_replace('1234567', '(?<=\d)(?=(\d{3})+$)', ',', 'g'), regexp_split_to_array('étéChaudIci', '(?<![A-Z])(?=[A-Z])'), regexp_match('abc', '(?=a(?!c))(.)')
 
-SELECT regexp_count(repeat('a', 50000) || 'b', 'a(?=a*b)')
+SELECT regexp_count(repeat('a', 50) || 'b', 'a(?=a*b)')
 
 # Back references.
 SELECT regexp_replace('the The cat cat sat', '\m(\w+) \1\M', '\1', 'gi'), regexp_match('<b>x</i></b>', '<(\w+)>(.*?)</\1>'), 'b' ~ '(a)?b\1', 'A' ~ '\101', 'a b' ~ '[[:<:]]b[[:>:]]'

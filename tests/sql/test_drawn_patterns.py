@@ -79,3 +79,10 @@ def test_back_references_end_at_their_budget(node):
         pytest.raises(psycopg.errors.StatementTooComplex),
     ):
         db.execute(r"SELECT repeat('a', 1001) ~ '^(a*)(a*)(a*)(a*)\1\2\3\4$'")
+
+
+def test_lookahead_does_not_scan_the_text_again_for_each_match(node):
+    with Database(node.pg.port, "postgres").connect() as db:
+        db.execute("SET statement_timeout = '20s'")
+        query = "SELECT regexp_count(repeat('a', 200000) || 'b', 'a(?=a*b)')"
+        assert result(db, query) == [(200_000,)]
