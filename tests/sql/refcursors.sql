@@ -214,4 +214,15 @@ ROLLBACK
 
 SHOW lock_timeout
 
+BEGIN
+
+DECLARE timed CURSOR FOR SELECT k, clock_timestamp() FROM paged ORDER BY k
+
+MOVE timed
+
+DO $$DECLARE c refcursor := 'timed'; k int; t timestamptz; BEGIN
+    FETCH c INTO k, t; RAISE NOTICE '% %', k, t >= statement_timestamp(); END$$
+
+COMMIT
+
 DROP FUNCTION opened, next_of, closed, rest_of, noted, lazy, leaky, granted, sets

@@ -28,6 +28,20 @@ fn reader_of(binder: &Binder<'_>) -> RowReader {
     if is_step(binder) { RowReader::Step } else { binder.routines.reader }
 }
 
+/// The OID of `clock_timestamp()`.
+const CLOCK_TIMESTAMP: u32 = 2649;
+
+fn is_clock(expr: &Expr) -> bool {
+    matches!(expr.kind, ExprKind::Call(CLOCK_TIMESTAMP, _))
+}
+
+/// Whether a client's cursor returns the time, which must be that of each row's fetch.
+fn returns_fetch_time(binder: &Binder<'_>, query: &Query) -> bool {
+    binder.declared.is_some()
+        && !query.has_locks()
+        && query.targets.iter().any(|it| it.expr.any(&mut is_clock))
+}
+
 /// Whether a query must pause for a built-in function.
 pub(super) fn has_built_ins(binder: &Binder<'_>, query: &mut Query) -> bool {
     let mut uses_session = false;
@@ -38,7 +52,9 @@ pub(super) fn has_built_ins(binder: &Binder<'_>, query: &mut Query) -> bool {
         has_computed_setting |=
             usage == Some(SessionUse::ReadSetting) && has_unknown_argument(expr);
     });
-    has_computed_setting || uses_session && needs_pauses(query, reader_of(binder))
+    has_computed_setting
+        || returns_fetch_time(binder, query)
+        || uses_session && needs_pauses(query, reader_of(binder))
 }
 
 /// Makes calls of the session of those built-in functions that need it. Returns whether one changes a setting.
@@ -52,7 +68,8 @@ pub(super) fn convert_built_ins(
     for_all_nodes(query, &mut |it| {
         changes_settings |= SessionUse::of(it) == Some(SessionUse::SetSetting);
     });
-    let has_volatile_call = query.has_volatile_call();
+    let converts_clock = returns_fetch_time(binder, query);
+    let has_volatile_call = converts_clock || query.has_volatile_call();
     let has_effects = has_triggers
         || has_volatile_call
         || changes_settings
@@ -65,10 +82,12 @@ pub(super) fn convert_built_ins(
         has_effects,
         has_volatile_call,
         changes_settings,
+        converts_clock,
     };
     converter.query(query).map(|()| changes_settings)
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 struct Converter<'b, 'a> {
     binder: &'b mut Binder<'a>,
     calls: &'b mut CallList,
@@ -78,6 +97,7 @@ struct Converter<'b, 'a> {
     has_effects: bool,
     has_volatile_call: bool,
     changes_settings: bool,
+    converts_clock: bool,
 }
 
 impl Converter<'_, '_> {
@@ -109,6 +129,7 @@ impl Converter<'_, '_> {
             Some(usage) if usage != SessionUse::ReadSetting && self.has_effects => {
                 self.convert(expr, true)
             }
+            None if self.converts_clock && is_clock(expr) => self.convert(expr, true),
             _ => Ok(()),
         }
     }
