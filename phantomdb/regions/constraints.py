@@ -36,8 +36,9 @@ _COLUMNS = """
 """
 _UNIQUE = """
     SELECT indexrelid::regclass::text, indexrelid, indkey::text, indnkeyatts,
-        pg_get_expr(indpred, indrelid), indnullsnotdistinct, indimmediate
-    FROM pg_index WHERE indrelid = $1 AND indisunique AND NOT indisprimary ORDER BY 1
+        pg_get_expr(indpred, indrelid), indnullsnotdistinct, indimmediate, indisexclusion
+    FROM pg_index WHERE indrelid = $1 AND (indisunique AND NOT indisprimary OR indisexclusion)
+    ORDER BY 1
 """
 
 #: Why a table cannot converge, and what to do about it.
@@ -143,9 +144,11 @@ def _is_alike(one: str, other: str) -> bool:
 
 def uniques(sql: Session, oid: int, key: Sequence[int]) -> Iterator[Unique]:
     """Yield a table's unique indexes, but for those that contain its `key`, which are safe."""
-    for name, index, listed, count, condition, has_equal_nulls, is_immediate in sql.run(
-        _UNIQUE, oid
-    ):
+    for name, index, listed, count, condition, *flags in sql.run(_UNIQUE, oid):
+        has_equal_nulls, is_immediate, is_exclusion = flags
+        if is_exclusion:
+            yield Unique(name, (), "true", "backs an exclusion constraint")
+            continue
         numbers = [int(it) for it in listed.split()[:count]]
         if set(key) <= set(numbers):
             continue

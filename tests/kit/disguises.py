@@ -207,7 +207,7 @@ class Partitions(WithHelpers):
         if re.search(r"\sWITH \([^()]*\)( AS .*)?$", sql) or not sql.endswith(")"):
             return "has storage options"
         unvalidated = rf"ALTER TABLE {re.escape(name)} .*REFERENCES .*NOT VALID"
-        if "EXCLUDE (" in sql or re.search(unvalidated, self.script):
+        if re.search(r"EXCLUDE (\(|USING)", self.script) or re.search(unvalidated, self.script):
             return "has a constraint that PostgreSQL refuses with partitions"
         return None
 

@@ -166,10 +166,6 @@ DROP MATERIALIZED VIEW nosuch
 
 ALTER INDEX nosuch RENAME TO other
 
-CREATE TABLE likes (LIKE refusals, EXCLUDE (b WITH =))
-
-CREATE TABLE excludes (b bool, EXCLUDE (b WITH =))
-
 SELECT string_agg(t, ',' ORDER BY t) FROM refusals
 
 SELECT array_agg(DISTINCT t) FROM refusals
@@ -178,7 +174,7 @@ SELECT nosuch(DISTINCT t) FROM refusals
 
 SELECT lower(DISTINCT t) FROM refusals
 
-SELECT refusals.ctid FROM refusals
+SELECT refusals.xmin FROM refusals
 
 SELECT NULL::char(3), NULL::bit varying
 

@@ -14,10 +14,9 @@ ABSENT = {
     "PostgreSQL's memory and log": """
         pg_backend_memory_contexts pg_shmem_allocations pg_stat_recovery_prefetch pg_stat_wal""",
     "statistics have another form, which pg_stats shows": "pg_statistic",
-    "built-in aggregates have no transition functions": "pg_aggregate",
     "pg_depend does not record exactly the relations and columns that a routine uses": """
         routine_column_usage routine_sequence_usage routine_table_usage""",
-    "sessions do not report this state": "pg_stat_gssapi pg_stat_progress_analyze pg_stat_ssl",
+    "sessions do not report this state": "pg_stat_progress_analyze pg_stat_ssl",
     "abbreviations are parsed, but not listed": "pg_timezone_abbrevs",
 }
 RELATIONS = """

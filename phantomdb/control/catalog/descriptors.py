@@ -199,6 +199,8 @@ class Index:
     deferrable: DeferrableKey | None = None
     #: The COLLATE of each key, if any has one.
     collations: tuple[str | None, ...] = ()
+    #: For EXCLUDE: the declared method, the operator of each key, and their declared positions.
+    exclusion: tuple[int, ...] | None = None
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Index":
@@ -210,13 +212,20 @@ class Index:
         plain = replace(plain, included=tuple(fields[10]) if fields[10:] else ())
         deferrable = DeferrableKey.read(fields[11]) if any(fields[11:12]) else None
         collations = tuple(fields[12]) if fields[12:] else ()
-        plain = replace(plain, deferrable=deferrable, collations=collations)
+        exclusion = tuple(fields[13]) if fields[13:] else None
+        plain = replace(plain, deferrable=deferrable, collations=collations, exclusion=exclusion)
         return replace(plain, expressions=expressions, condition=condition, method=method)
 
     @property
     def is_primary(self) -> bool:
         """Whether the index backs a deferrable primary key."""
         return self.deferrable is not None and self.deferrable.is_primary
+
+    @property
+    def equal_columns(self) -> list[int]:
+        """The columns in which conflicting rows are equal. Operator 0 is `=`."""
+        operators = self.exclusion[1:] if self.exclusion else [0] * len(self.keys)
+        return [column for at, (column, _) in enumerate(self.keys) if operators[at] == 0]
 
     @property
     def is_inverted(self) -> bool:
@@ -245,7 +254,7 @@ class Index:
         flags = [self.is_unique, self.is_constraint, self.nulls_are_equal]
         plain = [self.oid, self.storage_id, self.name, self.keys, *flags]
         more: list[Any] = [self.method, self.included, self.deferrable and astuple(self.deferrable)]
-        more.append(self.collations)
+        more += [self.collations, self.exclusion]
         while more and not more[-1]:
             more.pop()
         if self.is_plain and not more:

@@ -122,7 +122,8 @@ def parts_using(
     for of in (it for it in types if it.oid not in gone):
         for column in of.columns:
             texts = [str(column.default), *(check.condition for check in of.checks)]
-            named = {column.type_oid}.union(*(named_in(text, "pg_type") for text in texts))
+            own = {column.domain or column.type_oid}
+            named = own.union(*(named_in(text, "pg_type") for text in texts))
             for oid in sorted(named & gone.keys()):
                 what = f"type {shown(of)}"
                 if of.kind == COMPOSITE:

@@ -67,6 +67,7 @@ class NewIndex:
     included: tuple[str, ...] = ()
     parameters: tuple[tuple[str, str], ...] = ()
     deferrable: DeferrableKey | None = None
+    exclusion: tuple[int, ...] | None = None
 
     #: The OIDs needed: one for the index, and one for its storage.
     OIDS_NEEDED: ClassVar[int] = 2
@@ -94,6 +95,7 @@ class NewIndex:
             tuple(self._number(table, name) for name in self.included),
             self.deferrable,
             collations if any(collations) else (),
+            self.exclusion,
         )
         stored = parameters.checked(self.parameters, parameters.of_index(self.method))
         hints = (Hint(index.oid, 0, name, value) for name, value in stored.items())

@@ -34,7 +34,9 @@ def check_partitioned(table: Table) -> None:
         if table.primary_key:
             _check_unique(table, "PRIMARY KEY", table.primary_key, key)
         for index in table.indexes:
-            if index.is_unique or index.deferrable:
+            if index.exclusion:
+                _check_unique(table, "EXCLUDE", index.equal_columns, key)
+            elif index.is_unique or index.deferrable:
                 kind = "PRIMARY KEY" if index.is_primary else "UNIQUE"
                 _check_unique(table, kind, dict(index.keys), key)
 

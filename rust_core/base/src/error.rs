@@ -108,6 +108,8 @@ pub mod sqlstate {
     pub const FOREIGN_KEY_VIOLATION: SqlState = SqlState(*b"23503");
     /// `23505`
     pub const UNIQUE_VIOLATION: SqlState = SqlState(*b"23505");
+    /// Two rows conflict under an EXCLUDE constraint.
+    pub const EXCLUSION_VIOLATION: SqlState = SqlState(*b"23P01");
     /// `23514`
     pub const CHECK_VIOLATION: SqlState = SqlState(*b"23514");
     /// A row that is written through a view fails its WITH CHECK OPTION.

@@ -20,6 +20,7 @@ use phantom_types::{Collator, encode_key_column};
 use crate::earlier::EarlierWrites;
 use crate::errors::{duplicate_value, shown_value};
 use crate::operator::StepContext;
+use crate::path::Span;
 use crate::path::{Place, write_item_prefix};
 use crate::storage::{RowWrite, Seen, Storage};
 
@@ -140,6 +141,22 @@ impl MaintainedIndex {
         Ok(())
     }
 
+    /// The values of its keys for a row; `None` if the row has no entry.
+    pub fn values(&self, row: &[Datum], eval: &EvalContext) -> Result<Option<Vec<Datum>>> {
+        let scope = Scope::new(&[], eval);
+        let (condition, mut expressions) = self.formulas()?;
+        if let Some(condition) = condition
+            && !scope.is_true(condition, row)?
+        {
+            return Ok(None);
+        }
+        let value = |attnum: u16| match attnum.checked_sub(1) {
+            Some(at) => Ok(row[usize::from(at)].clone()),
+            None => scope.value(expressions.next().expect("the key has an expression"), row),
+        };
+        self.index.columns().map(value).collect::<Result<_>>().map(Some)
+    }
+
     fn check_length(&self, key: &[u8]) -> Result<()> {
         if key.len() <= codec::key::KEY_BYTES_MAX {
             return Ok(());
@@ -170,7 +187,8 @@ impl MaintainedIndex {
             // This cannot fail: it was evaluated when the entry was computed.
             values.push(value.and_then(Result::ok).as_ref().map_or_else(String::new, show));
         }
-        format!("({})=({})", names.join(", "), values.join(", "))
+        let [names, values] = [names, values].map(|it| self.index.as_declared(it).join(", "));
+        format!("({names})=({values})")
     }
 
     /// The error for a row that violates this unique index.
@@ -394,6 +412,22 @@ impl EntryWrites {
             count += usize::from(!self.writes.contains_key(&(at, entry.key.to_vec())));
         }
         Ok(count > 1)
+    }
+
+    /// The new entries in a span of the index at a position, each with the key of its row.
+    pub fn added_in(
+        &self,
+        at: usize,
+        span: &Span,
+    ) -> impl DoubleEndedIterator<Item = (&[u8], &[u8])> {
+        let end = span.end.clone().map_or((at + 1, Vec::new()), |end| (at, end));
+        let writes = self.writes.range((at, span.start.clone())..end);
+        writes.filter_map(|((_, key), (row, _))| Some((key.as_slice(), row.as_deref()?)))
+    }
+
+    /// Whether it writes or deletes an entry of the index at a position.
+    pub fn has_written(&self, at: usize, key: &[u8]) -> bool {
+        self.writes.contains_key(&(at, key.to_vec()))
     }
 
     /// Deletes a row's entry.

@@ -182,7 +182,7 @@ pub struct ForeignKeyChecks {
     pub parents: bool,
     /// Whether other rows may lose their parent.
     pub children: bool,
-    /// Whether the written rows may repeat a deferrable key.
+    /// Whether the written rows may repeat a deferrable key, or violate an EXCLUDE constraint.
     pub duplicates: bool,
 }
 
@@ -199,7 +199,7 @@ impl ForeignKeyChecks {
             Command::Insert(insert) => {
                 let update = insert.update.as_ref().map(|update| &update.assignments);
                 let children = update.is_some_and(|of| Self::of_update(table, of).children);
-                let duplicates = table.deferrable_keys().next().is_some();
+                let duplicates = table.checked_keys().next().is_some();
                 Self { parents: has_keys, children, duplicates }
             }
             Command::Update { assignments } => Self::of_update(table, assignments),
@@ -224,7 +224,7 @@ impl ForeignKeyChecks {
         Self {
             parents: table.foreign_keys.iter().any(|key| key.columns.iter().any(is_assigned)),
             children: changes_key && !table.referenced_by.is_empty(),
-            duplicates: table.deferrable_keys().flat_map(Index::columns).any(|it| is_assigned(&it)),
+            duplicates: table.checked_keys().flat_map(Index::reads).any(|it| is_assigned(&it)),
         }
     }
 

@@ -23,7 +23,9 @@ pub fn default_class_name(kind: Kind, ty: TypeId) -> Option<String> {
         Kind::Brin => {
             name.replace("_ops", if ty.is_range() { "_inclusion_ops" } else { "_minmax_ops" })
         }
-        Kind::Gist if ty == TypeId::LTREE => format!("gist_{name}"),
+        Kind::Gist if ty == TypeId::LTREE || kind.extension_for(ty).is_some() => {
+            format!("gist_{name}")
+        }
         _ => name.replace("btree", kind.name()),
     })
 }

@@ -323,14 +323,12 @@ fn errors_name_the_unsupported_feature() {
         ("select xmlforest(1 as a)", "XMLFOREST"),
         ("select 'a' is document", "IS DOCUMENT"),
         ("select (row(1, 2)).f1", "selecting a field of an anonymous record"),
-        ("create table t (a int4, exclude using gist (a with =))", "EXCLUDE constraint"),
         (
             "create index on flights (lower(delay::text))",
             "the text of type double precision in an index expression",
         ),
         ("create index on flights using spgist (flight)", "an index USING spgist"),
         ("drop text search parser p", "DROP TEXT SEARCH PARSER"),
-        ("create aggregate a (int4) (sfunc = f, stype = int4)", "CREATE AGGREGATE"),
         ("create type t as range (subtype = int4)", "CREATE TYPE .. AS RANGE"),
         (
             "execute p (repeat('x', 1000000))",

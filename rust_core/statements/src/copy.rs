@@ -165,7 +165,14 @@ mod tests {
             encoding: None,
         };
         let columns = vec![("a".into(), TypeId::INT4), ("b\"c".into(), TypeId::TEXT)];
-        let need = Need { of: 0, rights: 0, any: false, by: None, is_named: true };
+        let need = Need {
+            of: 0,
+            rights: 0,
+            any: false,
+            by: None,
+            is_named: true,
+            extent: crate::needs::Extent::Whole,
+        };
         let with =
             CopyWith::Table { name: ("public".into(), "t".into()), columns, need, filter: None };
         let text = Copy { form, with }.insert_text(2);

@@ -51,10 +51,10 @@ pub mod vector;
 
 pub use context::catalog_view::{CatalogKey, ColumnFilter, RowRequest};
 pub use context::catalog_view::{
-    CatalogView, Definition, ENUM_IN, EncodedRows, KEPT_ROUTINES, KEPT_ZONE, Label, Part, ROLES,
-    Relations, Right, Routine, RoutinePart, SCHEMAS, Securable, Sizes, TEMPORARY, TableFacts,
-    UserRoutine, is_temporary, kept_calls, replace_labels, support_functions, support_routines,
-    with_routine_names, with_type_names,
+    CatalogView, Definition, ENUM_IN, EncodedRows, KEPT_ROUTINES, KEPT_ZONE, Label, MembershipKind,
+    Part, ROLES, Relations, Right, Routine, RoutinePart, SCHEMAS, Securable, Sizes, TEMPORARY,
+    TableFacts, UserRoutine, is_temporary, kept_calls, replace_labels, support_functions,
+    support_routines, with_routine_names, with_type_names,
 };
 pub use context::{
     BytesOutput, EvalContext, Locales, SessionFormat, SignalTargets, TextSettings, VolatileState,

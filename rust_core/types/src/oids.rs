@@ -68,6 +68,12 @@ pub const ASSIGN_HSTORE: u32 = 9660;
 pub const POPULATE_ROW: u32 = 9680;
 /// `json_populate_recordset` with the fields of its rows as columns.
 pub const POPULATE_ROWS: u32 = 9681;
+/// The rows of `JSON_TABLE`.
+pub const JSON_TABLE: u32 = 9376;
+/// A row's `ctid`.
+pub const TID_OF_KEY: u32 = 9386;
+/// An option of a role's membership.
+pub const MEMBERSHIP_OPTION: u32 = 9377;
 
 /// Yields the rows of `pack_rows`.
 pub const PACKED_ROWS: u32 = 9800;

@@ -532,6 +532,7 @@ def without_column(table: Table, at: int) -> Table:
     comments = (it for it in table.comments if (it.oid, it.column) != (table.oid, at + 1))
     table = without_keys(table, [key for key in table.foreign_keys if at + 1 in key.columns])
     kept = replace(table, indexes=tuple(indexes), checks=tuple(checks), comments=tuple(comments))
+    kept = replace(kept, access=table.access and table.access.with_column(at + 1, None))
     return with_column(hints.without_column_hints(kept, at + 1), at, dropped)
 
 

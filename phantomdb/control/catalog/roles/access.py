@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import astuple, dataclass, replace
 from typing import Any
 
 #: The first role, which every cluster has.
@@ -33,19 +33,32 @@ class Access:
 
     owner: int
     grants: tuple[Grant, ...] | None = None
+    #: The grants on single columns of a table, each with its column's number.
+    columns: tuple[tuple[int, Grant], ...] = ()
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Access":
         """Decode the fields of a descriptor."""
         owner, grants = fields[:2]
-        return cls(owner, None if grants is None else tuple(Grant(*it[:4]) for it in grants))
+        columns = tuple((at, Grant(*it[:4])) for at, it in fields[2]) if any(fields[2:3]) else ()
+        return cls(
+            owner, None if grants is None else tuple(Grant(*it[:4]) for it in grants), columns
+        )
 
     def write(self) -> list[Any]:
         """Return the stored form."""
-        grants = self.grants
-        if grants is None:
-            return [self.owner, None]
-        return [self.owner, [[it.grantee, it.grantor, it.rights, it.options] for it in grants]]
+        grants = None if self.grants is None else [list(astuple(it)) for it in self.grants]
+        columns = [[number, astuple(it)] for number, it in self.columns]
+        return [self.owner, grants, columns] if columns else [self.owner, grants]
+
+    def of_column(self, number: int) -> "Access":
+        """Return the access of a column, without the grants on its table."""
+        return Access(self.owner, tuple(it for column, it in self.columns if column == number))
+
+    def with_column(self, number: int, grants: Sequence[Grant] | None) -> "Access":
+        """Return a copy with other grants on a column."""
+        others = (it for it in self.columns if it[0] != number)
+        return replace(self, columns=(*others, *((number, it) for it in grants or ())))
 
     def all_grants(self, all_rights: int) -> tuple[Grant, ...]:
         """Return all grants, including the owner's default. `all_rights` masks all privileges."""
@@ -127,4 +140,7 @@ class Access:
             same = grants.get(key, replace(new, rights=0, options=0))
             rights, options = same.rights | new.rights, same.options | new.options
             grants[key] = replace(new, rights=rights, options=options)
-        return Access(owner, None if self.grants is None else tuple(grants.values()))
+        access = Access(owner, None if self.grants is None else tuple(grants.values()))
+        for number in dict(self.columns):
+            access = access.with_column(number, self.of_column(number).with_owner(owner).grants)
+        return access

@@ -9,7 +9,7 @@ A change holds the roles that it names, all roles that those belong to, and the 
   create, alter or drop that role or its members, nor change who belongs to them.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar, Literal
 
@@ -190,7 +190,7 @@ def _check_members(roles: Roles, role: Role) -> None:
         roles.check_may_manage(role, "change the members of")
 
 
-def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> list[Notice]:
+def _add(roles: Roles, name: str, members: Iterable[str], **options: bool) -> list[Notice]:
     """Make roles members of another. Raises `UndefinedObject`, `Denied`, `InvalidGrant`."""
     members = list(members)
     role = roles.named(name)
@@ -205,20 +205,22 @@ def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> 
         if roles.is_member(role, member):
             raise InvalidGrant(f'role "{name}" is a member of role "{member.name}"')
         old = next((it for it in member.member_of if it.role == role.oid), None)
-        if old is not None and (old.is_admin or not is_admin):
+        if old is not None and old == replace(old, **options):
             message = f'role "{member.name}" is already a member of role "{name}"'
             notices.append(Notice(SUCCESS, message))
             continue
         grantor = 0 if roles.caller is None else roles.caller.oid
         others = tuple(it for it in member.member_of if it != old)
-        new = Membership(role.oid, is_admin, grantor)
+        new = replace(
+            old or Membership(role.oid, is_admin=False, grantor=0), grantor=grantor, **options
+        )
         roles.put(replace(member, member_of=(*others, new)))
         roles.put(roles.named(name))  # A new version makes concurrent membership changes conflict.
     return notices
 
 
-def _remove(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> list[Notice]:
-    """Revoke memberships, or with `is_admin` only their admin option."""
+def _remove(roles: Roles, name: str, members: Iterable[str], **options: bool) -> list[Notice]:
+    """Revoke memberships, or only the given options."""
     role = roles.named(name)
     _check_members(roles, role)
     notices = []
@@ -229,8 +231,8 @@ def _remove(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) 
             notices.append(Notice(WARNING, message))
             continue
         left = [it for it in member.member_of if it != old]
-        if is_admin:
-            left.append(replace(old, is_admin=False))
+        if options:
+            left.append(replace(old, **options))
         roles.put(replace(member, member_of=tuple(left)))
     return notices
 
@@ -271,9 +273,9 @@ class CreateRole:
         roles.put(role)
         notices = self.options.notices
         for other in self.member_of:
-            notices += _add(roles, other, [self.name], is_admin=False)
+            notices += _add(roles, other, [self.name])
         notices += _add(roles, self.name, self.admins, is_admin=True)
-        notices += _add(roles, self.name, self.members, is_admin=False)
+        notices += _add(roles, self.name, self.members)
         return roles.decision(notices)
 
 
@@ -409,14 +411,14 @@ class CommentRole:
 
 @dataclass(frozen=True, slots=True)
 class GrantRole:
-    """GRANT and REVOKE of roles; `is_admin` is their ADMIN OPTION."""
+    """GRANT and REVOKE of roles. `options` has new values for fields of `Membership`."""
 
     oids_needed: ClassVar[int] = 0
 
     roles: Roles
     names: tuple[str, ...]
     members: tuple[str, ...]
-    is_admin: bool
+    options: Mapping[str, bool]
     revokes: bool
 
     def decide(self, numbers: Sequence[int]) -> Decision:
@@ -425,7 +427,7 @@ class GrantRole:
         change: Callable[..., list[Notice]] = _remove if self.revokes else _add
         notices: list[Notice] = []
         for name in self.names:
-            notices += change(self.roles, name, self.members, is_admin=self.is_admin)
+            notices += change(self.roles, name, self.members, **self.options)
         return self.roles.decision(notices)
 
 

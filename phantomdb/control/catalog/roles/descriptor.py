@@ -39,6 +39,17 @@ class Membership:
     role: int
     is_admin: bool
     grantor: int
+    #: WITH INHERIT. Without it, the member's attribute decides.
+    inherits: bool | None = None
+    #: WITH SET, which is true by default.
+    may_set: bool | None = None
+
+    def write(self) -> tuple[Any, ...]:
+        """Return the stored form."""
+        fields = astuple(self)
+        while fields[-1] is None:
+            fields = fields[:-1]
+        return fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +76,7 @@ class Role:
         """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, KIND, SCHEMA, self.name]
         own = [int(self.attributes), self.connection_limit, self.valid_until]
-        members = [[it.role, it.is_admin, it.grantor] for it in self.member_of]
+        members = [it.write() for it in self.member_of]
         settings = [list(setting) for setting in self.settings]
         return cbor2.dumps([*head, *own, self.password, self.comment, members, settings])
 
@@ -83,7 +94,7 @@ class Role:
             valid_until,
             password,
             comment,
-            tuple(Membership(*member[:3]) for member in members),
+            tuple(Membership(*member[:5]) for member in members),
             tuple((setting, value) for setting, value in settings),
         )
 

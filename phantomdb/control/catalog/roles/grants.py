@@ -1,4 +1,4 @@
-"""GRANT and REVOKE of privileges on tables, sequences, schemas, databases and routines.
+"""GRANT and REVOKE of privileges on tables, columns, sequences, schemas, databases and routines.
 
 A role that acts for the owner grants as the owner. Other roles need the grant option.
 """
@@ -11,6 +11,7 @@ from phantomdb.base.errors import Notice
 from phantomdb.control.catalog.decisions import (
     Decision,
     DependentObjectsExist,
+    UndefinedColumn,
     UndefinedTable,
     WrongObjectType,
 )
@@ -36,6 +37,7 @@ class Right(IntEnum):
     CREATE = 512
     TEMPORARY = 1024
     CONNECT = 2048
+    MAINTAIN = 16384
     TEMP = TEMPORARY
 
 
@@ -45,12 +47,19 @@ ALL_RIGHTS = {
     "view": 127,
     "materialized view": 127,
     "sequence": Right.SELECT | Right.UPDATE | Right.USAGE,
+    "column": Right.SELECT | Right.INSERT | Right.UPDATE | Right.REFERENCES,
     "function": Right.EXECUTE,
     "schema": Right.USAGE | Right.CREATE,
     "database": Right.CREATE | Right.TEMPORARY | Right.CONNECT,
 }
 #: The SQLSTATEs of the warnings that some privileges were not granted, or not revoked.
 _NOT_GRANTED, _NOT_REVOKED = "01007", "01006"
+
+
+def valid_rights(kind: str) -> int:
+    """Return the privileges that can be named. As in PostgreSQL 15, GRANT ALL omits MAINTAIN."""
+    is_table = ALL_RIGHTS[kind] == ALL_RIGHTS["table"]
+    return ALL_RIGHTS[kind] | (Right.MAINTAIN if is_table else 0)
 
 
 def initial_access(kind: str, owner: int) -> Access:
@@ -62,7 +71,7 @@ def initial_access(kind: str, owner: int) -> Access:
 
 @dataclass(frozen=True, slots=True)
 class GrantRights:
-    """GRANT or REVOKE. A `rights` of 0 means ALL PRIVILEGES.
+    """GRANT or REVOKE. A `rights` of 0 means ALL PRIVILEGES, and `None` only `columns`.
 
     `existing` and `accesses` have one element for each of `names`. `acts_for` has the roles whose
     privileges the caller inherits.
@@ -70,7 +79,7 @@ class GrantRights:
 
     kind: str
     names: tuple[str, ...]
-    rights: int
+    rights: int | None
     grantees: tuple[int, ...]
     is_option: bool
     revokes: bool
@@ -79,6 +88,8 @@ class GrantRights:
     acts_for: tuple[int, ...]
     accesses: tuple[Access, ...]
     existing: tuple[Table | Namespace | Database | Routine | None, ...]
+    #: The names of columns, each with its privileges.
+    columns: tuple[tuple[str, int], ...] = ()
 
     @property
     def oids_needed(self) -> int:
@@ -108,6 +119,8 @@ class GrantRights:
                 found = found or Namespace.first(numbers[self.names.index(name)], 0, name)
             assert found is not None, "a missing object has raised an error above"
             now = self._changed(found.name, kind, access, notices)
+            if isinstance(found, Table):
+                now = self._with_columns(found, now, notices)
             changed = replace(found, access=now, version=found.version + 1)
             objects[changed.oid] = changed
         return Decision(objects, tuple(notices))
@@ -123,27 +136,58 @@ class GrantRights:
             return "sequence"
         if self.kind == "sequence":
             raise WrongObjectType(f'"{name}" is not a sequence')
-        if self.rights & ~ALL_RIGHTS["table"]:
+        if self.rights and self.rights & Right.USAGE:
             raise InvalidGrant("invalid privilege type USAGE for table")
         return found.kind
 
     def _changed(self, name: str, kind: str, access: Access, notices: list[Notice]) -> Access:
-        all_rights = ALL_RIGHTS[kind]
-        wanted = (self.rights or all_rights) & all_rights
+        if self.rights is None:
+            return access
+        all_rights, valid = ALL_RIGHTS[kind], valid_rights(kind)
+        wanted = (self.rights or (valid if self.revokes else all_rights)) & valid
         if kind == "sequence" and self.rights & ~all_rights:
             message = f'sequence "{name}" only supports USAGE, SELECT, and UPDATE privileges'
             notices.append(Notice(InvalidGrant.sqlstate, message))
             if not wanted:
                 return access
-        grantor, options = self._grantor(access, wanted, all_rights)
-        if not options and not self._has_any(access, all_rights):
+        grantor, allowed = self._grantor(access, wanted, all_rights)
+        if not allowed and not self._has_any(access, all_rights):
             raise Denied(f"permission denied for {kind} {name}")
-        allowed = wanted & options
         if allowed != wanted and (self.rights or not allowed):
-            code = _NOT_REVOKED if self.revokes else _NOT_GRANTED
-            outcome = "could be revoked" if self.revokes else "were granted"
-            what = "not all privileges" if allowed else "no privileges"
-            notices.append(Notice(code, f'{what} {outcome} for "{name}"'))
+            notices.append(self._warning(f'"{name}"', allowed))
+        return self._applied(access, grantor, allowed, all_rights)
+
+    def _with_columns(self, table: Table, access: Access, notices: list[Notice]) -> Access:
+        """Change the grants on columns. Revoking a privilege on the table revokes those too."""
+        all_rights = ALL_RIGHTS["column"]
+        named: dict[int, int] = {}
+        for name, rights in self.columns:
+            at = table.find(name)
+            if at is None:
+                raise UndefinedColumn(f'column "{name}" of relation "{table.name}" does not exist')
+            named[at + 1] = named.get(at + 1, 0) | rights
+        implied = (self.rights or all_rights) if self.revokes and self.rights is not None else 0
+
+        for number in sorted({*named, *dict(access.columns)}):
+            wanted = (named.get(number, 0) | implied) & all_rights
+            own = access.of_column(number)
+            both = Access(access.owner, access.all_grants(all_rights) + own.all_grants(0))
+            grantor, allowed = self._grantor(both, wanted, all_rights)
+            if number in named and allowed != wanted:
+                subject = f'column "{table.columns[number - 1].name}" of relation "{table.name}"'
+                if not self._has_any(both, all_rights):
+                    raise Denied(f"permission denied for {subject}")
+                notices.append(self._warning(subject, allowed))
+            access = access.with_column(number, self._applied(own, grantor, allowed, 0).grants)
+        return access
+
+    def _warning(self, subject: str, allowed: int) -> Notice:
+        code = _NOT_REVOKED if self.revokes else _NOT_GRANTED
+        outcome = "could be revoked" if self.revokes else "were granted"
+        what = "not all privileges" if allowed else "no privileges"
+        return Notice(code, f"{what} {outcome} for {subject}")
+
+    def _applied(self, access: Access, grantor: int, allowed: int, all_rights: int) -> Access:
         if not allowed:
             return access
         for grantee in self.grantees:
@@ -163,9 +207,9 @@ class GrantRights:
         return access
 
     def _grantor(self, access: Access, wanted: int, all_rights: int) -> tuple[int, int]:
-        """Return the role to record as grantor, and its grant options."""
+        """Return the role to record as grantor, and the wanted privileges that it can grant."""
         if access.owner in self.acts_for:
-            return access.owner, all_rights
+            return access.owner, wanted
         best, most = self.caller, 0
         for role in (self.caller, *self.acts_for):
             own = (it.options for it in access.all_grants(all_rights) if it.grantee == role)
@@ -174,7 +218,7 @@ class GrantRights:
                 options |= it
             if (options & wanted).bit_count() > (most & wanted).bit_count():
                 best, most = role, options
-        return best, most
+        return best, most & wanted
 
     def _has_any(self, access: Access, all_rights: int) -> bool:
         own = (self.caller, PUBLIC, *self.acts_for)

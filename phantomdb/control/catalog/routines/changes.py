@@ -15,7 +15,7 @@ from phantomdb.control.catalog.descriptors import Descriptor, Table
 from phantomdb.control.catalog.foreign_keys import shown
 from phantomdb.control.catalog.routines.bodies import SyntaxCheck, compiled
 from phantomdb.control.catalog.routines.definition import Option, check_replacement, with_options
-from phantomdb.control.catalog.routines.descriptor import Routine, named_in
+from phantomdb.control.catalog.routines.descriptor import Parameter, Routine, named_in
 
 
 class DuplicateFunction(PhantomError, sqlstate="42723"):
@@ -35,7 +35,7 @@ def _with_callers(routine: Routine, tables: Sequence[Table]) -> dict[int, Descri
 def _check_unindexed(old: Routine, new: Routine, tables: Sequence[Table]) -> None:
     """Refuse to change the results of a function whose old results are index entries."""
     behaviours = {(it.language, it.source, it.is_strict, it.settings) for it in (old, new)}
-    if len(behaviours) == 1 and new.volatility == "i":
+    if len(behaviours) == 1 and new.volatility in ("i", old.volatility):
         return
     for table in tables:
         for index in table.indexes:
@@ -87,6 +87,10 @@ class CreateRoutine:
         return Decision(_with_callers(new, self.related), _notices(self.notices))
 
     def _program(self, routine: Routine) -> str | None:
+        if routine.aggregate:
+            # Its body also takes the state and the array. The core gives them their types.
+            unnamed = Parameter(None, "i", routine.result)
+            routine = replace(routine, parameters=(unnamed,) * (len(routine.parameters) + 2))
         try:
             return compiled(routine, self.position, self.check_syntax if self.checks_body else None)
         except PhantomError:

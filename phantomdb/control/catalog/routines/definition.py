@@ -85,7 +85,7 @@ def check_replacement(old: Routine, new: Routine) -> None:
 
     Raises `WrongObjectType`, `InvalidFunctionDefinition`.
     """
-    if old.is_procedure != new.is_procedure:
+    if old.kind != new.kind or bool(old.aggregate) != bool(new.aggregate):
         detail = f'"{old.name}" is a {old.kind}.'
         raise WrongObjectType("cannot change routine kind", detail=detail)
     hint = f"Use DROP {old.kind.upper()} {old.signature} first."

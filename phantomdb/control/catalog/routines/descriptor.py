@@ -66,9 +66,19 @@ class Hints(NamedTuple):
     rows: str | None = None
 
 
+class Aggregate(NamedTuple):
+    """The clauses of CREATE AGGREGATE. The type and the functions are OIDs."""
+
+    state_type: int
+    transition: int
+    finish: int
+    initial: str | None
+    has_extra_arguments: bool
+
+
 @dataclass(frozen=True, slots=True)
 class Routine:
-    """A function or a procedure."""
+    """A function, a procedure or an aggregate."""
 
     oid: int
     version: int
@@ -92,6 +102,7 @@ class Routine:
     hints: Hints = field(default=Hints())
     #: A body that was written as RETURN or BEGIN ATOMIC, in that form.
     standard_body: str | None = None
+    aggregate: Aggregate | None = None
     #: The name with the input types, for messages. The core supplies it, and it is not stored.
     signature: str = field(default="", compare=False)
 
@@ -113,10 +124,11 @@ class Routine:
     @property
     def dependencies(self) -> frozenset[int]:
         """The OIDs of the objects that its signature and defaults name, or a bound body calls."""
-        types = (it.declared.oid for it in self.parameters)
+        types = [it.declared.oid for it in self.parameters]
+        types += [self.aggregate.state_type] if self.aggregate else []
         defaults = [it.default for it in self.parameters if it.default]
         named = (named_in(text, of) for text in defaults for of in ("pg_proc", "pg_type"))
-        called = named_in(self.source, "pg_proc") if self.standard_body else ()
+        called = named_in(self.source, "pg_proc") if self.standard_body or self.aggregate else ()
         return frozenset((*types, self.result.oid)).union(*named, called) - {self.oid}
 
     def _bound_names(self) -> list[list[str]]:
@@ -142,12 +154,13 @@ class Routine:
         attributes = [self.returns_set, self.volatility, self.is_strict, self.is_security_definer]
         body = [self.settings, self.source, self.program]
         last = [self.access.write(), self.comment, self.hints, self.standard_body]
-        return cbor2.dumps([*head, *signature, *attributes, *body, *last])
+        aggregate = [self.aggregate] if self.aggregate else []
+        return cbor2.dumps([*head, *signature, *attributes, *body, *last, *aggregate])
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Routine":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
-        _, oid, version, _, _, _, *own = cbor2.loads(encoded)[:23]
+        _, oid, version, _, _, _, *own = [*cbor2.loads(encoded), None][:24]
         fields: dict[str, Any] = dict(zip(cls.__slots__[2:], [*own, ""], strict=True))
         fields["parameters"] = tuple(
             Parameter(name, mode, Declared(*declared), default)
@@ -155,6 +168,7 @@ class Routine:
         )
         fields["result"], fields["hints"] = Declared(*fields["result"]), Hints(*fields["hints"])
         fields["settings"] = tuple(map(tuple, fields["settings"]))
+        fields["aggregate"] = fields["aggregate"] and Aggregate(*fields["aggregate"][:5])
         fields["access"] = Access.read(fields["access"])
         return cls(oid, version, **fields)
 

@@ -1,16 +1,22 @@
 """GRANT and REVOKE of privileges, and ALTER DEFAULT PRIVILEGES. `roles.grants` finds grantors."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from phantomdb.base.errors import NotSupported
-from phantomdb.control.catalog.decisions import Change, InvalidSyntax, unsupported
+from phantomdb.control.catalog.decisions import Change, InvalidSyntax
 from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
 from phantomdb.control.catalog.foreign_keys import TEMPORARY
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, PUBLIC, Access
 from phantomdb.control.catalog.roles.changes import Denied, InvalidGrant
 from phantomdb.control.catalog.roles.databases import AlterDefaultPrivileges
 from phantomdb.control.catalog.roles.descriptor import Database
-from phantomdb.control.catalog.roles.grants import ALL_RIGHTS, GrantRights, Right, initial_access
+from phantomdb.control.catalog.roles.grants import (
+    ALL_RIGHTS,
+    GrantRights,
+    Right,
+    initial_access,
+    valid_rights,
+)
 from phantomdb.control.catalog.routines.descriptor import Routine
 from phantomdb.control.catalog.statements.context import Context
 from phantomdb.control.catalog.statements.syntax import (
@@ -31,24 +37,31 @@ def _kind(objtype: ObjectType) -> str:
     return "function" if objtype in (ObjectType.PROCEDURE, ObjectType.ROUTINE) else objtype.word
 
 
+def _right(keyword: str, allowed: int, word: str) -> int:
+    name = keyword.upper()
+    if name not in Right.__members__:
+        raise InvalidSyntax(f'unrecognized privilege type "{keyword}"')
+    if not Right[name] & allowed:
+        raise InvalidGrant(f"invalid privilege type {name} for {word}")
+    return Right[name]
+
+
 def _rights(node: GrantStmt) -> int:
-    """Return the mask of the named privileges; 0 means ALL."""
-    word, allowed = node.objtype.word, ALL_RIGHTS[_kind(node.objtype)]
+    """Return the mask of the privileges that are named without columns."""
+    word, allowed = node.objtype.word, valid_rights(_kind(node.objtype))
     if node.objtype is ObjectType.TABLE:
         # A table may turn out to be a sequence.
         word, allowed = "relation", allowed | ALL_RIGHTS["sequence"]
+    return sum({_right(it.priv_name, allowed, word) for it in node.privileges if not it.cols})
 
-    rights = 0
-    for privilege in node.privileges:
-        if privilege.cols:
-            raise unsupported("a column privilege")
-        name = privilege.priv_name.upper()
-        if name not in Right.__members__:
-            raise InvalidSyntax(f'unrecognized privilege type "{privilege.priv_name}"')
-        if not Right[name] & allowed:
-            raise InvalidGrant(f"invalid privilege type {name} for {word}")
-        rights |= Right[name]
-    return rights
+
+def _column_rights(node: GrantStmt) -> Iterator[tuple[str, int]]:
+    allowed = ALL_RIGHTS["column"]
+    for privilege in (it for it in node.privileges if it.cols):
+        if node.objtype is not ObjectType.TABLE:
+            raise InvalidGrant("column privileges are only valid for relations")
+        rights = _right(privilege.priv_name, allowed, "column") if privilege.priv_name else allowed
+        yield from ((column.sval, rights) for column in privilege.cols)
 
 
 def _grantees(context: Context, node: GrantStmt) -> tuple[int, ...]:
@@ -79,14 +92,15 @@ def _all_in(context: Context, names: Sequence[str], objtype: ObjectType) -> list
 
 def grant(context: Context, node: GrantStmt) -> Change:
     """GRANT or REVOKE of privileges."""
-    if node.grantor:
-        raise unsupported("GRANTED BY")
+    if node.grantor and context.existing_roles([node.grantor])[0].oid != context.caller.oid:
+        raise NotSupported("grantor must be current user")
     kind = _kind(node.objtype)
     names = [it.sval for it in node.objects]
     is_all = node.targtype is GrantTargetType.ALL_IN_SCHEMA
     schemas = context.existing_schemas(*names) if is_all or kind == "schema" else []
     databases = context.existing_databases(*names) if kind == "database" else []
     rights = _rights(node)
+    columns = tuple(_column_rights(node))
     grantees = _grantees(context, node)
 
     # Find the objects, and their current privileges.
@@ -108,7 +122,7 @@ def grant(context: Context, node: GrantStmt) -> Change:
     return GrantRights(
         kind,
         tuple(names),
-        rights,
+        None if columns and not rights else rights,
         grantees,
         is_option=node.grant_option,
         revokes=not node.is_grant,
@@ -117,6 +131,7 @@ def grant(context: Context, node: GrantStmt) -> Change:
         acts_for=tuple({it.owner for it in accesses}) if caller.is_superuser else caller.inherited,
         accesses=tuple(accesses),
         existing=tuple(existing),
+        columns=columns,
     )
 
 
@@ -130,7 +145,9 @@ def alter_defaults(context: Context, *, options: tuple[DefElem, ...], action: Gr
 
     if kind == "schema" and schemas:
         raise InvalidGrant("cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS")
-    if rights & ~ALL_RIGHTS[kind]:
+    if any(it.cols for it in action.privileges):
+        raise InvalidGrant("default privileges cannot be set for columns")
+    if rights & ~valid_rights(kind):
         raise InvalidGrant("invalid privilege type USAGE for relation")
     if action.grant_option and action.is_grant and PUBLIC in grantees:
         raise InvalidGrant("grant options can only be granted to roles")
@@ -144,7 +161,7 @@ def alter_defaults(context: Context, *, options: tuple[DefElem, ...], action: Gr
         kind=_DEFAULT_KINDS[kind],
         schemas=[schema.oid for schema in schemas] or [0],
         grantees=grantees,
-        rights=rights or ALL_RIGHTS[kind],
+        rights=rights or (ALL_RIGHTS[kind] if action.is_grant else valid_rights(kind)),
         is_option=action.grant_option,
         revokes=not action.is_grant,
     )

@@ -41,6 +41,7 @@ _ATTRIBUTES = {
 }
 _LISTS = ("addroleto", "rolemembers", "adminmembers")
 _VALUES = ("connectionlimit", "validUntil", "password")
+_MEMBERSHIP_OPTIONS = {"admin": "is_admin", "inherit": "inherits", "set": "may_set"}
 
 
 def _by_name(context: Context, options: Sequence[DefElem]) -> dict[str, DefElem]:
@@ -108,7 +109,7 @@ def alter(context: Context, *, role: RoleSpec, options: tuple[DefElem, ...], act
 
     members = _listed(context, named["rolemembers"])
     roles = context.roles([name, *members])
-    return GrantRole(roles, (name,), members, is_admin=False, revokes=action < 0)
+    return GrantRole(roles, (name,), members, {}, revokes=action < 0)
 
 
 def alter_setting(
@@ -161,15 +162,14 @@ def grant(
     if grantor:
         # GRANTED BY is only checked, since `pg_dumpall` writes it. The caller is the grantor.
         context.existing_roles([grantor])
-    is_admin = False
+    options = {}
     for option in opt:
-        if option.defname != "admin":
-            raise unsupported(f"{option.defname.upper()} of a membership")
-        # In REVOKE ADMIN OPTION FOR, the option's value is false.
-        is_admin = not is_grant or option.word == "true"
+        if option.defname not in _MEMBERSHIP_OPTIONS:
+            raise InvalidSyntax(f'unrecognized role option "{option.defname}"')
+        options[_MEMBERSHIP_OPTIONS[option.defname]] = is_grant and option.word == "true"
     if any(role.cols for role in granted_roles):
         raise InvalidGrant("column names cannot be included in GRANT/REVOKE ROLE")
 
     names = tuple(role.priv_name for role in granted_roles)
     members = tuple(map(context.role_name, grantee_roles))
-    return GrantRole(context.roles(names + members), names, members, is_admin, revokes=not is_grant)
+    return GrantRole(context.roles(names + members), names, members, options, revokes=not is_grant)

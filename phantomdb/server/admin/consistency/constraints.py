@@ -45,7 +45,8 @@ async def constraints_of(
     snapshot: Snapshot, table: Table, only: int | None = None
 ) -> list[Constraint]:
     """Return the valid foreign keys and the deferrable unique keys. `only` selects one OID."""
-    deferrable = (it for it in table.indexes if it.deferrable and not table.partitioning)
+    indexes = () if table.partitioning else table.indexes
+    deferrable = (it for it in indexes if it.deferrable and not it.exclusion)
     found = [_unique_key(table, it) for it in deferrable if only in (None, it.oid)]
 
     # One join at the partitioned table covers all partitions, and reads the referenced table once.

@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 
 use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_query::catalog::Table;
 use phantom_types::{Right, is_temporary};
 
 use super::Binder;
@@ -132,6 +133,13 @@ pub fn check_usage(binder: &Binder<'_>, schema: &str) -> Result<()> {
 /// Checks that the role has the privileges of an object's owner.
 pub fn check_owner(binder: &Binder<'_>, owner: u32, kind: &str, name: &str) -> Result<()> {
     require(binder.context.catalog.acts_for(role(binder), owner), || {
+        format!("must be owner of {kind} {name}")
+    })
+}
+
+/// Checks that the role owns a table or has MAINTAIN on it.
+pub fn check_maintainer(binder: &Binder<'_>, table: &Table, kind: &str, name: &str) -> Result<()> {
+    require(binder.context.catalog.may_maintain(role(binder), table), || {
         format!("must be owner of {kind} {name}")
     })
 }

@@ -85,7 +85,7 @@ fn named_constraints(
 /// The OID of the foreign key, index or trigger of a table's constraint, if that is deferrable.
 fn deferrable_oid(table: &Table, name: &str) -> Option<u32> {
     let keys = table.foreign_keys.iter().map(|it| (it.oid, &it.name, it.deferral));
-    let indexes = table.deferrable_keys().map(|it| (it.oid, &it.name, it.deferral()));
+    let indexes = table.checked_keys().map(|it| (it.oid, &it.name, it.deferral()));
     let triggers =
         table.constraint_triggers().map(|(trigger, it)| (trigger.oid, &it.name, it.deferral));
     keys.chain(indexes).chain(triggers).find_map(|(oid, own, deferral)| {

@@ -8,8 +8,10 @@ use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::Declared;
 use phantom_query::catalog::{NO_COLOCATION, Table, system};
 
+use super::newer_columns;
 use super::routines::bound_names;
 use super::scope::{Item, Scope};
+use super::system_columns;
 use super::{Binder, inner, strings_of, unsupported};
 use crate::schema::SchemaChange;
 use crate::statement::Body;
@@ -134,6 +136,14 @@ impl Binder<'_> {
             )),
         };
 
+        if self.is_kept() && fields.last() == Some(&"tableoid") {
+            // It would be stored as a constant, which is wrong for a new table, a child and a restored table.
+            return Err(self.unsupported(
+                column.location,
+                "tableoid in a constraint, an index or a generated column",
+            ));
+        }
+
         // The name may also be that of a routine's variable, or of a whole row.
         let bound = self.column_or_variable(&fields, bound);
         let bound = bound.map_err(|error| self.unless_row(fields.last().copied(), error));
@@ -149,6 +159,9 @@ impl Binder<'_> {
         if let ExprKind::Column { relation, attnum } = expr.kind {
             let place = (self.level.inside_aggregate, relation, attnum);
             self.first_use.entry(place).or_insert(location);
+            if !self.is_kept() {
+                self.seen.columns.read.insert((relation, attnum));
+            }
         }
     }
 
@@ -175,8 +188,14 @@ impl Binder<'_> {
                 return Ok(oid);
             }
         }
+        if let Some(newer) =
+            self.scopes().flat_map(|it| &it.items).find_map(|it| newer_columns::value(it, name))
+        {
+            return Ok(newer);
+        }
         if SYSTEM_COLUMNS.contains(&name) && !self.level.scope.items.is_empty() {
-            return Err(Error::unsupported(format!("system column \"{name}\"")));
+            return system_columns::bare(self, name)?
+                .ok_or_else(|| Error::unsupported(format!("system column \"{name}\"")));
         }
         if let Some(item) = self.scopes().find_map(|scope| scope.item(name)) {
             return match item.columns.as_slice() {
@@ -247,7 +266,9 @@ impl Binder<'_> {
         let system_column = match name {
             "tableoid" => item.table_oid()?,
             "ctid" if self.context.settings.is_applying_changes() => item.row_key(),
-            _ => None,
+            _ => {
+                newer_columns::value(item, name).or_else(|| system_columns::value(self, item, name))
+            }
         };
         system_column.ok_or_else(|| {
             if SYSTEM_COLUMNS.contains(&name) {
@@ -348,7 +369,7 @@ fn figure(node: &Node) -> Option<(String, bool)> {
             strong(if extreme.op() == MinMaxOp::IsGreatest { "greatest" } else { "least" })
         }
         Node::SqlvalueFunction(function) => strong(sql_value_function_name(function.op())),
-        _ => None,
+        other => super::expr::sql_json::name_of(other).and_then(strong),
     }
 }
 

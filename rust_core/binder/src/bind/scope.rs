@@ -58,8 +58,10 @@ impl Range {
 
     /// A reference to a column by its number.
     pub fn column(&self, relation: u16, attnum: u16) -> Expr {
-        if attnum == TABLE_OID {
-            return Expr::column(relation, attnum, TypeId::OID);
+        match attnum {
+            TABLE_OID => return Expr::column(relation, attnum, TypeId::OID),
+            ROW_KEY => return Expr::column(relation, attnum, TypeId::BYTEA),
+            _ => {}
         }
         let column = self.columns.get(usize::from(attnum) - 1).expect("scopes hold their columns");
         let kind = ExprKind::Column { relation, attnum };

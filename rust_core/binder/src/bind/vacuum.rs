@@ -141,8 +141,8 @@ fn may_maintain(
         return false; // Those of other sessions are skipped silently.
     }
     let role = catalog.role(binder.context.role).map_or(0, |role| role.oid);
-    let mut owners = [table.access.owner, catalog.database().access.owner].into_iter();
-    if owners.any(|owner| catalog.acts_for(role, owner)) {
+    if catalog.may_maintain(role, table) || catalog.acts_for(role, catalog.database().access.owner)
+    {
         return true;
     }
     let verb = options.verb();

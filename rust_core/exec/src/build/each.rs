@@ -120,7 +120,7 @@ impl Builder<'_> {
             };
             let columns = row.columns.iter().map(|(_, ty)| ty);
             let defined = if row.columns.is_empty() { call.types.as_slice() } else { &[] };
-            given.len() == row.args.len() + 2 * defined.len()
+            (given.len() == row.args.len() + 2 * defined.len() || row.oid == catalog::JSON_TABLE)
                 && call.types.len() == row.columns.len() + defined.len()
                 && !defined.iter().any(|ty| ty.is_pseudo())
                 && row.args.iter().zip(given).all(fits)

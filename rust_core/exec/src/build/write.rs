@@ -169,7 +169,7 @@ impl Builder<'_> {
         // The new rows come from the queue if there is one, or else from the statement.
         let pipeline = Pipeline { builder: self, table };
         let all: Vec<u16> = (1..).take(table.columns.len()).collect();
-        let shape = self.scan_shape(query.target, &all)?;
+        let mut shape = self.scan_shape(query.target, &all)?;
         let input = match queue {
             Some(queue) => Some(Box::new(QueuedRows(queue.clone(), shape.types().to_vec())) as _),
             None if pipeline.is_needed(Event::Insert) => self.inserted_rows(query)?,
@@ -188,6 +188,13 @@ impl Builder<'_> {
             None => ConflictAction::Refuse,
             Some(update) => self.upsert(table, update, &all)?,
         };
+        let marks_updates = query.targets.iter().any(|it| it.expr.reads_is_updated());
+        if marks_updates {
+            shape.push(
+                Source::Column(query.target, phantom_query::bound::IS_UPDATED),
+                phantom_types::TypeId::BOOL,
+            );
+        }
         let returning = self.returning(&shape)?;
 
         let (table, arbiters) = (table.clone(), insert.arbiters.clone());
@@ -200,6 +207,7 @@ impl Builder<'_> {
             rows,
             taken,
             arbiters,
+            marks_updates,
             hidden_keys,
             checks,
             generated: query.generated.clone(),

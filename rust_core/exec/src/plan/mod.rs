@@ -407,6 +407,18 @@ fn next_item<'q>(
         over(a, b).or_else(|| over(b, a))
     };
     let at = open.iter().filter_map(connected).filter(&is_ready).min();
+    // A lateral item precedes a cross join with an item that it connects.
+    let at = at.or_else(|| {
+        let (_, next) = items.iter().find(|(at, _)| is_ready(at))?;
+        let joins_next = |other: &Set<u16>| {
+            open.iter().any(|it| {
+                !it.relations.is_disjoint(&next.relations) && !it.relations.is_disjoint(other)
+            })
+        };
+        let connects = |at: &usize| !items[at].needs.is_empty() && joins_next(&items[at].relations);
+        items.keys().copied().filter(connects).find(&is_ready).filter(|_| !joins_next(relations))
+    });
+
     // An item that needs a missing relation is rejected when it is compiled.
     let at = at.or_else(|| items.keys().copied().find(&is_ready));
     let at = at.or_else(|| items.keys().next().copied()).expect("a FROM item remains to be joined");

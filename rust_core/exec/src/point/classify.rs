@@ -2,6 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query, WaitPolicy};
+use phantom_query::bound::{IS_UPDATED, ROW_KEY};
 use phantom_query::catalog::{ForeignKey, Table, layout_of};
 use phantom_query::equality::{has_several_keys, is_equality};
 use phantom_types::TypeId;
@@ -31,7 +32,7 @@ fn is_plain(query: &Query, tables: &[Arc<Table>]) -> bool {
 
 /// The point plan of a query over the tables of its range table; `None` if it is not one.
 pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> {
-    let plain = is_plain(query, tables);
+    let plain = is_plain(query, tables) && !reads_system_columns(query);
     // The expressions of a key are evaluated again in the filter, so they must not be volatile. The
     // rows of an INSERT are evaluated once.
     let is_insert = matches!(query.command, Command::Insert(_));
@@ -241,4 +242,15 @@ fn key_value(table: &Table, attnum: u16, value: &Expr) -> Option<Expr> {
 
 fn is_text(ty: TypeId) -> bool {
     matches!(ty, TypeId::TEXT | TypeId::VARCHAR)
+}
+
+/// Whether a query reads `ctid` or `xmax`, which a decoded row lacks.
+fn reads_system_columns(query: &Query) -> bool {
+    let mut is_read = false;
+    query.for_each_expr(&mut |expr| {
+        is_read |= expr.any(&mut |it| {
+            matches!(it.kind, ExprKind::Column { attnum: ROW_KEY | IS_UPDATED, .. })
+        });
+    });
+    is_read
 }

@@ -12,6 +12,7 @@ use phantom_mvcc::key::group_of_set;
 use phantom_mvcc::{Reader, Row};
 use phantom_query::catalog::{CatalogSnapshot, POSTGRES, Table, Term, layout_of};
 use phantom_raft::BarrierOutcome;
+use phantom_sql::needs::Extent;
 use phantom_sql::needs::{self, Need};
 use phantom_system::catalog_view;
 use phantom_txn::leader::{ReadClock, whole_key_of};
@@ -250,8 +251,14 @@ fn readable_table<'a>(catalog: &'a Arc<CatalogSnapshot>, mode: &Mode) -> Option<
         "" => POSTGRES,
         name => catalog.role(name)?.oid,
     };
-    let need =
-        Need { of: table.oid, rights: Right::Select as u16, any: false, by: None, is_named: true };
+    let need = Need {
+        of: table.oid,
+        rights: Right::Select as u16,
+        any: false,
+        by: None,
+        is_named: true,
+        extent: Extent::Whole,
+    };
     let names = catalog_view(catalog.clone()).asked_by(Some(role));
     (has_form && needs::check(&[need], &names).is_ok()).then_some(table)
 }

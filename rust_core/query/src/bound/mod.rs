@@ -54,6 +54,8 @@ pub const PARAMETERS_MAX: usize = 65_535;
 pub const ROW_KEY: u16 = u16::MAX;
 /// The column number of `tableoid` in a table with children. The binder replaces it with constants.
 pub const TABLE_OID: u16 = u16::MAX - 1;
+/// The number of a column in an upsert's RETURNING: whether the row was updated instead of inserted.
+pub const IS_UPDATED: u16 = u16::MAX - 2;
 
 /// A bound statement that reads or writes rows.
 #[derive(Clone, Debug, PartialEq)]

@@ -74,6 +74,11 @@ impl Expr {
         bits
     }
 
+    /// Whether it reads `IS_UPDATED`.
+    pub fn reads_is_updated(&self) -> bool {
+        self.any(&mut |it| matches!(it.kind, ExprKind::Column { attnum: super::IS_UPDATED, .. }))
+    }
+
     /// Whether it is the condition of TABLESAMPLE REPEATABLE on a table without a primary key.
     pub fn is_sample_by_row_key(&self) -> bool {
         let is_key = |it: &Self| matches!(it.kind, ExprKind::Column { attnum: super::ROW_KEY, .. });
@@ -84,6 +89,7 @@ impl Expr {
     pub fn own_additions(&self) -> u64 {
         let of_kind = match &self.kind {
             ExprKind::Column { attnum: super::ROW_KEY, .. } => Addition::RowKeys.bit(),
+            ExprKind::Column { attnum: super::IS_UPDATED, .. } => Addition::Level(1).bit(),
             _ if self.is_sample_by_row_key() => Addition::Level(1).bit(),
             ExprKind::Pure(pure, _) => of_routine(pure),
             ExprKind::Call(oid, _)

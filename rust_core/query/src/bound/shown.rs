@@ -356,6 +356,11 @@ impl Printer<'_> {
                 self.expr(from);
                 self.out.push(')');
             }
+            ("timezone", [Expr { kind: ExprKind::Relabel(zone), ty, .. }, time])
+                if zone.ty == *ty =>
+            {
+                self.listed("timezone", &[(**zone).clone(), time.clone()]);
+            }
             ("timezone", [zone, time]) => {
                 self.out.push('(');
                 self.inside(time, ParentExpr::Other);

@@ -142,14 +142,14 @@ impl Table {
             || self.constraint_triggers().any(|(_, constraint)| constraint.name == name)
     }
 
-    /// The indexes of its deferrable UNIQUE and PRIMARY KEY constraints.
-    pub fn deferrable_keys(&self) -> impl Iterator<Item = &Index> {
-        self.indexes.iter().filter(|index| index.deferrable.is_some())
+    /// The indexes of the constraints that are checked after a statement's writes: deferrable keys and EXCLUDE.
+    pub fn checked_keys(&self) -> impl Iterator<Item = &Index> {
+        self.indexes.iter().filter(|index| index.deferrable.is_some() || index.exclusion.is_some())
     }
 
     /// Whether it has a constraint that a release of level 0 would enforce wrongly.
     pub(super) fn has_newer_constraints(&self) -> bool {
-        self.deferrable_keys().next().is_some()
+        self.checked_keys().next().is_some()
             || self.constraint_triggers().next().is_some()
             || self.partitioning.is_some() && !self.referenced_by.is_empty()
             || self.foreign_keys.iter().any(|key| key.disabled.child || key.disabled.parent)

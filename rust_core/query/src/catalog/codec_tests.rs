@@ -59,7 +59,10 @@ fn a_grant_keeps_its_bytes() {
 
 #[test]
 fn a_membership_keeps_its_bytes() {
-    assert_stored_as(&Membership { role: 7, is_admin: true, grantor: 10 }, b"\x83\x07\xf5\x0a");
+    assert_stored_as(
+        &Membership { role: 7, is_admin: true, grantor: 10, ..Membership::default() },
+        b"\x83\x07\xf5\x0a",
+    );
 }
 
 #[test]

@@ -94,5 +94,6 @@ fn routine(oid: u32, name: &str, arguments: &[TypeId], result: TypeId) -> Arc<Ro
         comment: None,
         hints: RoutineHints::default(),
         standard_body: None,
+        aggregate: None,
     })
 }

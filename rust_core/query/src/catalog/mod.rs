@@ -8,6 +8,7 @@ mod codec_tests;
 mod collation;
 mod descriptor;
 mod distribution;
+mod exclusion;
 mod index_key;
 mod inheritance;
 pub mod large_objects;
@@ -25,6 +26,7 @@ mod statistics;
 pub mod system;
 mod terms;
 mod trigger;
+mod user_aggregate;
 mod user_type;
 mod view;
 
@@ -38,6 +40,7 @@ pub use distribution::{
     Distribution, FIRST_SHARD_SET, SHARD_COUNT_MAX, SHARD_ID_FACTOR, Sets, Shard, ShardMap,
     Sharding, Split, only_home,
 };
+pub use exclusion::{Exclusion, ExclusionOperator};
 pub use index_key::{IndexKey, PATTERN_CLASSES};
 pub use inheritance::Inheritance;
 pub use namespace::CATALOG_SET;
@@ -62,5 +65,6 @@ pub use statistics::{BY_OID, ColumnStatistics, KeyedValue, STATISTICS, Statistic
 pub use system::NO_COLOCATION;
 pub use terms::Term;
 pub use trigger::{Event, Firing, Timing, Trigger, TriggerConstraint};
+pub use user_aggregate::UserAggregate;
 pub use user_type::UserType;
 pub use view::{View, ViewTable, ViewType};

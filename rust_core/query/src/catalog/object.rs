@@ -230,7 +230,8 @@ mod tests {
         let access = Some(Access::of(20_000));
         let silent =
             Namespace { comment: None, is_dropped: true, access, home: None, ..namespace.clone() };
-        let membership = Membership { role: 10, is_admin: true, grantor: 10 };
+        let membership =
+            Membership { role: 10, is_admin: true, grantor: 10, ..Membership::default() };
         let text = |text: &str| Some(text.to_owned());
         let role = Role {
             oid: 16_600,

@@ -186,6 +186,7 @@ impl Table {
                 it.is_constraint,
                 it.nulls_are_equal,
                 it.deferrable,
+                it.exclusion.clone(),
             )
         };
         let wanted = definition(other, index);

@@ -13,6 +13,7 @@ use phantom_types::catalog::Volatility;
 use phantom_types::{Addition, Right, TypeId, quoted};
 
 use super::BoundName;
+use super::UserAggregate;
 use super::codec::never_omitted;
 use super::descriptor::{counted, skip, types_in};
 use super::namespace::CATALOG_SET;
@@ -67,6 +68,8 @@ pub struct Routine {
     pub hints: RoutineHints,
     /// A body that was written as RETURN or BEGIN ATOMIC, in that form.
     pub standard_body: Option<String>,
+    /// Set if it is an aggregate.
+    pub aggregate: Option<UserAggregate>,
 }
 
 /// The attributes of a routine that are stored and shown, but change nothing.
@@ -317,7 +320,13 @@ impl Routine {
 
     /// The SQL word for its kind.
     pub fn kind(&self) -> &'static str {
-        if self.is_procedure { "procedure" } else { "function" }
+        if self.is_procedure {
+            "procedure"
+        } else if self.aggregate.is_some() {
+            "aggregate"
+        } else {
+            "function"
+        }
     }
 
     /// Its name and input types, as `regprocedure` prints them under the default search path.
@@ -328,11 +337,11 @@ impl Routine {
 
     /// Its effective access. Until the first GRANT or REVOKE, PUBLIC may execute it.
     pub fn granted_access(&self) -> Access {
-        let Access { owner, grants } = self.access.clone();
+        let Access { owner, grants, .. } = self.access.clone();
         let rights = Right::Execute as u16;
         let grant = |grantee| Grant { grantee, grantor: owner, rights, options: 0 };
         let defaults = || vec![grant(PUBLIC_ROLE), grant(owner)];
-        Access { owner, grants: Some(grants.unwrap_or_else(defaults)) }
+        Access { owner, grants: Some(grants.unwrap_or_else(defaults)), columns: None }
     }
 
     /// The OIDs of the user-defined types, relations and routines that its signature depends on, and of those
@@ -348,7 +357,13 @@ impl Routine {
         let named = defaults.flat_map(|text| types_in(text).chain(routines_in(text)));
         let called = self.standard_body.iter().flat_map(|_| routines_in(&self.source));
         let of_body = self.bound_names().filter_map(BoundName::dependency).chain(called);
-        types.chain(named).chain(of_body.filter(|oid| *oid != self.oid)).collect()
+        let of_aggregate =
+            self.aggregate.iter().flat_map(|it| [it.state_type & !1, it.transition, it.finish]);
+        types
+            .chain(named)
+            .chain(of_aggregate.filter(|oid| *oid >= phantom_types::FIRST_USER_OID))
+            .chain(of_body.filter(|oid| *oid != self.oid))
+            .collect()
     }
 
     /// The objects that a standard body named when it was bound.
@@ -381,7 +396,9 @@ impl Routine {
             Declared::Domain(_) => Some(Addition::RowKeys),
             _ => None,
         });
-        additions.fold(0, |bits, addition| bits | addition.bit())
+        additions
+            .chain(self.aggregate.as_ref().map(|_| Addition::Level(1)))
+            .fold(0, |bits, addition| bits | addition.bit())
     }
 
     /// The letter of its volatility in `pg_proc`.
@@ -394,7 +411,8 @@ impl Routine {
     }
 
     pub(super) fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
-        out.array(Self::FIELDS)?.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
+        out.array(Self::FIELDS + u64::from(self.aggregate.is_some()))?;
+        out.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
         out.u32(CATALOG_SET)?.u8(super::object::ROUTINE)?.str(&self.schema)?.str(&self.name)?;
         out.bool(self.is_procedure)?.encode(self.language)?;
         out.encode(&self.parameters)?.encode(self.result)?;
@@ -402,7 +420,8 @@ impl Routine {
         out.bool(self.is_security_definer)?.encode(&self.settings)?;
         out.str(&self.source)?.encode(&self.program)?;
         out.encode(&self.access)?.encode(&self.comment)?.encode(&self.hints)?;
-        out.encode(&self.standard_body).map(drop)
+        out.encode(&self.standard_body)?;
+        self.aggregate.iter().try_for_each(|it| out.encode(it).map(drop))
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -441,10 +460,11 @@ impl Routine {
             comment: input.decode()?,
             hints: input.decode()?,
             standard_body: input.decode()?,
+            aggregate: if fields > Self::FIELDS { input.decode()? } else { None },
         };
 
         // Ignore fields that a newer release has appended.
-        skip(input, fields, Self::FIELDS)?;
+        skip(input, fields, Self::FIELDS + 1)?;
         Ok(routine)
     }
 }

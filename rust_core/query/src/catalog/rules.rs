@@ -12,9 +12,9 @@ use phantom_types::{Datum, TypeId};
 use super::IndexKey;
 use super::codec::type_oid;
 use super::descriptor::{Method, Table, counted, skip};
-use super::{Collation, Distribution};
+use super::{Collation, Distribution, Exclusion};
 
-/// An index, which may back a UNIQUE constraint.
+/// An index, which may back a constraint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Index {
     /// Its OID; never reused.
@@ -27,7 +27,7 @@ pub struct Index {
     pub keys: Vec<IndexKey>,
     /// Whether it is unique. Rows with NULLs are exempt, unless `nulls_are_equal`.
     pub is_unique: bool,
-    /// Whether it backs a UNIQUE constraint, and is dropped with it.
+    /// Whether it backs a constraint, and is dropped with it.
     pub is_constraint: bool,
     /// NULLS NOT DISTINCT: two NULLs are equal too.
     pub nulls_are_equal: bool,
@@ -41,9 +41,11 @@ pub struct Index {
     pub included: Vec<u16>,
     /// Set if it backs a deferrable constraint. Its values may repeat until the check, so `is_unique` is false.
     pub deferrable: Option<DeferrableKey>,
+    /// Set if it backs an EXCLUDE constraint.
+    pub exclusion: Option<Exclusion>,
 }
 
-/// A deferrable UNIQUE or PRIMARY KEY constraint.
+/// A deferrable UNIQUE, PRIMARY KEY or EXCLUDE constraint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeferrableKey {
     /// When it is checked.
@@ -285,6 +287,13 @@ impl Index {
             .map(move |key| (*key, if key.column == 0 { expressions.next() } else { None }))
     }
 
+    /// The types of its keys.
+    pub fn key_types(&self, table: &Table) -> impl Iterator<Item = TypeId> {
+        self.parts().filter_map(|(key, expression)| {
+            expression.map(|it| it.ty).or_else(|| Some(table.column(key.column)?.ty))
+        })
+    }
+
     /// Whether it has neither expressions nor a predicate.
     pub fn is_plain(&self) -> bool {
         self.expressions.is_empty() && self.condition.is_none()
@@ -326,7 +335,7 @@ impl Index {
 
     /// Writes [oid, storage id, name, [[column, flags]..], unique, constraint, nulls are equal], and if it is
     /// not plain [expression..] and its condition or null, then its method (`Method::write`),
-    /// the columns of INCLUDE, its `DeferrableKey`, and the collation or null of each key.
+    /// the columns of INCLUDE, its `DeferrableKey`, the collation or null of each key, and its `Exclusion`.
     ///
     /// # Errors
     /// Errors from the encoder.
@@ -336,6 +345,7 @@ impl Index {
             !self.included.is_empty(),
             self.deferrable.is_some(),
             self.keys.iter().any(|it| it.collation.is_some()),
+            self.exclusion.is_some(),
         ];
         let more = optional.iter().rposition(|is_set| *is_set).map_or(0, |at| at as u64 + 1);
         let is_short = self.is_plain() && more == 0;
@@ -360,6 +370,9 @@ impl Index {
         }
         if more > 3 {
             out.encode(self.keys.iter().map(|it| it.collation).collect::<Vec<_>>())?;
+        }
+        if let Some(exclusion) = &self.exclusion {
+            out.encode(exclusion.numbers())?;
         }
         Ok(())
     }
@@ -391,7 +404,9 @@ impl Index {
         for (key, collation) in keys.iter_mut().zip(collations) {
             key.collation = collation;
         }
-        skip(input, fields, 13)?;
+        let numbers: Option<Vec<u8>> = if fields > 13 { input.decode()? } else { None };
+        let exclusion = numbers.map(|it| Exclusion::read(&it, keys.len())).transpose()?;
+        skip(input, fields, 14)?;
         let index = Self { oid, storage_id, name, keys, is_unique, method, ..Self::default() };
         Ok(Self {
             is_constraint,
@@ -400,6 +415,7 @@ impl Index {
             condition,
             included,
             deferrable,
+            exclusion,
             ..index
         })
     }

@@ -57,7 +57,10 @@ impl UserType {
 
     /// The OIDs of the user-defined types that it is made of.
     pub fn dependencies(&self) -> phantom_base::Set<u32> {
-        let of_columns = self.columns.iter().filter_map(|column| Some(column.ty.user_type()?.0));
+        let of_columns = self
+            .columns
+            .iter()
+            .filter_map(|column| column.domain.or_else(|| Some(column.ty.user_type()?.0)));
         of_columns.chain(self.stored_expressions().flat_map(types_in)).collect()
     }
 

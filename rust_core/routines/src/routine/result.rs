@@ -1,7 +1,7 @@
 //! The result of a routine: converts the values of RETURN, RETURN NEXT and RETURN QUERY to its columns.
 
 use phantom_base::{Error, sqlstate};
-use phantom_statements::routine::{Callee, Code, Loaded};
+use phantom_statements::routine::{Callee, Code, Fields, Loaded};
 use phantom_statements::statement::ResultColumn;
 use phantom_types::{Datum, TypeId};
 
@@ -142,7 +142,7 @@ pub(super) fn append(
     let (fields, columns) = (&answer.plan.fields, &loaded.callee.columns);
     if let [column] = &**columns
         && !loaded.callee.is_row
-        && let Some(Value::Row(wanted, _)) = Value::Scalar(Datum::Null, column.ty).expanded(cx)
+        && let Some(wanted) = fields_of_result(column.ty, fields, cx)
         && !matches!(&**fields, [only] if loaded.is_sql && [column.ty, TypeId::RECORD].contains(&only.ty))
     {
         // The query has the fields of a composite type.
@@ -183,4 +183,15 @@ pub(super) fn append(
         cx.cache.large_casts.clear();
     }
     Ok(())
+}
+
+/// The fields of a result that is one row value. An anonymous record takes those of its query.
+fn fields_of_result(ty: TypeId, of_query: &Fields, cx: &mut Context<'_>) -> Option<Fields> {
+    if ty == TypeId::RECORD {
+        return Some(of_query.clone());
+    }
+    match Value::Scalar(Datum::Null, ty).expanded(cx)? {
+        Value::Row(fields, _) => Some(fields),
+        _ => None,
+    }
 }

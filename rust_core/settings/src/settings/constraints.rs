@@ -74,7 +74,7 @@ impl Constraints {
         };
         let parents =
             tables.iter().filter(|table| self.checks_none && !table.referenced_by.is_empty());
-        let indexes = tables.iter().flat_map(|table| table.deferrable_keys()).filter(|index| {
+        let indexes = tables.iter().flat_map(|table| table.checked_keys()).filter(|index| {
             self.is_deferred(index.oid, index.deferral()) != (index.deferral() == Deferral::Initial)
         });
         keys.filter(is_switched)

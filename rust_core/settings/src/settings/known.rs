@@ -104,6 +104,9 @@ const SCHEMA_HOMES: &str = "citus.enable_schema_based_sharding";
 /// Whether new databases get homes.
 const DATABASE_HOMES: &str = "phantom.database_homes";
 
+/// The major version of PostgreSQL that the session reports.
+pub(super) const REPORTED_VERSION: &str = "phantom.postgres_version";
+
 /// The switch of a subscription's worker.
 pub(super) const APPLIES_CHANGES: &str = "phantom.applies_changes";
 
@@ -226,9 +229,11 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("cursor_tuple_fraction", Kind::Real(0.0, 1.0), "0.1"),
     setting("data_directory_mode", Kind::Fixed, "0700"),
     reported("DateStyle", Kind::DateStyle, "ISO, MDY"),
+    setting("default_statistics_target", Kind::Integer(1, 10_000, Unit::None), "100"),
     setting("default_table_access_method", Kind::Word(&["heap"]), "heap"),
     setting("default_tablespace", Kind::Word(&[""]), ""),
     setting(TEXT_CONFIG, Kind::TextConfig, "pg_catalog.english"),
+    setting("default_toast_compression", Kind::Word(&["pglz", "lz4"]), "pglz"),
     setting("default_transaction_deferrable", Kind::Bool, "off"),
     setting("default_transaction_isolation", Kind::Word(ISOLATIONS), "read committed"),
     reported("default_transaction_read_only", Kind::Bool, "off"),
@@ -257,8 +262,10 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("enable_tidscan", Kind::Bool, "on"),
     setting("escape_string_warning", Kind::Bool, "on"),
     setting("extra_float_digits", Kind::Integer(-15, 3, Unit::None), "1"),
+    setting("force_parallel_mode", Kind::Word(&["off", "on", "regress"]), "off"),
     setting("from_collapse_limit", Kind::Integer(1, INT_MAX, Unit::None), "8"),
     setting("geqo", Kind::Bool, "on"),
+    setting("geqo_threshold", Kind::Integer(2, 2_147_483_647, Unit::None), "12"),
     setting("hash_mem_multiplier", Kind::Real(1.0, 1000.0), "2"),
     setting("idle_in_transaction_session_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
     setting("idle_session_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
@@ -267,6 +274,9 @@ pub(super) static SETTINGS: &[Setting] = &[
     reported("IntervalStyle", Kind::Word(&["postgres", "postgres_verbose", "sql_standard", "iso_8601"]), "postgres"),
     hidden(reported("is_superuser", Kind::Fixed, "on")),
     setting("jit", Kind::Bool, "on"),
+    setting("jit_above_cost", Kind::Real(-1.0, f64::MAX), "100000"),
+    setting("jit_inline_above_cost", Kind::Real(-1.0, f64::MAX), "500000"),
+    setting("jit_optimize_above_cost", Kind::Real(-1.0, f64::MAX), "500000"),
     setting("join_collapse_limit", Kind::Integer(1, INT_MAX, Unit::None), "8"),
     setting("lc_collate", Kind::Fixed, "C"),
     setting("lc_ctype", Kind::Fixed, "C.UTF-8"),
@@ -286,6 +296,9 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("max_replication_slots", Kind::Fixed, "64"),
     setting(SLOT_KEEP_SIZE, Kind::Integer(-1, INT_MAX, Unit::Megabytes), "10240"),
     setting("max_wal_senders", Kind::Fixed, "64"),
+    setting("min_parallel_index_scan_size", Kind::Integer(0, 715_827_882, Unit::Pages), "64"),
+    setting("min_parallel_table_scan_size", Kind::Integer(0, 715_827_882, Unit::Pages), "1024"),
+    setting("parallel_leader_participation", Kind::Bool, "on"),
     setting("parallel_setup_cost", Kind::Real(0.0, f64::MAX), "1000"),
     setting("parallel_tuple_cost", Kind::Real(0.0, f64::MAX), "0.1"),
     // PhantomDB's own settings are hidden, as PostgreSQL hides such names until an extension
@@ -334,6 +347,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(SCHEMA_HOMES, Kind::Bool, "off")),
     hidden(setting(DATABASE_HOMES, Kind::Word(&["auto", "on", "off"]), "auto")),
     hidden(setting(APPLIES_CHANGES, Kind::Bool, "off")),
+    hidden(setting(REPORTED_VERSION, Kind::Word(&["15", "17"]), "15")),
     hidden(setting(PUSHDOWN, Kind::Bool, "on")),
     hidden(setting(READ_STALENESS, Kind::Integer(0, INT_MAX, Unit::Milliseconds), READ_STALENESS_DEFAULT)),
     hidden(setting(REPAIR_AFTER, Kind::Integer(1_000, INT_MAX, Unit::Milliseconds), "300000")),
@@ -397,14 +411,14 @@ const FOREIGN: &str = "
     composite_type_mismatch compute_query_id
     config_file data_checksums data_directory data_sync_retry db_user_namespace
     deadlock_timeout debug_assertions debug_discard_caches debug_pretty_print debug_print_parse
-    debug_print_plan debug_print_rewritten default_statistics_target
-    default_toast_compression dynamic_library_path dynamic_shared_memory_type
+    debug_print_plan debug_print_rewritten
+    dynamic_library_path dynamic_shared_memory_type
     effective_io_concurrency event_source exit_on_error extension_destdir external_pid_file
-    force_parallel_mode fsync full_page_writes geqo_effort geqo_generations geqo_pool_size geqo_seed
-    geqo_selection_bias geqo_threshold gin_fuzzy_search_limit gin_pending_list_limit hba_file
+    fsync full_page_writes geqo_effort geqo_generations geqo_pool_size geqo_seed
+    geqo_selection_bias gin_fuzzy_search_limit gin_pending_list_limit hba_file
     hot_standby hot_standby_feedback huge_page_size huge_pages ident_file ignore_checksum_failure
-    ignore_invalid_pages ignore_system_indexes jit_above_cost jit_debugging_support jit_dump_bitcode
-    jit_expressions jit_inline_above_cost jit_optimize_above_cost jit_profiling_support jit_provider
+    ignore_invalid_pages ignore_system_indexes jit_debugging_support jit_dump_bitcode
+    jit_expressions jit_profiling_support jit_provider
     jit_tuple_deforming krb_caseins_users krb_server_keyfile listen_addresses lo_compat_privileges
     local_preload_libraries log_autovacuum_min_duration log_checkpoints log_connections
     log_destination log_directory log_disconnections log_duration log_error_verbosity
@@ -420,8 +434,8 @@ const FOREIGN: &str = "
     max_pred_locks_per_transaction
     max_stack_depth max_standby_archive_delay max_standby_streaming_delay
     max_sync_workers_per_subscription max_wal_size max_worker_processes
-    min_dynamic_shared_memory min_parallel_index_scan_size min_parallel_table_scan_size min_wal_size
-    old_snapshot_threshold output_plugin_libraries parallel_leader_participation port post_auth_delay
+    min_dynamic_shared_memory min_wal_size
+    old_snapshot_threshold output_plugin_libraries port post_auth_delay
     pre_auth_delay primary_conninfo primary_slot_name promote_trigger_file recovery_end_command
     recovery_init_sync_method recovery_min_apply_delay recovery_prefetch recovery_target
     recovery_target_action recovery_target_inclusive recovery_target_lsn recovery_target_name

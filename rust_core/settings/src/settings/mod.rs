@@ -45,7 +45,8 @@ pub const POSTGRES_VERSION: &str = "15.14";
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The settings that change how values are read, compared and shown.
-pub const FORMATS: [&str; 13] = [
+pub const FORMATS: [&str; 14] = [
+    known::REPORTED_VERSION,
     "datestyle",
     "timezone",
     "extra_float_digits",
@@ -184,14 +185,32 @@ impl Settings {
         if let Some(value) = self.transaction.show(&lower) {
             return Ok(value);
         }
-        if lower == MAX_CONNECTIONS {
-            return Ok(self.sessions_max.to_string());
+        match lower.as_str() {
+            MAX_CONNECTIONS => return Ok(self.sessions_max.to_string()),
+            "server_version" if self.reports_17() => {
+                return Ok(format!("17.0 (PhantomDB {VERSION})"));
+            }
+            "server_version_num" if self.reports_17() => return Ok("170000".to_owned()),
+            _ => {}
         }
         if let Some(value) = self.values.get(&lower) {
             return Ok(find(&lower).map_or_else(|| value.clone(), |known| printed(known, value)));
         }
         let known = find(&lower).ok_or_else(|| unknown(name))?;
         Ok(printed(known, known.default))
+    }
+
+    fn reports_17(&self) -> bool {
+        self.values.get(known::REPORTED_VERSION).is_some_and(|it| it == "17")
+    }
+
+    /// The result of `version()` in this session.
+    pub fn version_text(&self) -> Arc<str> {
+        if self.reports_17() {
+            version_text().replacen(POSTGRES_VERSION, "17.0", 1).into()
+        } else {
+            version_text()
+        }
     }
 
     /// The names of the settings that the application has defined.

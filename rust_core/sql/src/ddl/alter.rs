@@ -174,6 +174,9 @@ pub(super) fn actions(
             _ if !constraint.indexname.is_empty() => {
                 key::key_using_index(binder, constraint, table)
             }
+            ConstrType::ConstrExclusion => {
+                Ok(vec![super::exclusion::added(binder, constraint, table)?])
+            }
             ConstrType::ConstrUnique | ConstrType::ConstrForeign | ConstrType::ConstrPrimary => {
                 let mut found = Constraints::default();
                 table::table_constraint(binder, constraint, &mut found)?;

@@ -39,6 +39,7 @@ pub(crate) struct Constraints {
     pub foreign_keys: Vec<NewForeignKey>,
     /// The CHECK constraints, which can read the whole row.
     pub checks: Vec<protobuf::Constraint>,
+    pub exclusions: Vec<protobuf::Constraint>,
 }
 
 impl Key {

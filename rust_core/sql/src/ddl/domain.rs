@@ -155,7 +155,7 @@ fn create_domain(binder: &mut Binder<'_>, create: &protobuf::CreateDomainStmt) -
     let words = strings_of(&create.domainname);
     let name = user_type::new_type_name(binder, &words)?;
     let type_name = create.type_name.as_ref().expect("a domain has a base type");
-    if binder.resolve_type(type_name)?.0 == TypeId::VOID {
+    if column_of_type(binder, type_name)?.ty == TypeId::VOID {
         let message = "\"void\" is not a valid base type for a domain";
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
     }
@@ -169,6 +169,11 @@ fn create_domain(binder: &mut Binder<'_>, create: &protobuf::CreateDomainStmt) -
     };
     let mut base =
         column::column_definition(binder, &definition, "", &mut Constraints::default())?.column;
+
+    if base.domain.is_some() {
+        base = domain_rules::with_domain_default(binder, &base);
+        binder.dependencies.additions |= phantom_types::Addition::Level(1).bit();
+    }
 
     // The default and NOT NULL go into that column, and checks into a list.
     let (mut checks, mut seen) = (Vec::new(), Vec::new());
@@ -270,6 +275,23 @@ fn alter_domain(binder: &mut Binder<'_>, alter: &protobuf::AlterDomainStmt) -> R
         }
         _ => return Err(Error::unsupported("ALTER DOMAIN of this form")),
     };
+    let is_derived = |it: &UserType| it.base().is_some_and(|it| it.domain == Some(bound.oid));
+    let validates = matches!(
+        action,
+        DomainAction::AddCheck(Check { is_not_valid: false, .. })
+            | DomainAction::Validate(_)
+            | DomainAction::SetNotNull(true)
+    );
+    if validates
+        && let Some(derived) = binder.context.catalog.user_types().find(|it| is_derived(it))
+    {
+        return Err(Error::unsupported(format!(
+            "validating a constraint of the base of domain {}",
+            derived.name
+        )));
+    }
+    binder.dependencies.is_single_use = true;
+
     let users: Vec<_> = AlterDomain::users_of(bound.oid, binder.context.catalog).cloned().collect();
     let steps = users
         .iter()

@@ -57,23 +57,41 @@ pub(super) struct Over {
 }
 
 pub(crate) fn create_index(binder: &mut Binder<'_>, create: &protobuf::IndexStmt) -> Result<Body> {
-    let kind = InvertedKind::ALL.into_iter().find(|it| it.name() == create.access_method);
-    let absent = match create {
-        _ if matches!(create.access_method.as_str(), "hnsw" | "ivfflat") => {
-            return hnsw::create_hnsw(binder, create);
-        }
-        _ if kind.is_none() && !matches!(create.access_method.as_str(), "" | "btree") => {
-            return Err(absent_method(binder, &create.access_method));
-        }
-        _ if !matches!(create.table_space.as_str(), "" | "pg_default") => "TABLESPACE",
-        _ => "",
-    };
-    if !absent.is_empty() {
-        return Err(Error::unsupported(absent));
+    if matches!(create.access_method.as_str(), "hnsw" | "ivfflat") {
+        return hnsw::create_hnsw(binder, create);
     }
     let range = create.relation.as_ref().expect("CREATE INDEX names a table");
     let name = alter::changed_name(binder, range)?;
     let table = binder.context.catalog.table(&name.0, &name.1).cloned();
+    let (index, formulas) = new_index(binder, create, &name, table.as_ref())?;
+
+    let over = table.filter(|_| !index.is_plain()).map(|table| (table, formulas));
+    let create = CreateIndex {
+        table: name,
+        index,
+        over,
+        if_not_exists: create.if_not_exists,
+        is_concurrent: create.concurrent,
+        is_only: create.relation.as_ref().is_some_and(|it| !it.inh),
+    };
+    Ok(Body::Schema(SchemaChange::CreateIndex(create)))
+}
+
+/// Binds the definition of an index that has entries.
+pub(super) fn new_index(
+    binder: &mut Binder<'_>,
+    create: &protobuf::IndexStmt,
+    name: &TableName,
+    table: Option<&Arc<Table>>,
+) -> Result<(NewIndex, IndexFormulas)> {
+    let kind = InvertedKind::ALL.into_iter().find(|it| it.name() == create.access_method);
+    if kind.is_none() && !matches!(create.access_method.as_str(), "" | "btree") {
+        return Err(absent_method(binder, &create.access_method));
+    }
+    if !matches!(create.table_space.as_str(), "" | "pg_default") {
+        return Err(Error::unsupported("TABLESPACE"));
+    }
+
     kind.map_or(Ok(()), |kind| super::inverted::check_form(kind, create))?;
     let inverted = kind.map(|kind| Inverted { kind, classes: Vec::new() });
     let mut index = NewIndex {
@@ -88,7 +106,7 @@ pub(crate) fn create_index(binder: &mut Binder<'_>, create: &protobuf::IndexStmt
     binder.dependencies.is_single_use |= kind.is_some();
     let mut formulas = IndexFormulas::default();
     if let Some(condition) = inner(create.where_clause.as_deref()) {
-        let over = index_formula(binder, known(table.as_ref(), &name)?, condition, PREDICATES)?;
+        let over = index_formula(binder, known(table, name)?, condition, PREDICATES)?;
         // A predicate that is always true is dropped.
         if over.expr.kind != ExprKind::Const(Datum::Bool(true)) {
             (index.condition, formulas.condition) = (Some(over.formula), Some(over.expr));
@@ -98,21 +116,12 @@ pub(crate) fn create_index(binder: &mut Binder<'_>, create: &protobuf::IndexStmt
         let Some(Node::IndexElem(element)) = inner(Some(element)) else {
             return Err(Error::unsupported(words::of(inner(Some(element)))));
         };
-        add_key(binder, element, (&name, table.as_ref()), (&mut index, &mut formulas))?;
+        add_key(binder, element, (name, table), (&mut index, &mut formulas))?;
     }
     index.included = create.index_including_params.iter().map(included).collect::<Result<_>>()?;
     check_width(index.keys.len() + index.included.len())?;
     index.name_expressions();
-    let over = table.filter(|_| !index.is_plain()).map(|table| (table, formulas));
-    let create = CreateIndex {
-        table: name,
-        index,
-        over,
-        if_not_exists: create.if_not_exists,
-        is_concurrent: create.concurrent,
-        is_only: create.relation.as_ref().is_some_and(|it| !it.inh),
-    };
-    Ok(Body::Schema(SchemaChange::CreateIndex(create)))
+    Ok((index, formulas))
 }
 
 fn absent_method(binder: &Binder<'_>, name: &str) -> Error {

@@ -4,8 +4,7 @@ use pg_query::protobuf::{self, SortByDir, SortByNulls};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{InvertedKind as Kind, NamedClass, class_refuses};
 use phantom_types::TypeId;
-use phantom_types::functions::extensions::{BTREE_GIN_MARKER, PG_TRGM_MARKER};
-use phantom_types::inverted::Class;
+use phantom_types::functions::extensions::PG_TRGM_MARKER;
 
 use crate::bind::{Binder, strings_of};
 use crate::operator_classes::default_class_name;
@@ -39,8 +38,9 @@ pub(super) fn inverted_class(
         [name] | ["public" | "pg_catalog", name] => class_named(binder, kind, name, ty)?,
         ref words => return Err(no_class(kind, &words.join("."))),
     };
-    let needs_btree_gin = kind.class(named, ty)? == Class::Value && kind == Kind::Gin;
-    if needs_btree_gin && !binder.context.catalog.has_schema(BTREE_GIN_MARKER) {
+    kind.class(named, ty)?;
+    let extension = kind.extension_for(ty).filter(|_| named.is_none());
+    if extension.is_some_and(|it| !binder.context.catalog.has_schema(it)) {
         return Err(kind.lacks_default_class(ty));
     }
     // `siglen` sizes the signatures of GiST, which do not exist here.

@@ -160,7 +160,9 @@ pub(super) fn deferrable_key(binder: &mut Binder<'_>, mut key: Key, table: &Tabl
 /// The steps that look for duplicates in new deferrable keys, whose indexes accept them.
 pub(super) fn duplicate_probes(table: &Table, actions: &[Action]) -> Vec<Step> {
     let probe = |action: &Action| {
-        let Action::AddIndex(index @ NewIndex { deferrable: Some(_), .. }) = action else {
+        let Action::AddIndex(index @ NewIndex { deferrable: Some(_), exclusion: None, .. }) =
+            action
+        else {
             return None;
         };
         let names: Vec<String> = index.keys.iter().map(|key| quoted(&key.column)).collect();

@@ -194,6 +194,7 @@ impl Like {
             is_unique: index.is_unique,
             is_constraint: index.is_constraint,
             deferrable: index.deferrable,
+            exclusion: index.exclusion.clone(),
             nulls_are_equal: index.nulls_are_equal,
             expressions: expressions.collect(),
             condition: index.condition.as_ref().map(|condition| condition.renumbered(&number)),

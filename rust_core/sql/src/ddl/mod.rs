@@ -9,6 +9,7 @@ mod column;
 mod composite;
 mod delegated;
 mod domain;
+mod exclusion;
 mod generated;
 mod hints;
 mod hnsw;

@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType as At, ConstrType, ObjectType};
+use phantom_base::Map;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::Table;
 
 use super::alter::{self, absent_command, altered_kind};
@@ -16,6 +18,14 @@ use super::{check, hints, identity, partition, retype, rewrite};
 use crate::bind::{Binder, inner, words};
 use crate::schema::{Action, AlterTable, HintTarget, Kind, SchemaChange, Step, TableName};
 use crate::statement::Body;
+
+/// The fields of an `AlterTable` that follow from its commands.
+#[derive(Default)]
+struct Work {
+    actions: Vec<Action>,
+    steps: Vec<Step>,
+    formulas: Map<String, IndexFormulas>,
+}
 
 /// The passes, in order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,7 +59,9 @@ impl Pass {
             (At::AtAddConstraint, Some(Node::Constraint(constraint))) => match constraint.contype()
             {
                 _ if !constraint.indexname.is_empty() => Self::ExistingIndexes,
-                ConstrType::ConstrPrimary | ConstrType::ConstrUnique => Self::Indexes,
+                ConstrType::ConstrPrimary
+                | ConstrType::ConstrUnique
+                | ConstrType::ConstrExclusion => Self::Indexes,
                 _ => Self::Constraints,
             },
             (At::AtColumnDefault | At::AtAddIdentity, _) => Self::Constraints,
@@ -100,12 +112,14 @@ pub(crate) fn alter_table(
     let catalog = binder.context.catalog;
     let bound = catalog.table(&name.0, &name.1).cloned();
     let holder = catalog.holder(&name.0, &name.1).filter(|_| bound.is_none());
-    let (actions, steps) = match (&bound, holder) {
+    let Work { actions, steps, formulas } = match (&bound, holder) {
         (Some(_), _) if specified == Kind::Index => {
             let message = format!("\"{}\" is not an index", name.1);
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
-        (_, Some(table)) => (index_actions(binder, &commands, table, &name.1)?, Vec::new()),
+        (_, Some(table)) => {
+            Work { actions: index_actions(binder, &commands, table, &name.1)?, ..Work::default() }
+        }
         _ => {
             alter::check_kind(binder, &name, specified)?;
             in_passes(binder, &commands, &name, bound.as_deref())?
@@ -119,7 +133,8 @@ pub(crate) fn alter_table(
     let new = new.map(|new| (name.0.clone(), new.clone()));
     let (names, if_exists) = ([name.clone()].into_iter().chain(new).collect(), alter.missing_ok);
     let is_only = alter.relation.as_ref().is_some_and(|it| !it.inh);
-    let alter = AlterTable { specified, names, bound, actions, steps, if_exists, is_only };
+    let alter =
+        AlterTable { specified, names, bound, actions, steps, formulas, if_exists, is_only };
     Ok(Body::Schema(SchemaChange::AlterTable(alter)))
 }
 
@@ -129,17 +144,17 @@ fn in_passes(
     commands: &[&AlterTableCmd],
     name: &TableName,
     bound: Option<&Table>,
-) -> Result<(Vec<Action>, Vec<Step>)> {
+) -> Result<Work> {
     // The control plane reports a missing table when the change runs.
     binder.dependencies.is_single_use |= bound.is_none();
-    let Some(table) = bound else { return Ok((Vec::new(), Vec::new())) };
+    let Some(table) = bound else { return Ok(Work::default()) };
     let (mut draft, mut kept) = (table.clone(), table.clone());
     let (mut all, mut checks, mut steps) = (Vec::new(), Vec::new(), Vec::new());
     for command in commands {
         let pass = Pass::of(command);
         let actions = match command.subtype() {
-            // PostgreSQL ignores the sequence options of a column that the same statement adds.
-            At::AtSetIdentity if kept.attnum(&command.name).is_none() => {
+            // PostgreSQL ignores the sequence options of an identity column from ADD COLUMN in the same statement.
+            At::AtSetIdentity if all.iter().any(|(_, it)| matches!(it, Action::AddIdentity { column, fills_rows: true, .. } if *column == command.name)) => {
                 vec![identity::set_identity(binder, command, name, None, &mut Vec::new())?]
             }
             At::AtSetIdentity => {
@@ -171,6 +186,7 @@ fn in_passes(
     steps.splice(..0, retype::retyping(binder, &kept, &actions)?);
     steps.extend(rewrite::rewriting(binder, (table, &draft), &mut actions)?);
     steps.extend(super::key::duplicate_probes(table, &actions));
+    steps.extend(super::exclusion::probes(&draft, &actions));
     steps.extend(filling(&kept, &actions));
     steps.extend(super::domain::checking(table, &actions));
     steps.extend(check::validating(binder, &draft, &actions)?);
@@ -178,7 +194,7 @@ fn in_passes(
         actions.push(action);
         steps.push(step);
     }
-    Ok((actions, steps))
+    Ok(Work { formulas: super::exclusion::formulas(binder, &draft, &actions)?, actions, steps })
 }
 
 /// The actions of commands on an index of `table`.

@@ -9,7 +9,7 @@ use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::catalog::{CatalogSnapshot, Index, Table, Term};
 use phantom_types::{Datum, FIRST_USER_OID, NO_TYPMOD, TypeId, format, is_temporary, quoted};
 
-use crate::bind::access::{check_owner, check_usage};
+use crate::bind::access::{check_maintainer, check_owner, check_usage};
 use crate::bind::stored::formulas::formulas_of;
 use crate::bind::{Binder, Node, inner, objects};
 use crate::schema::{Reindex, Step};
@@ -112,7 +112,7 @@ fn tables_of(binder: &Binder<'_>, statement: &protobuf::ReindexStmt) -> Result<V
             names.retain(|it| !it.is_empty());
             let table = objects::indexed_table(binder, &names)?;
             check_usage(binder, &table.schema)?;
-            check_owner(binder, table.access.owner, "index", &range.relname)?;
+            check_maintainer(binder, &table, "index", &range.relname)?;
             with_partitions(catalog, &table)
         }
         // The whole statement has checked the privileges. The table may have been dropped since.
@@ -121,7 +121,7 @@ fn tables_of(binder: &Binder<'_>, statement: &protobuf::ReindexStmt) -> Result<V
         }
         (_, Some(range)) => {
             let table = binder.look_up(range).map_err(|error| error.with_position(0))?;
-            check_owner(binder, table.access.owner, table.kind(), &table.name)?;
+            check_maintainer(binder, &table, table.kind(), &table.name)?;
             with_partitions(catalog, &table)
         }
         (Kind::ReindexObjectSchema, None) => {

@@ -159,6 +159,9 @@ fn table_elements(
     table.foreign_keys.iter_mut().for_each(|key| key.is_not_valid = false);
     primary_key(binder, table, primary)?;
     unique_keys(binder, table, unique)?;
+    for constraint in &found.exclusions {
+        table.indexes.push(super::exclusion::index_of(binder, constraint, &described)?);
+    }
     table.checks = check::new_checks(binder, &described, &found.checks)?;
     copies.iter().try_for_each(|copy| copy.add_rules(table))?;
     refuse_check_named_like_key(table)
@@ -208,6 +211,7 @@ pub(super) fn table_constraint(
             }
             found.keys.push(Key::of(constraint, names(&constraint.keys))?);
         }
+        ConstrType::ConstrExclusion => found.exclusions.push(constraint.clone()),
         other => return Err(binder.unsupported(constraint.location, words::constraint(other))),
     }
     Ok(())
@@ -425,8 +429,8 @@ fn other_database(names: &[&str]) -> Error {
 pub(super) fn refuse_absent_options(create: &protobuf::CreateStmt) -> Result<()> {
     let absent = match create {
         _ if create.of_typename.is_some() => "CREATE TABLE OF",
-        _ if !create.tablespacename.is_empty() => "TABLESPACE",
-        _ if !create.access_method.is_empty() => "USING an access method",
+        _ if !matches!(&*create.tablespacename, "" | "pg_default") => "TABLESPACE",
+        _ if !matches!(&*create.access_method, "" | "heap") => "USING an access method",
         _ => return Ok(()),
     };
     Err(Error::unsupported(absent))

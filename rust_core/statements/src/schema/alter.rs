@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use phantom_base::Map;
+use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::{
     Check, Collation, Column, Comment, Deferral, Firing, Identity, Index, IndexKey, Partition,
     Policy, Sequence, Table,
@@ -13,7 +15,7 @@ use super::foreign_keys::NewForeignKey;
 use super::{Kind, NewIndex, NewIndexKey, Step, TableName};
 
 /// ALTER TABLE.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct AlterTable {
     /// The kind of relation that the statement names. ALTER TABLE also accepts views and sequences.
     pub specified: Kind,
@@ -25,6 +27,8 @@ pub struct AlterTable {
     pub actions: Vec<Action>,
     /// The steps that run after the actions.
     pub steps: Vec<Step>,
+    /// The bound expressions and predicates of its new indexes, by their names.
+    pub formulas: Map<String, IndexFormulas>,
     /// IF EXISTS.
     pub if_exists: bool,
     /// ONLY: the table's partitions are not changed.
@@ -42,6 +46,7 @@ impl AlterTable {
             actions,
             steps,
             if_exists: false,
+            formulas: Map::new(),
             is_only: false,
         }
     }

@@ -82,6 +82,7 @@ impl SchemaChange {
         let bound = new.filter_map(|index| {
             let formulas = match self {
                 Self::CreateIndex(CreateIndex { over, .. }) => &over.as_ref()?.1,
+                Self::AlterTable(alter) => alter.formulas.get(&index.name)?,
                 _ => self.reindex()?.formulas.get(&(table.oid, index.name.clone()))?,
             };
             Some(IndexFormulas { index: index.oid, ..formulas.clone() })

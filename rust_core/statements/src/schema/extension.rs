@@ -3,10 +3,11 @@
 //! Their types, functions and views are built in, and most work without them. Creating an extension only records it, as a
 //! schema with a reserved name, so that `pg_extension` and dumps show it.
 
-use phantom_query::catalog::{CatalogSnapshot, Index, InvertedKind, Table};
+use phantom_query::catalog::{CatalogSnapshot, Index, Table};
 use phantom_types::functions::extensions::{
-    BTREE_GIN_MARKER, CITEXT_MARKER, FUZZYSTRMATCH_MARKER, HSTORE_MARKER, LTREE_MARKER,
-    PG_TRGM_MARKER, PGCRYPTO_MARKER, UNACCENT_MARKER, UUID_OSSP_MARKER, marker_of_type,
+    BTREE_GIN_MARKER, BTREE_GIST_MARKER, CITEXT_MARKER, FUZZYSTRMATCH_MARKER, HSTORE_MARKER,
+    LTREE_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER, UNACCENT_MARKER, UUID_OSSP_MARKER,
+    marker_of_type,
 };
 use phantom_types::inverted::Class;
 use phantom_types::{TypeId, vector};
@@ -38,6 +39,7 @@ pub const EXTENSIONS: &[Extension] = &[
     Extension { name: "ruvector", version: "0.8.0", comment: "another name for vector", marker: "pg_ruvector", is_in_public: true },
     Extension { name: "pg_stat_statements", version: "1.10", comment: "execution statistics of SQL statements", marker: "pg_statements", is_in_public: false },
     Extension { name: "btree_gin", version: "1.3", comment: "support for indexing common datatypes in GIN", marker: BTREE_GIN_MARKER, is_in_public: true },
+    Extension { name: "btree_gist", version: "1.7", comment: "scalars in gist indexes and exclusion constraints", marker: BTREE_GIST_MARKER, is_in_public: true },
     Extension { name: "citext", version: "1.6", comment: "text that ignores case", marker: CITEXT_MARKER, is_in_public: true },
     Extension { name: "hstore", version: "1.8", comment: "sets of keys and values", marker: HSTORE_MARKER, is_in_public: true },
     Extension { name: "unaccent", version: "1.1", comment: "removes accents from text", marker: UNACCENT_MARKER, is_in_public: true },
@@ -89,14 +91,12 @@ impl Extension {
         if self.is_in_public && catalog.has_schema("public") { "public" } else { "pg_catalog" }
     }
 
-    /// Whether an index uses one of its operator classes.
-    fn has_class_of(&self, index: &Index, table: &Table) -> bool {
-        let class = match (self.marker, index.method.inverted()) {
-            (PG_TRGM_MARKER, _) => Class::Trigram,
-            (BTREE_GIN_MARKER, Some(it)) if it.kind == InvertedKind::Gin => Class::Value,
-            _ => return false,
-        };
-        index.classes(table).is_ok_and(|classes| classes.contains(&class))
+    /// Whether an index of a table uses one of its operator classes.
+    fn has_class_of(&self, table: &Table) -> bool {
+        let has_trigrams =
+            |index: &Index| index.classes(table).is_ok_and(|it| it.contains(&Class::Trigram));
+        table.uses_classes_of(self.marker)
+            || self.marker == PG_TRGM_MARKER && table.indexes.iter().any(has_trigrams)
     }
 
     /// A table or view that keeps it from being dropped.
@@ -105,7 +105,7 @@ impl Extension {
         catalog.tables().map(|table| &**table).find(|table| {
             let mut columns = table.columns.iter().filter(|column| !column.is_dropped);
             table.schema == self.marker
-                || table.indexes.iter().any(|index| self.has_class_of(index, table))
+                || self.has_class_of(table)
                 || self.marker == CITUS_SCHEMA && !table.is_plain()
                 || columns.any(|it| {
                     if it.ty.has_vectors() {

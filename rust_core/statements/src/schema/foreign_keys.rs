@@ -147,6 +147,7 @@ impl TableOutline {
             deferrable: table
                 .indexes
                 .iter()
+                .filter(|it| it.exclusion.is_none())
                 .filter_map(|it| Some((it.deferrable?, it.columns().collect())))
                 .collect(),
             taken: names.filter(|name| !name.is_empty()).collect(),
@@ -157,6 +158,7 @@ impl TableOutline {
         let numbers =
             index.keys.iter().filter_map(|key| number_of(&self.columns, &key.column)).collect();
         match index.deferrable {
+            _ if index.exclusion.is_some() => {}
             Some(key) => self.deferrable.push((key, numbers)),
             None => self.unique.push(numbers),
         }

@@ -21,6 +21,7 @@ mod user_type;
 use std::sync::Arc;
 
 use phantom_query::bound::IndexFormulas;
+use phantom_query::catalog::Exclusion;
 use phantom_query::catalog::{
     CatalogSnapshot, Check, Column, Comment, DeferrableKey, Formula, Hint, Identity, Inheritance,
     KeyExpression, KeyPrefixes, Sequence, Table, Term, View,
@@ -143,6 +144,8 @@ pub struct NewIndex {
     pub nulls_are_equal: bool,
     /// See `Index::deferrable`.
     pub deferrable: Option<DeferrableKey>,
+    /// See `Index::exclusion`.
+    pub exclusion: Option<Exclusion>,
     /// The expressions of the keys that have no column name, in key order.
     pub expressions: Vec<KeyExpression>,
     /// WHERE.
@@ -175,6 +178,16 @@ impl NewIndex {
             names.push(free);
         }
         names
+    }
+
+    /// The middle part of its default name.
+    pub fn name_of_keys(&self) -> String {
+        let mut names = self.key_names();
+        if let Some(exclusion) = &self.exclusion {
+            let included = names.split_off(self.keys.len());
+            names = [exclusion.as_declared(names), included].concat();
+        }
+        names.join("_")
     }
 
     /// Gives its expressions names that no other key has.

@@ -381,12 +381,29 @@ impl PrivilegeCheck<'_> {
     }
 
     fn may_refer<'k>(&self, keys: impl IntoIterator<Item = &'k NewForeignKey>) -> Result<()> {
-        keys.into_iter().try_for_each(|key| self.may(&key.parent, Right::References))
+        keys.into_iter().try_for_each(|key| {
+            let has_columns = self.holder(&key.parent).is_some_and(|parent| {
+                let named: Vec<_> =
+                    key.parent_columns.iter().filter_map(|it| parent.attnum(it)).collect();
+                let columns =
+                    if key.parent_columns.is_empty() { &parent.primary_key } else { &named };
+                !columns.is_empty()
+                    && columns.iter().all(|it| {
+                        self.catalog.has_column_right(self.role, parent, *it, Right::References)
+                    })
+            });
+            if has_columns { Ok(()) } else { self.may(&key.parent, Right::References) }
+        })
     }
 
     fn may_alter(&self, alter: &AlterTable) -> Result<()> {
         let Some(name) = alter.names.first() else { return Ok(()) };
         match self.owns(Some(name), Kind::Table) {
+            Err(_)
+                if matches!(alter.actions[..], [Action::Refresh { .. }])
+                    && self
+                        .holder(name)
+                        .is_some_and(|it| self.catalog.may_maintain(self.role, it)) => {}
             Err(_) if alter.tag() == "DROP POLICY" => return Err(no_owner("relation", &name.1)),
             result => result?,
         }

@@ -25,6 +25,7 @@ use phantom_types::catalog::asks_catalog;
 use phantom_types::{Datum, Right, TypeId, is_temporary};
 
 use crate::copy::{Copy, CopyWith};
+use crate::needs::Extent;
 use crate::needs::{Need, SchemaUsage};
 use crate::schema::{
     Exemptions, NamespaceChange, Password, SchemaChange, Step, StepKind, TableName,
@@ -162,14 +163,21 @@ impl LockTables {
             TableLockMode::AccessShare => Right::Select as u16,
             TableLockMode::RowExclusive => changes | Right::Insert as u16,
             _ => changes,
-        };
+        } | Right::Maintain as u16;
         // Partitions and children are locked with the privileges on their parent.
         let oids: phantom_base::Set<u32> = self.tables.iter().map(|it| it.oid).collect();
         self.tables
             .iter()
             .filter(|it| it.partition.as_ref().is_none_or(|it| !oids.contains(&it.parent)))
             .filter(|it| !it.inheritance.parents.iter().any(|it| oids.contains(it)))
-            .map(|table| Need { of: table.oid, rights, any: true, by: None, is_named: true })
+            .map(|table| Need {
+                of: table.oid,
+                rights,
+                any: true,
+                by: None,
+                is_named: true,
+                extent: Extent::Whole,
+            })
             .collect()
     }
 }

@@ -81,6 +81,10 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
         self.0.is_superuser(role)
     }
 
+    fn is_member(&self, role: u32, other: u32, kind: phantom_types::MembershipKind) -> bool {
+        self.0.is_member(role, other, kind)
+    }
+
     fn may_become(&self, role: u32, other: u32) -> bool {
         self.0.may_become(role, other)
     }
@@ -91,6 +95,19 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
 
     fn rights(&self, role: u32, of: Securable) -> Option<(u16, u16)> {
         let (access, all) = match of {
+            Securable::Column(oid, _) | Securable::AnyColumn(oid) => {
+                let (rights, options) = self.rights(role, Securable::Relation(oid))?;
+                let Some(table) = self.0.table_by_oid(oid) else { return Some((rights, options)) };
+                let column =
+                    if let Securable::Column(_, number) = of { Some(number) } else { None };
+                if column.is_some_and(|it| table.column(it).is_none_or(|it| it.is_dropped)) {
+                    return None;
+                }
+                let granted = self.0.column_grants_to(role, table, column);
+                return Some(granted.fold((rights, options), |(rights, options), it| {
+                    (rights | it.rights, options | it.options)
+                }));
+            }
             Securable::Schema(oid) => {
                 (self.0.access_of_schema(&self.schema_name(oid)?), Right::OF_SCHEMAS)
             }
@@ -108,7 +125,7 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
                 {
                     (self.0.access_of(table), Right::Select as u16)
                 }
-                Some(table) => (self.0.access_of(table), rights_to(table)),
+                Some(table) => (self.0.access_of(table), rights_to(table) | Right::Maintain as u16),
                 // An index has no privileges.
                 None => self.name(oid).map(|_| (Access::default(), 0))?,
             },
@@ -153,8 +170,8 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
         })
     }
 
-    fn has_column(&self, table: u32, column: &str) -> bool {
-        self.0.table_by_oid(table).is_some_and(|table| table.attnum(column).is_some())
+    fn column_number(&self, table: u32, column: &str) -> Option<u16> {
+        self.0.table_by_oid(table)?.attnum(column)
     }
 
     fn sequence_of(&self, table: u32, column: &str) -> Option<u32> {

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use std::sync::OnceLock;
 
 use phantom_base::{Result, Set};
+use phantom_query::catalog::ExclusionOperator;
 use phantom_query::catalog::system::numbers::{BTREE, HEAP, constraint_of, index_of};
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{
@@ -22,7 +23,7 @@ use super::{partitions, sequences};
 use phantom_sql::operator_classes::operator_class;
 
 /// Calls `with` for each user and system relation.
-fn each_table(
+pub(super) fn each_table(
     catalog: &Selection<'_>,
     mut with: impl FnMut(&Table, Kind) -> Result<()>,
 ) -> Result<()> {
@@ -50,7 +51,7 @@ fn each_table(
 
 /// The kind of a relation that has a descriptor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+pub(super) enum Kind {
     Table,
     View,
     Sequence,
@@ -72,9 +73,11 @@ pub(super) struct ShownIndex<'t> {
     pub keys: Vec<(IndexKey, Cow<'t, Column>)>,
     /// The columns of INCLUDE, with their numbers.
     included: Vec<(u16, &'t Column)>,
-    expressions: &'t [KeyExpression],
+    expressions: Vec<&'t KeyExpression>,
+    /// The operator of each key; empty unless it backs an EXCLUDE constraint.
+    pub operators: Vec<ExclusionOperator>,
     condition: Option<&'t Formula>,
-    pub method: &'t Method,
+    pub method: Cow<'t, Method>,
     /// The schema prefix for an extension's operator class.
     pub qualifier: &'static str,
     pub is_primary: bool,
@@ -106,9 +109,10 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         storage_id: index_of(table.oid),
         keys: table.primary_key.iter().filter_map(ascending).collect(),
         included: Vec::new(),
-        expressions: &[],
+        expressions: Vec::new(),
+        operators: Vec::new(),
         condition: None,
-        method: &Method::BTree,
+        method: Cow::Owned(Method::BTree),
         qualifier: "",
         is_primary: true,
         is_unique: true,
@@ -121,14 +125,19 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         oid: index.oid,
         name: &index.name,
         storage_id: index.storage_id,
-        keys: index.parts().filter_map(key).collect(),
+        keys: index.as_declared(index.parts().filter_map(key)),
         included: index.included.iter().filter_map(|at| Some((*at, table.column(*at)?))).collect(),
-        expressions: &index.expressions,
+        expressions: index
+            .as_declared(index.parts())
+            .into_iter()
+            .filter_map(|(_, it)| it)
+            .collect(),
+        operators: index.as_declared(index.exclusion.iter().flat_map(|it| it.operators.clone())),
         condition: index.condition.as_ref(),
-        method: &index.method,
+        method: index.declared_method(table),
         qualifier: "",
         is_primary: index.is_primary(),
-        is_unique: index.is_unique || index.deferrable.is_some(),
+        is_unique: index.is_unique || index.is_constraint && index.exclusion.is_none(),
         deferral: index.deferral(),
         is_constraint: index.is_constraint,
         nulls_are_equal: index.nulls_are_equal,
@@ -180,7 +189,10 @@ impl ShownIndex<'_> {
     }
 
     /// Its constraint's definition, as `pg_get_constraintdef` returns it.
-    pub fn constraint_definition(&self) -> String {
+    pub fn constraint_definition(&self, table: &Table, brief: bool) -> String {
+        if !self.operators.is_empty() {
+            return self.exclusion_definition(table, brief);
+        }
         let kind = match (self.is_primary, self.nulls_are_equal) {
             (true, _) => "PRIMARY KEY",
             (false, false) => "UNIQUE",
@@ -190,13 +202,41 @@ impl ShownIndex<'_> {
         format!("{kind} ({}){}{}", names.join(", "), self.include_clause(), self.deferral.clause())
     }
 
-    /// Its CREATE INDEX statement. With `brief`, the schema is omitted.
-    pub fn definition(&self, table: &Table, brief: bool) -> String {
-        // A temporary schema is printed as `pg_temp`.
-        let schema = if is_temporary(&table.schema) { TEMPORARY } else { &table.schema };
-        let schema = if brief { String::new() } else { quoted(schema) + "." };
-        let schema = if table.partitioning.is_some() { format!("ONLY {schema}") } else { schema };
-        let unique = if self.is_unique { "UNIQUE " } else { "" };
+    fn exclusion_definition(&self, table: &Table, brief: bool) -> String {
+        let keys = self.key_definitions(table, brief).into_iter().zip(&self.operators);
+        let keys: Vec<_> =
+            keys.map(|(key, operator)| format!("{key} WITH {}", operator.name())).collect();
+        let condition = self.condition.map(|it| format!(" WHERE ({})", it.text(table, brief)));
+        let clauses = self.include_clause()
+            + &with_clause(table, self.hinted())
+            + &condition.unwrap_or_default()
+            + self.deferral.clause();
+        format!("EXCLUDE USING {} ({}){clauses}", self.method_name(), keys.join(", "))
+    }
+
+    /// The OIDs of the operators of its EXCLUDE constraint.
+    pub fn operator_oids(&self) -> Cell<'static> {
+        let keys = self.operators.iter().zip(&self.keys);
+        let oids: Vec<_> = keys
+            .map(|(operator, (_, key))| operator.over(key.ty).map_or(0, |it| it.oid.into()))
+            .collect();
+        if oids.is_empty() { Cell::Null } else { Cell::Numbers(oids) }
+    }
+
+    /// See `Definition::IndexOrder`.
+    pub fn order_of(&self, column: u16) -> Option<String> {
+        let (key, _) = self.keys.get(usize::from(column).checked_sub(1)?)?;
+        let direction = if key.descending { "desc" } else { "asc" };
+        let nulls = if key.nulls_first { "nulls_first" } else { "nulls_last" };
+        Some(if self.method.is_ordered() { format!("{direction} {nulls}") } else { String::new() })
+    }
+
+    fn method_name(&self) -> &'static str {
+        self.method.inverted().map_or("btree", |it| it.kind.name())
+    }
+
+    /// Its keys as SQL, with their options.
+    fn key_definitions(&self, table: &Table, brief: bool) -> Vec<String> {
         let key =
             |(at, ((key, column), shown)): (usize, (&(IndexKey, Cow<'_, Column>), String))| {
                 let order = match (key.descending, key.nulls_first) {
@@ -212,7 +252,17 @@ impl ShownIndex<'_> {
                 shown + &collation.unwrap_or_default() + &self.class_clause(at) + order
             };
         let keys = self.keys.iter().zip(self.shown_keys(table, brief)).enumerate().map(key);
-        let keys: Vec<String> = keys.collect();
+        keys.collect()
+    }
+
+    /// Its CREATE INDEX statement. With `brief`, the schema is omitted.
+    pub fn definition(&self, table: &Table, brief: bool) -> String {
+        // A temporary schema is printed as `pg_temp`.
+        let schema = if is_temporary(&table.schema) { TEMPORARY } else { &table.schema };
+        let schema = if brief { String::new() } else { quoted(schema) + "." };
+        let schema = if table.partitioning.is_some() { format!("ONLY {schema}") } else { schema };
+        let unique = if self.is_unique { "UNIQUE " } else { "" };
+        let keys = self.key_definitions(table, brief);
         let condition = self.condition.map(|condition| condition.text(table, brief));
         let condition = condition.map_or_else(String::new, |text| format!(" WHERE {text}"));
         let nulls = if self.nulls_are_equal { " NULLS NOT DISTINCT" } else { "" };
@@ -225,7 +275,7 @@ impl ShownIndex<'_> {
         }
         let clauses =
             self.include_clause() + nulls + &with_clause(table, self.hinted()) + &condition;
-        let method = self.method.inverted().map_or("btree", |it| it.kind.name());
+        let method = self.method_name();
         format!("CREATE {unique}INDEX {index} ON {schema}{name} USING {method} ({keys}){clauses}")
     }
 
@@ -252,7 +302,7 @@ impl ShownIndex<'_> {
 
     /// The OID of its access method.
     fn method_oid(&self) -> u32 {
-        match self.method {
+        match &*self.method {
             Method::BTree => BTREE,
             Method::Hnsw(hnsw) => hnsw_method(*hnsw),
             Method::Inverted(inverted) => inverted.kind.oid(),
@@ -261,7 +311,7 @@ impl ShownIndex<'_> {
 
     /// The OIDs of the operator classes of its keys.
     fn class_oids(&self) -> Cell<'static> {
-        let class = |(at, (_, column)): (usize, &(IndexKey, Cow<'_, Column>))| match self.method {
+        let class = |(at, (_, column)): (usize, &(IndexKey, Cow<'_, Column>))| match &*self.method {
             Method::BTree => {
                 self.pattern_class(at).map_or_else(|| operator_class(column.ty), |(_, oid)| oid)
             }
@@ -274,7 +324,7 @@ impl ShownIndex<'_> {
 
 fn has_triggers(table: &Table) -> bool {
     !(table.triggers.is_empty() && table.foreign_keys.is_empty() && table.referenced_by.is_empty())
-        || table.deferrable_keys().next().is_some()
+        || table.indexes.iter().any(|it| it.deferrable.is_some())
 }
 
 /// The unique index on the columns that a foreign key references.
@@ -361,6 +411,7 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
             ("oid", table.oid.into()),
             ("relname", (&table.name).into()),
+            ("reltype", if table.sequence.is_none() { table.oid } else { 0 }.into()),
             ("relowner", table.access.owner.into()),
             ("relacl", rights.as_deref().map_or(Cell::Null, texts)),
             ("relnamespace", schema(catalog, table).into()),
@@ -378,6 +429,7 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("relkind", letter.into()),
             ("relnatts", columns_of(table).len().into()),
             ("relchecks", table.checks.len().into()),
+            ("relhasrules", table.view.is_some().into()),
             // PostgreSQL enforces foreign keys with triggers, and psql lists them only if this is
             // set.
             ("relhastriggers", has_triggers(table).into()),
@@ -462,7 +514,9 @@ pub fn pg_attribute(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 Some(_) => "d",
                 None => "",
             };
+            let rights = table.access.of_column(attnum).shown(catalog);
             let more = [
+                ("attacl", rights.as_deref().map_or(Cell::Null, texts)),
                 ("attnotnull", column.not_null.into()),
                 ("atthasdef", sequences::has_definition(column).into()),
                 ("attgenerated", if column.generated.is_some() { "s" } else { "" }.into()),
@@ -546,6 +600,7 @@ pub fn pg_index(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 ("indisunique", index.is_unique.into()),
                 ("indnullsnotdistinct", index.nulls_are_equal.into()),
                 ("indisprimary", index.is_primary.into()),
+                ("indisexclusion", (!index.operators.is_empty()).into()),
                 ("indimmediate", (index.deferral == Deferral::Never).into()),
                 ("indisvalid", partitions::is_complete(catalog, table, index.name).into()),
                 (

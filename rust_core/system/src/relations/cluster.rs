@@ -132,7 +132,7 @@ pub fn pg_authid(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 pub fn pg_auth_members(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for member in catalog.roles() {
-        for Membership { role, is_admin, grantor } in &member.member_of {
+        for Membership { role, is_admin, grantor, .. } in &member.member_of {
             rows.add(&[
                 ("roleid", (*role).into()),
                 ("member", member.oid.into()),

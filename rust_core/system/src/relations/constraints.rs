@@ -3,6 +3,7 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::numbers::constraint_of;
+use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS};
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, Deferral, Referential, Table};
 
@@ -47,7 +48,18 @@ pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 (catalog, table, index.name),
                 [
                     ("oid", oid.into()),
-                    ("contype", if index.is_primary { "p" } else { "u" }.into()),
+                    (
+                        "contype",
+                        if index.is_primary {
+                            "p"
+                        } else if index.is_unique {
+                            "u"
+                        } else {
+                            "x"
+                        }
+                        .into(),
+                    ),
+                    ("conexclop", index.operator_oids()),
                     ("conindid", index.oid.into()),
                     ("conkey", index.numbers(|key, _| key.column.into())),
                     ("condeferrable", (index.deferral != Deferral::Never).into()),
@@ -123,6 +135,33 @@ fn add_foreign_keys(catalog: &CatalogSnapshot, table: &Table, rows: &mut Rows) -
                 ("condeferred", (key.deferral == Deferral::Initial).into()),
             ],
         )?;
+    }
+    Ok(())
+}
+
+/// Adds to `pg_depend` that each index of a constraint belongs to it, and the constraint to its columns.
+pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
+    for table in catalog.tables() {
+        for index in indexes_of(table) {
+            let Some(oid) = index.constraint(table) else { continue };
+            let columns = index
+                .keys
+                .iter()
+                .map(|(key, _)| ((CONSTRAINTS, oid), (CLASSES, table.oid), key.column, "a"));
+            for (of, on, column, kind) in
+                columns.chain([((CLASSES, index.oid), (CONSTRAINTS, oid), 0, "i")])
+            {
+                rows.add(&[
+                    ("classid", of.0.into()),
+                    ("objid", of.1.into()),
+                    ("objsubid", 0.into()),
+                    ("refclassid", on.0.into()),
+                    ("refobjid", on.1.into()),
+                    ("refobjsubid", i64::from(column).into()),
+                    ("deptype", kind.into()),
+                ])?;
+            }
+        }
     }
     Ok(())
 }

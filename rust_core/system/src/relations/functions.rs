@@ -46,6 +46,16 @@ pub fn pg_proc(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("prosrc", row.name.into()),
         ])?;
     }
+    // Tools join `pg_language` to its handlers, which return `language_handler`.
+    let handler = "plpgsql_call_handler";
+    rows.add(&[
+        ("oid", super::routines::CALL_HANDLER.into()),
+        ("proname", handler.into()),
+        ("pronargs", 0.into()),
+        ("prorettype", 2280.into()),
+        ("proargtypes", Cell::Numbers(Vec::new())),
+        ("prosrc", handler.into()),
+    ])?;
     catalog.all_routines().try_for_each(|it| super::routines::add_routine(catalog, it, rows))
 }
 
@@ -107,6 +117,25 @@ pub fn pg_operator(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("oprcom", row.commutator.into()),
             ("oprnegate", row.negator.into()),
             ("oprcode", row.procedure.into()),
+        ])?;
+    }
+    Ok(())
+}
+
+/// Built-in aggregates have no support functions and no type of their state.
+pub fn pg_aggregate(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
+    for row in AGGREGATES.iter().filter(|row| !Extension::is_missing(catalog, row.ret)) {
+        rows.add(&[("aggfnoid", row.signature.oid.into())])?;
+    }
+    for routine in catalog.all_routines() {
+        let Some(clauses) = &routine.aggregate else { continue };
+        rows.add(&[
+            ("aggfnoid", routine.oid.into()),
+            ("aggtransfn", clauses.transition.into()),
+            ("aggfinalfn", clauses.finish.into()),
+            ("aggfinalextra", clauses.has_extra_arguments.into()),
+            ("aggtranstype", phantom_types::TypeId(clauses.state_type).into()),
+            ("agginitval", clauses.initial.as_ref().into()),
         ])?;
     }
     Ok(())

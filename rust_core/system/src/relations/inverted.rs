@@ -4,8 +4,7 @@ use phantom_base::Result;
 use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::{CatalogSnapshot, InvertedKind as Kind, NamedClass};
 use phantom_types::TypeId;
-use phantom_types::functions::extensions::{BTREE_GIN_MARKER, PG_TRGM_MARKER};
-use phantom_types::inverted::Class;
+use phantom_types::functions::extensions::PG_TRGM_MARKER;
 
 use super::types::add_ordered_classes;
 use phantom_sql::operator_classes::{default_class_name, position};
@@ -39,8 +38,7 @@ pub fn pg_opclass(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 TypeId::ANYENUM => TypeId(phantom_types::FIRST_USER_OID),
                 ty => ty,
             };
-            let is_of_extension = kind == Kind::Gin && kind.default_class(ty)? == Class::Value;
-            (!is_of_extension || catalog.has_schema(BTREE_GIN_MARKER)).then_some(())?;
+            kind.extension_for(ty).is_none_or(|it| catalog.has_schema(it)).then_some(())?;
             Some((class_oid(kind, None, ty), default_class_name(kind, ty)?, taken, true))
         });
 

@@ -62,7 +62,7 @@ use live::labels;
 pub use live::replicas::{
     REPLICATION, SLOT_STATISTICS, SLOT_VIEWS, SLOTS, ShownReplica, replication, slots,
 };
-pub use live::{ACTIVITY, Activity, LockedBy, ShownLock, activity, is_live, locks};
+pub use live::{ACTIVITY, Activity, GSSAPI, LockedBy, ShownLock, activity, gssapi, is_live, locks};
 pub use live::{CURSORS, PREPARED_STATEMENTS, progress, shards};
 
 use classes::{ShownIndex, indexes_of};
@@ -77,6 +77,7 @@ fn generate(
     rows: &mut Rows,
 ) -> Result<()> {
     match name {
+        "pg_aggregate" => functions::pg_aggregate(catalog, rows),
         "pg_am" => cluster::pg_am(catalog, rows),
         "pg_amop" => types::pg_amop(catalog, rows),
         "pg_amproc" => types::pg_amproc(catalog, rows),
@@ -234,7 +235,7 @@ pub fn definition(
                     .map(|it| format!("TRIGGER{}", it.deferral.clause()));
             }
             let index = index(catalog, of).or_else(|| index(catalog, numbers::index_of(of)));
-            index.map(|(_, index)| index.constraint_definition())
+            index.map(|(table, index)| index.constraint_definition(table, brief))
         }
         Definition::View(oid) => {
             phantom_sql::bind::view_definition(catalog, catalog.table_by_oid(oid)?)
@@ -268,6 +269,7 @@ pub fn definition(
             index.qualifier = if is_hidden { "public." } else { "" };
             Some(names.named(&index.definition(table, brief)))
         }
+        Definition::IndexOrder(oid, column) => index(catalog, oid)?.1.order_of(column),
         Definition::IndexColumn { oid, column, brief } => {
             let (table, index) = index(catalog, oid)?;
             let at = usize::from(column).checked_sub(1)?;

@@ -17,7 +17,7 @@ const DEFAULT_PRIVILEGES: u32 = 826;
 
 /// An object's owner, and the other roles that its grants mention, each with its `deptype`.
 fn roles_of(access: &Access) -> Set<(u32, &'static str)> {
-    let mentioned = access.grants.iter().flatten().flat_map(|it| [it.grantee, it.grantor]);
+    let mentioned = access.all_grants().flat_map(|it| [it.grantee, it.grantor]);
     let others = mentioned.filter(|role| *role != access.owner).map(|role| (role, "a"));
     others.chain([(access.owner, "o")]).collect()
 }
@@ -46,6 +46,9 @@ pub fn pg_shdepend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     }
     for default in current.default_access.iter().filter(|it| it.described(catalog).is_some()) {
         add(DEFAULT_PRIVILEGES, default.oid, roles_of(&default.access))?;
+    }
+    for it in &current.collations {
+        add(super::cluster::COLLATIONS, it.collation.oid(), roles_of(&Access::of(it.owner)))?;
     }
     for it in &current.publications {
         add(super::publications::RELATION, it.oid, roles_of(&Access::of(it.owner)))?;

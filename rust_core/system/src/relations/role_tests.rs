@@ -7,7 +7,8 @@ use phantom_sql::settings::Settings;
 
 #[test]
 fn a_session_switches_to_a_permitted_role_and_back() {
-    let membership = |role| Membership { role, is_admin: false, grantor: 10 };
+    let membership =
+        |role| Membership { role, is_admin: false, grantor: 10, ..Membership::default() };
     let role = |oid, name: &str, member_of| {
         let name = name.to_owned();
         (oid, Some(Role { oid, version: 1, name, member_of, ..Role::default() }))

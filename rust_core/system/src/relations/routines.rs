@@ -21,7 +21,7 @@ use super::selection::Selection;
 const LANGUAGES: u32 = 2612;
 
 /// The OID of PL/pgSQL's call handler in PostgreSQL. psql lists only the languages that have one.
-const CALL_HANDLER: u32 = 13_560;
+pub(super) const CALL_HANDLER: u32 = 13_560;
 
 /// The OID of a language.
 fn language_oid(language: Language) -> u32 {

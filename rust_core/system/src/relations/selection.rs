@@ -108,7 +108,9 @@ fn find(
         // Dependencies on built-in objects are not indexed.
         (Lookup::Reference, &CatalogKey::Oid(oid @ FIRST_USER_OID..)) => {
             let mut oids = containers(catalog, oid);
+            let parent = catalog.table_by_oid(catalog.container_of(oid));
             oids.extend(catalog.find_any(oids.iter().copied().map(Term::DependsOn)));
+            oids.extend(parent.iter().flat_map(|it| &it.referenced_by));
             oids.extend(contents(catalog, key));
             Some(oids)
         }

@@ -1,6 +1,7 @@
 //! Defaults and sequences: `pg_attrdef`, `pg_sequence`, and dependencies between objects.
 
 use phantom_base::Result;
+use phantom_query::catalog::ForeignKey;
 use phantom_query::catalog::system::numbers::{
     CLASSES, CONSTRAINTS, DEFAULTS, POLICIES, RULES, SCHEMAS, constraint_of, default_of,
 };
@@ -113,6 +114,11 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 add((CONSTRAINTS, check.oid), (table.oid, column.into()), "a")?;
             }
         }
+        for key in table.declared_keys() {
+            for (on, kind) in dependencies_of_key(catalog, table, key) {
+                add((CONSTRAINTS, key.oid), on, kind)?;
+            }
+        }
         for parent in &table.inheritance.parents {
             add((CLASSES, table.oid), (*parent, 0), "n")?;
         }
@@ -120,7 +126,9 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             add((CLASSES, table.oid), (partition.parent, 0), "a")?;
         }
         for policy in &table.security.policies {
-            for read in policy.queries().flat_map(|it| &it.tables) {
+            add((POLICIES, policy.oid), (table.oid, 0), "a")?;
+            for read in policy.queries().flat_map(|it| &it.tables).filter(|it| it.oid != table.oid)
+            {
                 add((POLICIES, policy.oid), (read.oid, 0), "n")?;
             }
         }
@@ -136,6 +144,7 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     }
 
     add_rules(catalog, rows)?;
+    super::constraints::add_dependencies(catalog, rows)?;
     add_materialized_views(catalog, rows)?;
     super::partitions::add_dependencies(catalog, rows)?;
     super::routines::add_dependencies(catalog, rows)?;
@@ -220,4 +229,17 @@ pub fn pg_sequences(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("cache_size", sequence.cache.into()),
         ])
     })
+}
+
+/// The columns and the index that a foreign key depends on, each with its `deptype`.
+fn dependencies_of_key(
+    catalog: &Selection<'_>,
+    table: &Table,
+    key: &ForeignKey,
+) -> impl Iterator<Item = ((u32, i64), &'static str)> {
+    let own = key.columns.iter().map(|it| ((table.oid, (*it).into()), "a"));
+    let referenced = key.parent_columns.iter().map(|it| ((key.parent, (*it).into()), "n"));
+    let index =
+        catalog.table_by_oid(key.parent).and_then(|it| super::classes::referenced_index(key, it));
+    own.chain(referenced).chain(index.map(|it| ((it.oid, 0), "n")))
 }

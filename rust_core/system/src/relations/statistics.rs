@@ -3,7 +3,7 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::rows::{Cell, Rows};
-use phantom_query::catalog::{CatalogSnapshot, KeyedValue, Table};
+use phantom_query::catalog::{CatalogSnapshot, KeyedValue};
 use phantom_types::{Right, SessionFormat, format};
 
 use super::selection::Selection;
@@ -14,14 +14,18 @@ pub fn pg_stats(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 
     // Statistics hold values of a table, so only a role that may read all of its rows sees them.
     let reader = rows.role();
-    let may_read = |table: &Table, role: u32| {
-        catalog.rights_of(role, &catalog.access_of(table), Right::Select as u16) != 0
-            && !catalog.is_restricted(table, role)
-    };
-    for table in catalog.tables().filter(|table| reader.is_none_or(|role| may_read(table, role))) {
+    for table in catalog
+        .tables()
+        .filter(|table| reader.is_none_or(|role| !catalog.is_restricted(table, role)))
+    {
+        let may_read = |attnum| {
+            reader.is_none_or(|role| catalog.has_column_right(role, table, attnum, Right::Select))
+        };
         let Some(statistics) = catalog.statistics(table) else { continue };
         for (attnum, column) in (1..).zip(&table.columns) {
-            let Some(of) = statistics.column(table, attnum) else { continue };
+            let Some(of) = statistics.column(table, attnum).filter(|_| may_read(attnum)) else {
+                continue;
+            };
             let (common, parts): (Vec<&KeyedValue>, Vec<f32>) =
                 of.common.iter().map(|(value, part)| (value, *part)).unzip();
             let common = list(common, &format);

@@ -92,7 +92,65 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         }
         rows.add(&row)?;
     }
+    add_result_types(rows)?;
+    add_row_types(catalog, rows)
+}
+
+/// Adds the pseudo-types that only routines return.
+fn add_result_types(rows: &mut Rows) -> Result<()> {
+    for (ty, name, length) in [(TypeId::RECORD, "record", -1), (TypeId(2279), "trigger", 4)] {
+        let facts = facts(ty);
+        let mut row = vec![
+            ("oid", ty.0.into()),
+            ("typname", name.into()),
+            ("typlen", length.into()),
+            ("typbyval", facts.by_value.into()),
+            ("typtype", "p".into()),
+            ("typcategory", "P".into()),
+            ("typispreferred", false.into()),
+            ("typelem", 0.into()),
+            ("typarray", 0.into()),
+            ("typalign", facts.alignment.into()),
+            ("typstorage", facts.storage.into()),
+            ("typcollation", 0.into()),
+        ];
+        row.extend(
+            FUNCTIONS.into_iter().zip(facts.functions).map(|(name, oid)| (name, oid.into())),
+        );
+        rows.add(&row)?;
+    }
     Ok(())
+}
+
+/// Adds the row types of tables and views. Each has its relation's OID, and no array type.
+fn add_row_types(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
+    let record = facts(TypeId::RECORD);
+    super::classes::each_table(catalog, |table, _| {
+        if table.sequence.is_some() {
+            return Ok(());
+        }
+        let mut row = vec![
+            ("oid", table.oid.into()),
+            ("typname", (&table.name).into()),
+            ("typnamespace", catalog.schema_oid(&table.schema).unwrap_or_default().into()),
+            ("typowner", table.access.owner.into()),
+            ("typlen", TypeId::RECORD.length().into()),
+            ("typbyval", false.into()),
+            ("typtype", "c".into()),
+            ("typcategory", "C".into()),
+            ("typispreferred", false.into()),
+            ("typrelid", table.oid.into()),
+            ("typelem", 0.into()),
+            ("typarray", 0.into()),
+            ("typalign", record.alignment.into()),
+            ("typstorage", record.storage.into()),
+            ("typcollation", 0.into()),
+        ];
+        row.extend(
+            FUNCTIONS.into_iter().zip(record.functions).map(|(name, oid)| (name, oid.into())),
+        );
+        rows.add(&row)
+    })
 }
 
 pub fn pg_range(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {

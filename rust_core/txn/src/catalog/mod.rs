@@ -167,6 +167,10 @@ impl Relations for Catalog {
         self.relations().database_named(name)
     }
 
+    fn is_member(&self, role: u32, other: u32, kind: phantom_types::MembershipKind) -> bool {
+        self.relations().is_member(role, other, kind)
+    }
+
     fn may_become(&self, role: u32, other: u32) -> bool {
         self.relations().may_become(role, other)
     }
@@ -205,8 +209,8 @@ impl Relations for Catalog {
         self.relations().is_writable(relation, write, column, uses_triggers)
     }
 
-    fn has_column(&self, table: u32, column: &str) -> bool {
-        self.relations().has_column(table, column)
+    fn column_number(&self, table: u32, column: &str) -> Option<u16> {
+        self.relations().column_number(table, column)
     }
 
     fn sequence_of(&self, table: u32, column: &str) -> Option<u32> {

@@ -216,7 +216,11 @@ const XID8: Forms = Forms {
 const XID: Forms = Forms { is_valid: |bytes| bytes.len() == 4, ..XID8 };
 
 const TID: Forms = Forms {
-    is_valid: |bytes| bytes.len() == 6,
+    is_valid: |bytes| bytes.len() >= identifiers::POSITION_BYTES,
+    read_binary: |ty, _, reader| {
+        let position = reader.take(identifiers::POSITION_BYTES).map_err(|_| too_short())?;
+        Ok(Datum::packed(ty, [position, take_rest(reader)].concat()))
+    },
     read_text: |text, _| identifiers::read_tid(text),
     write_text: |_, bytes, out| out.push_str(&identifiers::tid_text(bytes)),
     ..XID8

@@ -93,6 +93,38 @@ comparisons! {
     GE = is_ge;
 }
 
+/// `(text, count, position)`: the text of one field in the text of a row.
+const FIELD_TEXT: Kernel = Kernel::scalar(|arguments, _| {
+    let [count, at] = [1, 2].map(|it| arguments[it].as_i64().unwrap_or(0) as usize);
+    let text = arguments[0].as_str().unwrap_or_default();
+    let fields = crate::record::forms::read_fields(text, count, &|_, it| Ok(Datum::text(it)))?;
+    Ok(fields.into_iter().nth(at).unwrap_or(Datum::Null))
+});
+
+/// `(values, position, field, sample)`: an argument of a user's aggregate, in the type of the sample. The array has
+/// the values of its only argument, or else records.
+const AGGREGATED: Kernel = Kernel::typed(|ty, arguments, _| {
+    let found = || {
+        let [Datum::Array(values), Datum::Int4(position), Datum::Int4(field), _] = arguments else {
+            return None;
+        };
+        let at = usize::try_from(*position).ok()?.checked_sub(1).filter(|at| *at < values.len())?;
+        let (own, value) = match values.elements().datum(at) {
+            Datum::Packed(TypeId::RECORD, row) if ty != TypeId::RECORD => {
+                crate::record::unpack(&row).into_iter().nth(usize::try_from(*field).ok()?)?
+            }
+            value => (values.ty().element()?, value),
+        };
+        (own == ty).then_some(value)
+    };
+    found().ok_or_else(|| {
+        Error::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "the array has no such argument of an aggregate",
+        )
+    })
+});
+
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("record_eq(record, record)", EQ),
@@ -101,6 +133,8 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("record_gt(record, record)", GT),
     function("record_le(record, record)", LE),
     function("record_ge(record, record)", GE),
+    function("phantom.aggregated(any, int4, int4, anyelement) -> anyelement nonstrict", AGGREGATED).oid(9379).since(Addition::Level(1)),
+    function("phantom.field_text(text, int4, int4) -> text", FIELD_TEXT).oid(9378).since(Addition::Level(1)),
     function("(VARIADIC any) -> any nonstrict", MAKE).oid(oids::MAKE_ROW).since(Addition::UserTypes),
     function("(any, int4, text) -> any", FIELD).oid(oids::ROW_FIELD).since(Addition::UserTypes),
     function("(any, text[]) -> record", TO_RECORD).oid(oids::ROW_TO_RECORD).since(Addition::UserTypes),

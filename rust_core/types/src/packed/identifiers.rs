@@ -35,23 +35,32 @@ pub(crate) fn read_xid(ty: TypeId, text: &str) -> Datum {
     Datum::packed(ty, &value.to_be_bytes()[8 - ty.length() as usize..])
 }
 
-/// Reads `(block,offset)`.
+/// The size of a `tid`'s block and offset. In a row's `ctid`, its key follows them.
+pub(crate) const POSITION_BYTES: usize = 6;
+
+/// Reads `(block,offset)`, or `(block,offset,key)` with a key in hexadecimal digits after an `x`.
 pub(crate) fn read_tid(text: &str) -> Result<Datum> {
     let read = || {
         let (block, offset) = text.split_once(')')?.0.split_once('(')?.1.split_once(',')?;
+        let (offset, key) = offset.split_once(",x").unwrap_or((offset, ""));
+        let byte = |at| u8::from_str_radix(key.get(at..at + 2)?, 16).ok();
+        let key: Vec<u8> = (0..key.len()).step_by(2).map(byte).collect::<Option<_>>()?;
         let signed = |it: &str| match it {
             "" => Some(0),
             _ => it.trim_start_matches(is_space).parse::<i64>().ok(),
         };
         let block = signed(block).filter(|it| (i32::MIN.into()..=u32::MAX.into()).contains(it))?;
         let offset = u16::try_from(signed(offset)?).ok()?;
-        Some([(block as u32).to_be_bytes().as_slice(), &offset.to_be_bytes()].concat())
+        Some([(block as u32).to_be_bytes().as_slice(), &offset.to_be_bytes(), &key].concat())
     };
     Ok(Datum::packed(TypeId::TID, read().ok_or_else(|| invalid_input(TypeId::TID, text))?))
 }
 
 pub(crate) fn tid_text(bytes: &[u8]) -> String {
-    format!("({},{})", number(&bytes[..4]), number(&bytes[4..]))
+    let (position, key) = bytes.split_at(POSITION_BYTES);
+    let digits: Vec<_> = key.iter().map(|byte| format!("{byte:02x}")).collect();
+    let mark = if key.is_empty() { "" } else { ",x" };
+    format!("({},{}{mark}{})", number(&position[..4]), number(&position[4..]), digits.concat())
 }
 
 /// The transactions below `xmax`, without the running ones. Those are at least `xmin`.

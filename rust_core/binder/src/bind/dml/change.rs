@@ -6,6 +6,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_exec::ForeignKeyChecks;
 use phantom_query::bound::{Command, Dependent, Event, Expr, Query, Relation, Target};
+use phantom_query::catalog::CatalogSnapshot;
 use phantom_query::catalog::{ColumnDefault, Identity, Referential, Table};
 
 use crate::bind::expr::domains::trust_domain_values;
@@ -107,6 +108,11 @@ impl Binder<'_> {
             assignments.push((attnum, self.assignment(value, table, attnum)?));
         }
 
+        self.seen
+            .columns
+            .updated
+            .extend(assignments.iter().map(|(attnum, _)| (table.oid, *attnum)));
+
         // Generated columns change with the columns that they read.
         generation::add_affected(&mut assignments, table);
         Ok(assignments)
@@ -171,6 +177,7 @@ impl Binder<'_> {
             return Err(Error::unsupported("RETURNING WITH"));
         }
         self.level.no_aggregates_in = Some("RETURNING");
+        self.level.has_new_rows = true;
         let targets = self.target_list(&clause.exprs);
         self.level.no_aggregates_in = None;
         let mut targets = targets?;
@@ -242,8 +249,10 @@ impl Binder<'_> {
                 dependent.generated = generation::generated_of(self, table, None)?;
             }
             for column in columns {
-                let value = defaults::column_default(self, table, column)
-                    .map_err(|it| it.with_position(0))?;
+                let (owner, own) = declaring_table(catalog, table, column);
+                self.dependencies.relations.push(Arc::clone(owner));
+                let value =
+                    defaults::column_default(self, owner, own).map_err(|it| it.with_position(0))?;
                 dependent.defaults.push((column, value));
             }
             for check in &mut dependent.checks {
@@ -292,4 +301,21 @@ impl Binder<'_> {
         }
         Ok(Selected { query, columns })
     }
+}
+
+/// The table whose default SET DEFAULT gives a column, and the column's number there. For a key that a partition has
+/// inherited, that is the table which declares the key.
+fn declaring_table<'c>(
+    catalog: &'c CatalogSnapshot,
+    table: &'c Arc<Table>,
+    column: u16,
+) -> (&'c Arc<Table>, u16) {
+    let inherited = || {
+        let parent = catalog.table_by_oid(table.partition.as_ref()?.parent)?;
+        let own = parent.attnum(&table.column(column)?.name)?;
+        let mut keys = parent.declared_keys().filter(|key| key.columns.contains(&own));
+        keys.any(|key| [key.on_delete, key.on_update].contains(&Referential::SetDefault))
+            .then(|| declaring_table(catalog, parent, own))
+    };
+    inherited().unwrap_or((table, column))
 }

@@ -5,7 +5,9 @@ use pg_query::protobuf::{self, OnConflictAction, SortByDir, SortByNulls};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_exec::Premises;
+use phantom_query::bound::{Checked, Test};
 use phantom_query::bound::{DERIVED, Expr, ExprKind, IndexFormulas, Upsert};
+use phantom_query::catalog::Index;
 use phantom_query::catalog::{Collation, Table};
 
 use crate::bind::routines::bound_names;
@@ -14,6 +16,9 @@ use crate::bind::scope::{Range, Scope};
 use crate::bind::stored::formulas::{self, EXPRESSIONS, PREDICATES};
 use crate::bind::stored::row_scope;
 use crate::bind::{Binder, inner, strings_of};
+
+const NO_ARBITER: &str =
+    "there is no unique or exclusion constraint matching the ON CONFLICT specification";
 
 /// A bound ON CONFLICT clause.
 #[derive(Default)]
@@ -24,6 +29,8 @@ pub(in crate::bind) struct Conflicts {
     pub arbiters: Vec<u32>,
     /// The DO UPDATE action.
     pub update: Option<Upsert>,
+    /// The check that the target's parameters equal the constants in its index's predicate.
+    pub guard: Option<Checked>,
 }
 
 impl Binder<'_> {
@@ -42,23 +49,44 @@ impl Binder<'_> {
                 .with_hint("For example, ON CONFLICT (column_name)."));
         }
         self.seen.compared.extend(clause.infer.as_ref().map(|_| target));
+        let mut assumed = Vec::new();
         let arbiters = match self.ranges.get(&target).cloned() {
             // Index expressions are compared as expressions over relation 0.
             Some(range) if target != 0 && self.level.written_view.is_none() => {
-                row_scope::over_range(self, range, |it| it.arbiters(clause, table))?
+                row_scope::over_range(self, range, |it| it.arbiters(clause, table, &mut assumed))?
             }
-            _ => self.arbiters(clause, table)?,
+            _ => self.arbiters(clause, table, &mut assumed)?,
         };
-        if let Some(index) =
-            table.deferrable_keys().find(|it| clause.infer.is_none() || arbiters.contains(&it.oid))
-        {
+        if clause.infer.is_some() {
+            let indexed =
+                table.indexes.iter().filter(|it| arbiters.contains(&it.oid)).flat_map(Index::reads);
+            let key = table
+                .primary_key
+                .iter()
+                .copied()
+                .filter(|_| arbiters.is_empty() || arbiters.contains(&0));
+            self.seen.columns.read.extend(indexed.chain(key).map(|it| (target, it)));
+        }
+        let checked = || {
+            table.checked_keys().filter(|it| clause.infer.is_none() || arbiters.contains(&it.oid))
+        };
+        if updates && checked().any(|it| it.exclusion.is_some()) {
+            let message = "ON CONFLICT DO UPDATE not supported with exclusion constraints";
+            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
+        }
+        if let Some(index) = checked().find(|it| it.deferrable.is_some()) {
             let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
             return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
                 .with_table(&table.schema, &table.name)
                 .with_constraint(&index.name));
         }
+        let witness = table.columns.first().map(|it| Expr::column(0, 1, it.ty).is(Test::Null));
+        let guard = Expr::all(assumed).map(|it| Checked {
+            name: "conflict target".to_owned(),
+            condition: it.or_fail(sqlstate::INVALID_COLUMN_REFERENCE, NO_ARBITER, witness),
+        });
         if !updates {
-            return Ok(Conflicts { is_skipped: true, arbiters, update: None });
+            return Ok(Conflicts { is_skipped: true, guard, arbiters, update: None });
         }
         let excluded = DERIVED + self.next_derived;
         self.next_derived += 1;
@@ -71,15 +99,23 @@ impl Binder<'_> {
         let filter = self.write_filter(clause.where_clause.as_deref())?;
         let assignments = self.set_clause(&clause.target_list, table)?;
         self.level.scope = of_table;
+
+        // A default or a trigger may have filled a column of `excluded`, so reading it needs the privilege.
+        let own = self.level.written_view.as_ref().map_or(target, |it| it.relation);
+        let read = self.seen.columns.read.range((excluded, 0)..(excluded, u16::MAX));
+        let read: Vec<_> = read.map(|(_, attnum)| (own, *attnum)).collect();
+        self.seen.columns.read.extend(read);
+
         let update = Some(Upsert { excluded, assignments, filter });
-        Ok(Conflicts { is_skipped: false, arbiters, update })
+        Ok(Conflicts { is_skipped: false, arbiters, update, guard })
     }
 
-    /// Resolves the conflict target to unique indexes.
+    /// Resolves the conflict target to unique indexes. `assumed` receives the conditions on parameters under which they fit.
     fn arbiters(
         &mut self,
         clause: &protobuf::OnConflictClause,
         table: &Arc<Table>,
+        assumed: &mut Vec<Expr>,
     ) -> Result<Vec<u32>> {
         let Some(infer) = &clause.infer else { return Ok(Vec::new()) };
 
@@ -115,7 +151,11 @@ impl Binder<'_> {
             && wanted.expressions.is_empty()
             && wanted.columns == table.primary_key.iter().copied().collect::<Set<u16>>();
         let mut arbiters: Vec<u32> = is_key.then_some(0).into_iter().collect();
-        for index in table.indexes.iter().filter(|index| index.is_unique || index.is_constraint) {
+        for index in table
+            .indexes
+            .iter()
+            .filter(|index| index.is_unique || index.is_constraint && index.exclusion.is_none())
+        {
             let columns: Set<u16> = index.columns().filter(|column| *column != 0).collect();
             if columns == wanted.columns
                 && wanted.is_met_by(&formulas::formulas_of(self, table, index)?)
@@ -123,10 +163,11 @@ impl Binder<'_> {
                 arbiters.push(index.oid);
             }
         }
+        if arbiters.is_empty() {
+            arbiters.extend(wanted.index_for_parameters(self, table, assumed)?);
+        }
         if !wanted.fits || arbiters.is_empty() {
-            let message =
-                "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-            return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
+            return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, NO_ARBITER));
         }
         Ok(arbiters_of(table, arbiters))
     }
@@ -208,6 +249,44 @@ struct ConflictTarget {
 }
 
 impl ConflictTarget {
+    /// The partial index whose predicate is the target's condition, with constants in place of its parameters.
+    fn index_for_parameters(
+        &self,
+        binder: &mut Binder<'_>,
+        table: &Arc<Table>,
+        assumed: &mut Vec<Expr>,
+    ) -> Result<Option<u32>> {
+        let mut found = None;
+        for index in table.indexes.iter().filter(|it| it.is_unique) {
+            let formulas = formulas::formulas_of(binder, table, index)?;
+            let (Some(mut condition), Some(predicate)) =
+                (self.condition.clone(), &formulas.condition)
+            else {
+                continue;
+            };
+            let mut pairs = Vec::new();
+            fill_parameters(&mut condition, predicate, &mut pairs);
+            let columns: Set<u16> = index.columns().filter(|column| *column != 0).collect();
+            let filled = Self {
+                condition: Some(condition),
+                expressions: self.expressions.clone(),
+                ..Self::default()
+            };
+            if columns != self.columns || !filled.is_met_by(&formulas) {
+                continue;
+            }
+            if found.replace(index.oid).is_some() {
+                return Err(Error::unsupported(
+                    "a parameter of ON CONFLICT that chooses among several indexes",
+                ));
+            }
+            for (parameter, constant) in pairs {
+                assumed.push(binder.binary_operator("=", parameter, constant, -1)?);
+            }
+        }
+        Ok(found)
+    }
+
     /// Whether an index on the target's columns also matches in its expressions and predicate.
     fn is_met_by(&self, formulas: &IndexFormulas) -> bool {
         let constant = |value: &Expr| match &value.kind {
@@ -232,4 +311,18 @@ impl ConflictTarget {
 /// The arbiters to record. A table with only a primary key needs none.
 fn arbiters_of(table: &Table, named: Vec<u32>) -> Vec<u32> {
     if table.indexes.is_empty() && table.partitioning.is_none() { Vec::new() } else { named }
+}
+
+/// Replaces each parameter with the constant that a predicate has in its place, and lists those pairs.
+fn fill_parameters(condition: &mut Expr, predicate: &Expr, pairs: &mut Vec<(Expr, Expr)>) {
+    let has_parameter = condition.any(&mut |it| matches!(it.kind, ExprKind::Param(_)));
+    if has_parameter && !condition.reads_columns() && matches!(predicate.kind, ExprKind::Const(_)) {
+        return pairs.push((std::mem::replace(condition, predicate.clone()), predicate.clone()));
+    }
+    let mut theirs = predicate.operands().into_iter();
+    condition.for_each_operand_mut(&mut |own| {
+        if let Some(theirs) = theirs.next() {
+            fill_parameters(own, theirs, pairs);
+        }
+    });
 }

@@ -14,6 +14,7 @@ use crate::bind::stored::defaults::text_of;
 use crate::bind::stored::row_scope;
 use crate::bind::{Binder, inner, string_of, strings_of, words};
 use crate::copy::{Copy, CopyForm, CopyFormat, CopyWith, Forced, Header};
+use crate::needs::Extent;
 use crate::needs::Need;
 use crate::settings::Encoding;
 use crate::statement::Body;
@@ -133,6 +134,8 @@ pub(in crate::bind) fn copy_statement(
                     any: false,
                     by: None,
                     is_named: true,
+                    // The statements that insert the rows check their columns.
+                    extent: Extent::AnyColumn,
                 };
                 CopyWith::Table { name, columns, need, filter }
             } else {
@@ -143,6 +146,9 @@ pub(in crate::bind) fn copy_statement(
             }
         }
         (None, Some(query @ Node::SelectStmt(select))) => {
+            if select.into_clause.is_some() {
+                return Err(Error::unsupported("COPY (SELECT INTO)"));
+            }
             if let Some((function, ..)) = citus_calls::distribution_call(select) {
                 return Err(Error::unsupported(format!("COPY of {}", function.tag())));
             }

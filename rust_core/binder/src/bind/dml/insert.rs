@@ -87,14 +87,19 @@ impl Binder<'_> {
 
         // The target table is in scope only for ON CONFLICT and RETURNING.
         self.level.scope = scope;
-        let Conflicts { is_skipped, arbiters, update } = match &insert.on_conflict_clause {
+        self.level.has_new_rows = true;
+        let Conflicts { is_skipped, arbiters, update, guard } = match &insert.on_conflict_clause {
             None => Conflicts::default(),
             Some(clause) => self.on_conflict(clause, (target, &table))?,
         };
+        self.level.returned_insert = Some(target);
         let targets = self.returning(insert.returning_clause.as_ref())?;
         let command =
             Command::Insert(Insert { rows, skip_conflicts: is_skipped, arbiters, update });
-        self.write_query(&table, Query { command, target, with, ..Query::select(from, targets) })
+        let mut written = self
+            .write_query(&table, Query { command, target, with, ..Query::select(from, targets) })?;
+        written.query.checks.extend(guard);
+        Ok(written)
     }
 
     /// The columns that INSERT names, or all.
@@ -146,6 +151,7 @@ impl Binder<'_> {
 
     /// A row of defaults, with NULL placeholders for the `given` columns.
     fn default_row(&mut self, table: &Table, given: &[u16]) -> Result<Vec<Expr>> {
+        self.seen.columns.inserted.extend(given.iter().map(|it| (table.oid, *it)));
         let mut row = Vec::with_capacity(table.columns.len());
         for (attnum, column) in (1..).zip(&table.columns) {
             let is_given = given.contains(&attnum);

@@ -221,9 +221,22 @@ impl Binder<'_> {
                 .map(Some);
         }
         let (name, before) = head.split_last().expect("the path is not empty");
-        let row = self.child(Some(&with_parts(of, before)))?;
+        let (row, name) = (with_parts(of, before), string_of(name).unwrap_or_default());
         let location = inner(of.arg.as_deref()).map_or(-1, location_of);
-        self.field_named(row, string_of(name).unwrap_or_default(), location).map(Some)
+        if let Some((_, fields)) = self.cast_row(inner(Some(&row)))? {
+            let missing = || {
+                self.error(
+                    sqlstate::UNDEFINED_COLUMN,
+                    location,
+                    format!("column \"{name}\" not found in this row type"),
+                )
+            };
+            return Ok(Some(
+                fields.into_iter().find(|it| it.name == name).ok_or_else(missing)?.value,
+            ));
+        }
+        let row = self.child(Some(&row))?;
+        self.field_named(row, name, location).map(Some)
     }
 
     /// Expands `(value).*` in a select list; `None` for other targets.
@@ -245,6 +258,10 @@ impl Binder<'_> {
         if let Some(Node::FuncCall(call)) = inner(Some(&row))
             && let Some(fields) = self.fields_of_call(call)?
         {
+            return Ok(Some(fields));
+        }
+
+        if let Some((_, fields)) = self.cast_row(inner(Some(&row)))? {
             return Ok(Some(fields));
         }
 
@@ -294,4 +311,12 @@ fn with_parts(of: &AIndirection, parts: &[protobuf::Node]) -> protobuf::Node {
     }
     let shorter = AIndirection { arg: of.arg.clone(), indirection: parts.to_vec() };
     protobuf::Node { node: Some(Node::AIndirection(Box::new(shorter))) }
+}
+
+/// Binds a cast to a table's row type as a record; `None` for any other cast.
+#[inline(never)]
+pub(super) fn cast_record(binder: &mut Binder<'_>, cast: &Node) -> Result<Option<Expr>> {
+    Ok(binder.cast_row(Some(cast))?.map(|(presence, fields)| {
+        named_row(fields).only_if(super::not(super::is_null_test(presence)))
+    }))
 }

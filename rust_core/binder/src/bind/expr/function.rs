@@ -14,9 +14,9 @@ use crate::bind::query::citus_calls;
 use crate::bind::query::rows::set_named;
 use crate::bind::{Binder, strings_of};
 
-/// Whether the schema `phantom` has a function of this name.
-fn is_own(name: &str) -> bool {
-    catalog::procedures_named(&format!("phantom.{name}")).next().is_some()
+/// Whether the schema `phantom` or `information_schema` has a function of this name.
+fn is_own(schema: &str, name: &str) -> bool {
+    catalog::procedures_named(&format!("{schema}.{name}")).next().is_some()
 }
 
 /// Whether a call has a clause that only aggregates take.
@@ -42,7 +42,7 @@ impl Binder<'_> {
             (None | Some("pg_catalog"), name) => name.to_owned(),
             (Some("public"), name) if extensions::has_function(name) => name.to_owned(),
             (_, name) if set_named(call).is_some() => name.to_owned(),
-            (Some("phantom"), name) if is_own(name) && is_plain(call) => {
+            (Some(schema), name) if is_own(schema, name) && is_plain(call) => {
                 let arguments = self.arguments(name, call)?;
                 return scalar_call(self, call, arguments);
             }
@@ -105,9 +105,9 @@ fn scalar_call(
     arguments: Vec<Expr>,
 ) -> Result<Expr> {
     let site = CallSite::of(binder, call)?;
-    if let [.., "phantom", name] = site.words[..] {
+    if let [.., schema @ ("phantom" | "information_schema"), name] = site.words[..] {
         // The names of these functions include their schema.
-        let name = format!("phantom.{name}");
+        let name = format!("{schema}.{name}");
         return builtin::scalar_call(binder, &CallSite { words: vec![&name], ..site }, arguments);
     }
     if is_aggregating(call) {
@@ -117,9 +117,24 @@ fn scalar_call(
     }
 
     match (site.name(), arguments.as_slice(), site.names.as_slice()) {
+        ("version", [], []) if !binder.is_kept() && !binder.is_default() => {
+            binder.dependencies.follows_formats = true;
+            binder.dependencies.asks_session = true;
+            Ok(Expr::constant(Datum::Text(binder.context.settings.version_text()), TypeId::TEXT))
+        }
+        ("timezone", [_, _], [])
+            if binder.is_kept()
+                && call.funcformat() == protobuf::CoercionForm::CoerceExplicitCall =>
+        {
+            builtin::scalar_call(binder, &site, arguments).map(as_written_call)
+        }
         ("current_schema", [], []) => Ok(binder.current_schema()),
         ("current_schemas", [Expr { kind: ExprKind::Const(Datum::Bool(with_system)), .. }], []) => {
             Ok(binder.current_schemas(*with_system))
+        }
+        // In PostgreSQL this selects the field of that name, and is never a cast.
+        (name @ ("name" | "text" | "varchar" | "bpchar"), [row], []) if row.ty.is_row() => {
+            binder.field_named(row.clone(), name, call.location)
         }
         ("pg_typeof", [argument], []) => {
             // The call may stand in the stored text of a constraint or a policy.
@@ -134,7 +149,7 @@ fn scalar_call(
     }
 }
 
-/// The error for a function in another schema. Those of `information_schema` are unsupported.
+/// The error for a function in another schema. The remaining ones of `information_schema` are unsupported.
 fn no_function_in(
     binder: &mut Binder<'_>,
     schema: &str,
@@ -147,4 +162,14 @@ fn no_function_in(
     }
     let types = builtin::types_of(&binder.arguments(name, call)?);
     Ok(builtin::no_function(binder, &site, &types, Unresolved::Nothing))
+}
+
+/// Marks `timezone('UTC', t)` so that it is not printed with AT TIME ZONE. Constant folding removes the mark.
+fn as_written_call(mut call: Expr) -> Expr {
+    if let ExprKind::Call(_, arguments) = &mut call.kind
+        && let Some(zone @ Expr { kind: ExprKind::Const(_), .. }) = arguments.first_mut()
+    {
+        zone.kind = ExprKind::Relabel(Box::new(zone.clone()));
+    }
+    call
 }

@@ -15,9 +15,10 @@ mod function;
 mod hypothetical;
 pub(super) mod operator;
 pub(super) mod percentile;
-pub(super) mod polymorphic;
+pub mod polymorphic;
 mod records;
 mod row_values;
+pub(super) mod sql_json;
 mod sublink;
 mod subscripts;
 mod whole_rows;
@@ -57,7 +58,7 @@ impl Binder<'_> {
             Node::ParamRef(parameter) => self.parameter(parameter.number, parameter.location),
             Node::AExpr(expr) => self.operator_expression(expr),
             Node::BoolExpr(expr) => self.bool_expression(expr),
-            Node::TypeCast(cast) => self.type_cast(cast),
+            Node::TypeCast(cast) => self.type_cast(node, cast),
             Node::FuncCall(call) => self.function_call(call).inspect(|it| self.seen.note_call(it)),
             Node::GroupingFunc(call) => self.grouping_call(call),
             Node::MergeSupportFunc(call) => super::dml::merge::merge_action(self, call.location),
@@ -104,7 +105,7 @@ impl Binder<'_> {
                 default.location,
                 "DEFAULT is not allowed in this context",
             )),
-            absent => Err(self.unsupported(location_of(absent), words::of(Some(absent)))),
+            other => sql_json::bind(self, other),
         };
         if let Ok(bound) = &bound {
             self.dependencies.additions |= bound.own_additions();
@@ -291,7 +292,10 @@ impl Binder<'_> {
         })
     }
 
-    fn type_cast(&mut self, cast: &protobuf::TypeCast) -> Result<Expr> {
+    fn type_cast(&mut self, node: &Node, cast: &protobuf::TypeCast) -> Result<Expr> {
+        if let Some(record) = composites::cast_record(self, node)? {
+            return Ok(record);
+        }
         if let Some(checked) = domain_rules::domain_cast(self, cast)? {
             return Ok(checked);
         }

@@ -48,7 +48,7 @@ pub(in crate::bind) fn fits(wanted: &[TypeId], given: &[TypeId]) -> bool {
 ///
 /// # Errors
 /// `42804` if no argument determines a polymorphic type.
-pub(in crate::bind) fn resolve(
+pub fn resolve(
     (wanted, returns): (&[TypeId], TypeId),
     given: &[TypeId],
 ) -> Result<(Vec<TypeId>, TypeId)> {

@@ -12,6 +12,7 @@ use super::nested::rename;
 use super::rows::looks_back;
 use super::{citus_calls, sequences};
 use crate::bind::expr::coerce::Context;
+use crate::bind::expr::sql_json::json_table;
 use crate::bind::routines::bound_names;
 use crate::bind::scope::{Item, Range, RangeColumn, Scope, Visible};
 use crate::bind::{Binder, inner, names, string_of, view, words};
@@ -66,8 +67,12 @@ impl Binder<'_> {
             Some(Node::RangeSubselect(range)) => self.range_subquery(range)?,
             Some(Node::RangeFunction(range)) => match citus_calls::range_citus(self, range)? {
                 Some(relation) => relation,
-                None => self.range_function(range)?,
+                None => match super::view_functions::bind(self, range)? {
+                    Some(view) => view,
+                    None => self.range_function(range)?,
+                },
             },
+            Some(Node::JsonTable(table)) => json_table(self, table)?,
             Some(Node::RangeTableSample(sample)) => {
                 let whole = self.bind_from_item(inner(sample.relation.as_deref()))?;
                 return self.sampled(sample, whole);

@@ -34,6 +34,10 @@ pub struct QueryLevel {
     pub siblings: Option<Vec<Scope>>,
     /// The action of MERGE whose RETURNING is being bound.
     pub merge_action: Option<Event>,
+    /// Whether the target's rows in scope are written ones, whose keys are not known.
+    pub has_new_rows: bool,
+    /// In the RETURNING of an INSERT, its target.
+    pub returned_insert: Option<u16>,
     /// The view that the query writes.
     pub written_view: Option<Rc<WrittenView>>,
 }
@@ -53,6 +57,8 @@ impl Default for QueryLevel {
             listed: None,
             siblings: None,
             merge_action: None,
+            has_new_rows: false,
+            returned_insert: None,
             written_view: None,
         }
     }

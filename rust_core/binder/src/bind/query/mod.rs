@@ -17,4 +17,5 @@ pub(super) mod select;
 mod sequences;
 pub(super) mod set;
 mod shown;
+mod view_functions;
 pub(super) mod with;

@@ -36,7 +36,7 @@ pub struct Listed {
 /// Whether a FROM item is lateral, so that it may read the preceding ones.
 pub(super) fn looks_back(node: &protobuf::Node) -> bool {
     match inner(Some(node)) {
-        Some(Node::RangeFunction(_)) => true,
+        Some(Node::RangeFunction(_) | Node::JsonTable(_)) => true,
         Some(Node::RangeSubselect(range)) => range.lateral,
         Some(Node::JoinExpr(join)) => {
             [&join.larg, &join.rarg].into_iter().flatten().any(|side| looks_back(side))
@@ -87,7 +87,7 @@ pub(in crate::bind) fn column(name: &str, ty: TypeId, typmod: i32) -> RangeColum
 
 impl Binder<'_> {
     /// Runs `bind` with the preceding FROM items in scope.
-    pub(super) fn looking_back<T>(
+    pub(in crate::bind) fn looking_back<T>(
         &mut self,
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {

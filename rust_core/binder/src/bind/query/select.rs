@@ -23,6 +23,7 @@ use crate::bind::expr::fields::row_of;
 use crate::bind::expr::location_of;
 use crate::bind::names::{column_name, qualified};
 use crate::bind::routines::{bound_names, stars};
+use crate::bind::scope::Item;
 use crate::bind::scope::{RangeColumn, Visible};
 use crate::bind::{Binder, Bound, BoundStatement, inner, string_of, strings_of, words};
 use crate::statement::ResultColumn;
@@ -289,6 +290,15 @@ impl Binder<'_> {
         };
         self.note_star(column, &columns);
         for Visible { name, value: expr } in columns {
+            let is_its_function =
+                |it: &Item| it.is_scalar && it.columns.iter().any(|it| it.value == expr);
+            if expr.ty == TypeId::RECORD
+                && self.scopes().flat_map(|it| &it.items).any(is_its_function)
+            {
+                return Err(
+                    self.unsupported(column.location, "expanding a function's anonymous records")
+                );
+            }
             if row_of(&name).is_some() {
                 return Err(self.unsupported(column.location, "a row value"));
             }

@@ -236,9 +236,17 @@ impl Binder<'_> {
         let words = strings_of(&name.names);
         let (schema, relation) = qualified(&words, self.database()).ok()?;
         schema.map_or(Ok(()), |it| check_usage(self, it)).ok()?;
-        let is_built_in = schema.is_none() && TypeId::from_name(relation).is_some();
-        let table = self.relation(schema.unwrap_or_default(), relation);
-        table.filter(|it| name.array_bounds.is_empty() && it.sequence.is_none() && !is_built_in)
+        let is_hidden = |table: &Table| {
+            let mut earlier = self.path().into_iter().take_while(|it| {
+                *it != table.schema && !phantom_types::is_temporary(&table.schema)
+            });
+            TypeId::from_name(relation).is_some()
+                || earlier.any(|it| self.context.catalog.user_type(it, relation).is_some())
+        };
+        let table = self
+            .relation(schema.unwrap_or_default(), relation)
+            .filter(|it| schema.is_some() || !is_hidden(it));
+        table.filter(|it| name.array_bounds.is_empty() && it.sequence.is_none())
     }
 
     fn declared_table(&self, names: &[String]) -> Result<Arc<Table>> {

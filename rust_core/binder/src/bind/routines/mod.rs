@@ -15,8 +15,10 @@
 //! table_rows a view's dependency on the table whose rows a function returns
 //! ```
 
+mod aggregates;
 pub mod bound_names;
 mod cascades;
+mod executable;
 mod inline;
 mod inputs;
 pub(super) mod load;

@@ -253,6 +253,7 @@ impl Binder<'_> {
         // A lone call is bound directly, since its result may be a row.
         if let Some(Node::FuncCall(call)) =
             value.filter(|_| is_expression || *usage == Usage::Perform)
+            && self.routines_named(call)?.iter().all(|it| it.aggregate.is_none())
             && let Some(resolved) = self.routine_call(call, None)?
         {
             return Ok(match resolved {

@@ -5,11 +5,13 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, SetCall};
 use phantom_query::catalog::Collation;
-use phantom_query::catalog::{CatalogSnapshot, Declared, Mode, Parameter, Routine, Volatility};
+use phantom_query::catalog::{CatalogSnapshot, Declared, Mode, Parameter, Routine};
 use phantom_types::{Datum, KEPT_ROUTINES, NO_TYPMOD, TypeId, catalog, is_temporary};
 
+use super::aggregates;
+use super::executable::executable_call;
 use super::rows::RowValue;
-use super::shared_names::{is_built_in, is_replaced, is_special};
+use super::shared_names::{is_built_in, is_built_in_aggregate, is_replaced, is_special};
 use crate::bind::access::{check_usage, may_use};
 use crate::bind::calls::matching::Matching;
 use crate::bind::calls::{CallSite, builtin, no_overload, value_of};
@@ -21,7 +23,7 @@ use crate::bind::expr::{domains, location_of, polymorphic};
 use crate::bind::names::qualified;
 use crate::bind::query::rows::column;
 use crate::bind::scope::RangeColumn;
-use crate::bind::stored::{checks, constants};
+use crate::bind::stored::constants;
 use crate::bind::{Binder, inner, large_objects, strings_of};
 use crate::routine::{Callee, Code, Fields, Shape, field, fields_of};
 use crate::statement::ResultColumn;
@@ -262,15 +264,22 @@ impl Binder<'_> {
                 }
                 found
             }
-            (None, name) if is_special(call, name) => Vec::new(),
+
             // Otherwise a session could put its own function in the place of one that a policy calls.
-            (None, name) if constants::hides_overloads(self) && is_built_in(call, name) => {
+            (None, name)
+                if constants::hides_overloads(self)
+                    && (is_built_in(call, name) || is_special(call, name)) =>
+            {
                 Vec::new()
             }
             (None, name) => {
                 let schemas = self.context.settings.path().iter().filter(|it| !is_temporary(it));
                 let found = schemas.flat_map(|schema| catalog.routines(schema, name));
-                found.filter(|it| may_use(self, &it.schema)).cloned().collect()
+                found
+                    .filter(|it| it.aggregate.is_some() || !is_special(call, name))
+                    .filter(|it| may_use(self, &it.schema))
+                    .cloned()
+                    .collect()
             }
         })
     }
@@ -291,7 +300,12 @@ impl Binder<'_> {
             return if defined.is_none() { self.populated_row(call) } else { Ok(None) };
         }
         let arguments = self.given_arguments(call)?;
-        let Some(chosen) = self.choose_routine(call, &routines, &arguments, false)? else {
+        let given: Vec<_> = arguments.iter().map(Argument::ty).collect();
+        if is_built_in_aggregate(self, call, &routines, &given)? {
+            self.routines.is_used = true;
+            return Ok(None);
+        }
+        let Some(mut chosen) = self.choose_routine(call, &routines, &arguments, false)? else {
             let value = |argument: Argument| match argument.value {
                 ArgumentValue::Value(value) => value,
                 ArgumentValue::Row(_) => unreachable!("no built-in function is chosen for a row"),
@@ -301,7 +315,13 @@ impl Binder<'_> {
             let value = builtin::scalar_call(self, &site, arguments)?;
             return Ok(Some(Resolved::Value(value, String::new())));
         };
-        let (callee, arguments) = self.callee(&chosen, arguments, defined, call.location)?;
+        chosen.routine =
+            aggregates::with_body_parameters(&chosen.routine).unwrap_or(chosen.routine);
+        let (mut callee, mut arguments) =
+            self.callee(&chosen, arguments, defined, call.location)?;
+        if chosen.routine.aggregate.is_some() {
+            callee = aggregates::collect_arguments(self, call, &given, &callee, &mut arguments)?;
+        }
         if self.routines.is_printed {
             // A view reads the fields of a composite result, so the type must not change under it.
             callee.columns.iter().filter(|it| it.ty.has_rows()).for_each(|it| self.rest_on(it.ty));
@@ -311,7 +331,7 @@ impl Binder<'_> {
             let (call, columns) = self.rows_call(callee, arguments)?;
             return Ok(Some(Resolved::Rows { call, columns, is_set, is_row, base: None }));
         }
-        let inlined = self.executable_call(&strings_of(&call.funcname), &callee, &arguments);
+        let inlined = executable_call(self, &strings_of(&call.funcname), &callee, &arguments);
         let inlined = self.at(call.location, inlined)?;
         let inlined =
             inlined.map(|it| domains::as_result(self, &chosen.routine, it)).transpose()?;
@@ -360,59 +380,6 @@ impl Binder<'_> {
         let columns = callee.columns.iter().enumerate().map(described).collect();
         let types = callee.columns.iter().map(|it| it.ty).collect();
         Ok((SetCall { procedure: self.routines.number(callee), arguments, types }, columns))
-    }
-
-    /// A call as an expression that the executor can evaluate; `None` if the session should run it.
-    ///
-    /// # Errors
-    /// `0A000` if that is not possible in an expression that a table stores.
-    fn executable_call(
-        &mut self,
-        name: &[&str],
-        callee: &Arc<Callee>,
-        arguments: &[Expr],
-    ) -> Result<Option<Expr>> {
-        let routine = callee.routine().expect("a call names a routine");
-        if self.routines.is_printed {
-            let kind = ExprKind::Pure(Arc::new(super::pure::empty(routine)), arguments.to_vec());
-            return Ok(Some(Expr { kind, ty: callee.columns[0].ty, typmod: NO_TYPMOD }));
-        }
-        let is_immutable = routine.volatility == Volatility::Immutable;
-        let clause = self.level.no_aggregates_in.filter(|_| self.is_kept());
-        let is_stored = clause.is_some_and(|it| it != checks::WHERE);
-        if is_stored && !is_immutable {
-            // The caller refuses it, in the words of its clause.
-            return Ok(None);
-        }
-        // Only the interpreter knows the domains of polymorphic parameters.
-        if !callee.domains.is_empty() {
-            return Ok(None);
-        }
-        // The session reports better errors, so it runs the calls that a statement makes only once.
-        let is_repeated = clause.is_some()
-            || self.is_default()
-            || !self.routines.inlining.is_empty()
-            || arguments.iter().any(Expr::reads_columns);
-        let is_scalar = callee.parameters.iter().all(|it| matches!(it, Shape::Scalar(..)));
-        let may_be_pure = is_repeated && is_scalar && callee.columns[0].ty != TypeId::VOID;
-        let mut found = None;
-        if may_be_pure && is_immutable {
-            found = super::zones::immutable_call(self, name, callee, arguments, is_stored);
-        }
-        if found.is_none() && clause.is_none() {
-            found = self.inlined(callee, arguments, false);
-        }
-        if found.is_none() && may_be_pure && !is_immutable {
-            let zone = &self.context.eval.format.time_zone;
-            found = self.pure_call(callee, arguments, false, zone);
-        }
-        if found.is_none() && clause.is_none() {
-            found = super::subqueries::inlined_condition(self, callee, arguments);
-        }
-        let Some(clause) = clause.filter(|_| found.is_none()) else { return Ok(found) };
-        Err(Error::unsupported(format!("a call of function {} in {clause}", routine.name)).with_detail(
-            "Such a function can only compute its result from its arguments, with built-in functions.",
-        ))
     }
 
     fn given_arguments(&mut self, call: &FuncCall) -> Result<Vec<Argument>> {
@@ -484,7 +451,9 @@ impl Binder<'_> {
         if chosen.routine.is_procedure != wants_procedure {
             return Err(wrong_kind(self, &site, arguments, chosen.routine.is_procedure));
         }
-        self.check_clauses(call)?;
+        if chosen.routine.aggregate.is_none() {
+            self.check_clauses(call)?;
+        }
         if large_objects::note_call(self, &chosen.routine) {
             return Ok(Some(chosen));
         }
@@ -645,6 +614,9 @@ impl Binder<'_> {
         match (defined, needs_list) {
             (Some(defined), true) => return Ok((defined, true)),
             (None, false) => {}
+            (None, true) if self.level.no_aggregates_in != Some("functions in FROM") => {
+                return Ok((Arc::new([field("", TypeId::RECORD, NO_TYPMOD)]), false));
+            }
             (defined, _) => {
                 let what = if defined.is_some() { "only allowed" } else { "required" };
                 let message = format!(

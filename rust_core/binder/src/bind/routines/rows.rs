@@ -11,12 +11,15 @@ use super::Resolved;
 use super::inline::either;
 use super::table_rows::{TableRows, row_type};
 use super::variables::is_true;
+use crate::bind::Origin;
+use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::composites::named_row;
 use crate::bind::expr::domains::LOST;
 use crate::bind::expr::{is_null_test, location_of, not};
 use crate::bind::query::rows::column;
 use crate::bind::scope::{RangeColumn, Visible};
+use crate::bind::stored::domain_rules::as_domain;
 use crate::bind::{Binder, inner, strings_of, view};
 use crate::routine::{Fields, field};
 use crate::statement::ResultColumn;
@@ -65,7 +68,7 @@ impl RowValue {
     }
 }
 
-fn wrapped(node: Node) -> protobuf::Node {
+pub(super) fn wrapped(node: Node) -> protobuf::Node {
     protobuf::Node { node: Some(node) }
 }
 
@@ -89,9 +92,7 @@ impl Binder<'_> {
             Node::CoalesceExpr(of) => inner(of.args.first()).is_some_and(|it| self.yields_row(it)),
             Node::CaseExpr(case) => results_of(case).any(|it| self.yields_row(it)),
             Node::TypeCast(cast) => {
-                let is_of_table = |name| self.table_named(name).is_some();
-                inner(cast.arg.as_deref()).is_some_and(|it| is_null(it) || self.yields_row(it))
-                    && cast.type_name.as_ref().is_some_and(is_of_table)
+                cast.type_name.as_ref().is_some_and(|it| self.table_named(it).is_some())
             }
             node => self.is_row(Some(node)),
         }
@@ -100,6 +101,32 @@ impl Binder<'_> {
     /// Binds an expression whose value is a row; `None` for any other.
     pub(super) fn row_expression(&mut self, node: &Node) -> Result<Option<RowValue>> {
         if self.yields_row(node) { self.row(node).map(Some) } else { Ok(None) }
+    }
+
+    /// The presence and the fields of a cast to a table's row type; `None` for any other expression.
+    pub(in crate::bind) fn cast_row(
+        &mut self,
+        node: Option<&Node>,
+    ) -> Result<Option<(Expr, Vec<Visible>)>> {
+        // A stored expression would not follow the table's later columns.
+        let Some(cast @ Node::TypeCast(_)) = node.filter(|_| !self.is_kept() && !self.is_default())
+        else {
+            return Ok(None);
+        };
+        let Some(RowValue { presence, values, table }) = self.row_expression(cast)? else {
+            return Ok(None);
+        };
+        let table = table.and_then(|it| self.context.catalog.table_by_oid(it));
+        let mut fields = Vec::with_capacity(values.len());
+        for (name, mut value) in values {
+            if let Some(domain) = table.and_then(|it| it.column(it.attnum(&name)?)?.domain) {
+                self.rest_on(TypeId(domain));
+                let is_present = not(is_null_test(self.copy(&presence)?));
+                value = as_domain(self, Some(value), domain)?.only_if(is_present);
+            }
+            fields.push(Visible { name, value });
+        }
+        Ok(Some((presence, fields)))
     }
 
     /// Binds `json_populate_record` or a related function, if the first argument is a row that is bound field by field.
@@ -165,7 +192,11 @@ impl Binder<'_> {
             Node::TypeCast(cast) if self.yields_row(node) => {
                 let TableRows { table, fields } = row_type(self, cast);
                 let operand = inner(cast.arg.as_deref()).filter(|it| !is_null(it));
-                let row = operand.map(|it| self.row(it)).transpose()?;
+                let row = match operand {
+                    Some(it) if self.yields_row(it) => Some(self.row(it)?),
+                    Some(it) => Some(row_of_text(self, it, &fields)?),
+                    None => None,
+                };
                 let mut values = self.row_arguments(row, &fields)?.into_iter();
                 let presence = values.next().expect("a row begins with its presence flag");
                 Ok(RowValue {
@@ -316,4 +347,39 @@ impl Binder<'_> {
         };
         Some(item.columns.iter().map(|column| reference(&column.name)).collect())
     }
+}
+
+/// Reads the fields of a row from a string, or from the text of a record.
+fn row_of_text(binder: &mut Binder<'_>, node: &Node, fields: &[ResultColumn]) -> Result<RowValue> {
+    let (value, location) = (binder.expr(node)?, location_of(node));
+    if !value.ty.is_text() && value.ty != TypeId::RECORD {
+        let message = format!("cannot cast type {} to this row type", binder.type_name(value.ty));
+        return Err(binder.error(sqlstate::CANNOT_COERCE, location, message));
+    }
+    if value.is_volatile() || matches!(binder.origin, Origin::Definition(_)) {
+        return Err(binder
+            .unsupported(location, "a volatile or stored cast of a value to a table's row type"));
+    }
+    let text = binder.coerce(value, TypeId::TEXT, NO_TYPMOD, Context::Explicit, location)?;
+
+    let number = |it: usize| {
+        Expr::constant(
+            Datum::Int4(i32::try_from(it).expect("a table has few columns")),
+            TypeId::INT4,
+        )
+    };
+    let mut values = Vec::with_capacity(fields.len());
+    for (at, field) in fields.iter().enumerate() {
+        let arguments = vec![binder.copy(&text)?, number(fields.len()), number(at)];
+        let part = call_by_name(binder, "phantom.field_text", arguments, location)?;
+        values.push((
+            field.name.clone(),
+            binder.coerce(part, field.ty, NO_TYPMOD, Context::Explicit, location)?,
+        ));
+    }
+    Ok(RowValue {
+        presence: Expr::truth(true).only_if(not(is_null_test(text))),
+        values,
+        table: None,
+    })
 }

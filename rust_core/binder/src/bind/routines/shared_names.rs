@@ -1,11 +1,15 @@
 //! Classifies the names that routines can share with built-in functions.
 
 use pg_query::protobuf::FuncCall;
+use phantom_base::Result;
 use phantom_base::sync::Arc;
+use phantom_query::catalog::Declared;
 use phantom_query::catalog::Routine;
 use phantom_query::window_functions;
 use phantom_types::{TypeId, catalog};
 
+use crate::bind::Binder;
+use crate::bind::calls::CallSite;
 use crate::bind::calls::builtin;
 use crate::bind::query::rows::set_named;
 
@@ -30,4 +34,31 @@ pub(super) fn is_replaced(procedure: &catalog::Signature, routines: &[Arc<Routin
     let types = || procedure.args.iter().map(|ty| ty.0);
     procedure.properties.is_of_extension
         && routines.iter().any(|it| it.inputs().map(|it| it.declared.oid()).eq(types()))
+}
+
+/// Whether a built-in aggregate takes a call at least as well as the users' aggregates of its name.
+pub(super) fn is_built_in_aggregate(
+    binder: &Binder<'_>,
+    call: &FuncCall,
+    routines: &[Arc<Routine>],
+    given: &[TypeId],
+) -> Result<bool> {
+    let site = CallSite::of(binder, call)?;
+    if site.words.len() > 1 || routines.iter().any(|it| it.aggregate.is_none()) {
+        return Ok(false);
+    }
+    if call.agg_within_group {
+        return Ok(true);
+    }
+    let windows = window_functions::named(site.name()).map(|it| &it.signature);
+    let is_exact = |it: &Arc<Routine>| {
+        it.inputs().map(|it| it.declared).eq(given.iter().copied().map(Declared::Scalar))
+    };
+    let built_in = builtin::Overload::choose(
+        binder,
+        &site,
+        given,
+        builtin::aggregates(site.name()).chain(windows),
+    );
+    Ok(built_in.is_ok_and(|it| it.wanted == given || !routines.iter().any(is_exact)))
 }

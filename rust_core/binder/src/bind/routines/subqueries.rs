@@ -17,6 +17,7 @@ use super::{for_all_nodes, for_all_queries};
 use crate::bind::rewrite::items;
 use crate::bind::stored::constants::Origin;
 use crate::bind::{Binder, Context};
+use crate::needs::Extent;
 use crate::routine::program::{self, Op};
 use crate::routine::{Callee, Shape};
 use crate::simplify::fold::{fold_query, is_repeatable};
@@ -234,6 +235,7 @@ fn may_read(inner: &Binder<'_>, first: usize, role: u32) -> bool {
             any: false,
             by,
             is_named: true,
+            extent: Extent::Whole,
         });
     }
     for need in &mut needed {

@@ -8,11 +8,13 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, Pure, PureOp};
+use phantom_query::catalog::Language;
 use phantom_types::catalog::Volatility;
 use phantom_types::{Datum, KEPT_ROUTINES, KEPT_ZONE, NO_TYPMOD, SessionFormat, TimeZone, TypeId};
 
 use crate::bind::Binder;
 use crate::routine::Callee;
+use crate::statement::routine::Shape;
 
 /// The longest name of a zone that fits in an identifier after `KEPT_ZONE`.
 const NAME_BYTES_MAX: usize = 60;
@@ -169,4 +171,24 @@ pub(in crate::bind) fn erase_zones(expr: &mut Expr) {
         Arc::make_mut(pure).zone = None;
     }
     expr.for_each_operand_mut(&mut |operand| erase_zones(operand));
+}
+
+/// The call of an SQL function that is not declared IMMUTABLE, if its body is one immutable expression. PostgreSQL
+/// inlines such a function before it judges an index.
+pub(super) fn immutable_by_body(
+    binder: &mut Binder<'_>,
+    callee: &Arc<Callee>,
+    arguments: &[Expr],
+) -> Option<Expr> {
+    callee.routine().filter(|it| {
+        it.language == Language::Sql && !it.is_security_definer && it.settings.is_empty()
+    })?;
+    callee.parameters.iter().all(|it| matches!(it, Shape::Scalar(..))).then_some(())?;
+    let call = binder.pure_call(callee, arguments, true, &TimeZone::utc())?;
+    let ExprKind::Pure(pure, _) = &call.kind else { return None };
+    if pure.volatility != Volatility::Immutable || handles_instants(pure) {
+        return None;
+    }
+    binder.dependencies.additions |= phantom_types::Addition::Level(1).bit();
+    Some(call)
 }

@@ -4,6 +4,7 @@ use pg_query::protobuf;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_query::bound::{Checked, Expr, ExprKind};
+use phantom_query::catalog::CatalogSnapshot;
 use phantom_query::catalog::{Check, Column, Table, UserType};
 use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, quoted};
@@ -52,18 +53,32 @@ pub fn with_domain_default(binder: &mut Binder<'_>, column: &Column) -> Column {
     Column { default, ..column.clone() }
 }
 
+/// A domain, followed by the domains on which it is based.
+fn lineage<'c>(catalog: &'c CatalogSnapshot, domain: &'c UserType) -> Vec<&'c UserType> {
+    std::iter::successors(Some(domain), |it| Some(&**catalog.user_type_by_oid(it.base()?.domain?)?))
+        .collect()
+}
+
 /// The arguments of the procedures that check a value against a domain.
 fn domain_arguments(binder: &mut Binder<'_>, value: Expr, domain: &UserType) -> Result<Vec<Expr>> {
     let base = domain.base().expect("the caller found a domain");
     let text = |text: &str| Expr::constant(Datum::text(text), TypeId::TEXT);
-    let mut checks: Vec<&Check> = domain.checks.iter().collect();
-    checks.sort_by_key(|check| &check.name);
+    let lineage = lineage(binder.context.catalog, domain);
+    let mut checks: Vec<&Check> = Vec::new();
+    for it in lineage.iter().rev() {
+        let inherited = checks.len();
+        checks.extend(&it.checks);
+        checks[inherited..].sort_by_key(|check| &check.name);
+    }
+    lineage[1..].iter().for_each(|it| binder.rest_on(it.ty()));
+    let is_not_null = lineage.iter().filter_map(|it| it.base()).any(|it| it.not_null);
+
     let mut arguments = vec![
         Expr::constant(Datum::Oid(domain.oid), TypeId::OID),
         text(&binder.type_name(domain.ty())),
         text(&domain.schema),
         text(&domain.name),
-        Expr::constant(Datum::Bool(base.not_null), TypeId::BOOL),
+        Expr::constant(Datum::Bool(is_not_null), TypeId::BOOL),
     ];
     for check in checks {
         let stored = check.text_over(&quoted(VALUE), false);
@@ -109,7 +124,9 @@ pub(in crate::bind) fn domain_cast(
     };
     let (value, ty, typmod) = (binder.child(cast.arg.as_deref())?, base.ty, base.typmod);
     let value = binder.coerce(value, ty, typmod, Context::Explicit, cast.location)?;
-    if value.draws() && !domain.checks.is_empty() {
+    if value.draws()
+        && lineage(binder.context.catalog, domain).iter().any(|it| !it.checks.is_empty())
+    {
         let what = "a cast of a volatile value to a domain with a CHECK constraint";
         return Err(binder.unsupported(cast.location, what).with_hint("Cast to the base type."));
     }
@@ -154,7 +171,9 @@ pub(in crate::bind) fn domain_checks(
         let domain = column.domain.and_then(|oid| binder.context.catalog.user_type_by_oid(oid));
         let Some(domain) = domain else { continue };
         binder.rest_on(domain.ty());
-        if !domain.checks.is_empty() || domain.base().is_some_and(|it| it.not_null) {
+        if !domain.checks.is_empty()
+            || domain.base().is_some_and(|it| it.not_null || it.domain.is_some())
+        {
             let value = Range::of_table("", Arc::clone(table)).column(0, attnum);
             let kind = ExprKind::Call(DOMAIN_TEST, domain_arguments(binder, value, domain)?);
             checks.push(Checked { name: domain.name.clone(), condition: Expr::condition(kind) });

@@ -22,6 +22,7 @@ use super::Binder;
 use super::access::note_relation;
 use super::query::nested::Selected;
 use super::scope::Scope;
+use crate::needs::Extent;
 use crate::needs::Need;
 use crate::parse;
 use crate::schema::StepKind;
@@ -169,7 +170,14 @@ pub fn expand(
     let by = reader(binder);
     let rights = Right::Select as u16;
     let place = binder.seen.views.len();
-    binder.seen.views.push(Need { of: table.oid, rights, any: false, by, is_named: true });
+    binder.seen.views.push(Need {
+        of: table.oid,
+        rights,
+        any: false,
+        by,
+        is_named: true,
+        extent: Extent::Whole,
+    });
     binder.tracks_domains |=
         super::expr::domains::is_type_observed(&view.text, binder.context.catalog);
     let mut statements = parse::parse(&view.text)?.into_iter();

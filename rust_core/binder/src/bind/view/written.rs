@@ -139,6 +139,7 @@ impl WrittenView {
             _ => None,
         };
         self.require_rights(binder, write, excluded);
+        self.require_columns(binder, write);
         let table = binder.table_of(write.target);
         binder
             .ranges
@@ -187,6 +188,25 @@ impl WrittenView {
         for relation in self.layers.iter().map(|it| it.relation).chain([self.base]) {
             if let Some(place) = binder.seen.view_places.get(&relation) {
                 binder.seen.views[*place].rights = rights;
+            }
+        }
+    }
+
+    /// Records the columns of each view that the statement reads, or that stand for an assigned one.
+    fn require_columns(&self, binder: &mut Binder<'_>, write: &Query) {
+        let table = binder.table_of(write.target).oid;
+        let uses = &mut binder.seen.columns;
+        write.for_each_expr(&mut |expr| uses.note_read(expr));
+        for (at, Layer { view, .. }) in
+            self.layers.iter().enumerate().filter(|(_, it)| it.view.access.columns.is_some())
+        {
+            for (own, _) in (1..).zip(&view.columns) {
+                let Ok(base) = base_column(&self.layers[at..], own, self.event) else { continue };
+                for assigned in [&mut uses.inserted, &mut uses.updated] {
+                    if assigned.contains(&(table, base)) {
+                        assigned.insert((view.oid, own));
+                    }
+                }
             }
         }
     }

@@ -11,6 +11,7 @@ use phantom_query::catalog::{Table, layout_of};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{BATCH_ROWS, Batch, Datum};
 
+use super::references::ExclusionArbiters;
 use crate::check::{as_error_of_upsert, check_row, generate};
 use crate::earlier::EarlierWrites;
 use crate::entries::{Entry, EntryWrites, Holder, Indexes, names_no_row};
@@ -79,6 +80,8 @@ pub(crate) struct InsertParts {
     pub is_watched: bool,
     /// RETURNING, over all columns of the table in order.
     pub returning: Vec<Program>,
+    /// Whether `IS_UPDATED` follows those columns.
+    pub marks_updates: bool,
 }
 
 /// The operator of INSERT.
@@ -98,6 +101,7 @@ pub(crate) struct InsertRows {
     /// The row whose DO UPDATE waits for its subqueries.
     conflict: Option<Conflict>,
     entries: EntryWrites,
+    exclusions: Option<ExclusionArbiters>,
     written_bytes: usize,
     /// How many written rows were taken before the end.
     taken: u64,
@@ -122,6 +126,12 @@ impl InsertRows {
         Self {
             layout: layout_of(&parts.table),
             entries: EntryWrites::after(parts.earlier.clone(), parts.indexes.clone()),
+            exclusions: match parts.taken {
+                ConflictAction::Skip => {
+                    ExclusionArbiters::of(&parts.table, &parts.indexes, &parts.arbiters)
+                }
+                _ => None,
+            },
             parts,
             rows: 0,
             keys: KeyTable::default(),
@@ -167,6 +177,10 @@ impl InsertRows {
             _ => {}
         }
 
+        if self.is_excluded(&key, &values, cx)? {
+            return Ok(None);
+        }
+
         // Any other conflict is a unique violation.
         if let Some((at, _)) = find_conflict.first() {
             return Err(match at {
@@ -175,13 +189,28 @@ impl InsertRows {
             });
         }
 
+        if let Some(exclusions) = &mut self.exclusions {
+            exclusions.add(&key, &values, &entries)?;
+        }
         for entry in entries {
             self.entries.arrive(entry, key.as_slice().into());
         }
         self.parts.earlier.note_change(&table, None, Some((&values, &key)));
         self.write(key, &values, Seen::Nothing, cx)?;
         self.report(None, &values, cx)?;
+        values.extend(self.parts.marks_updates.then_some(Datum::Bool(false)));
         Ok(Some(values))
+    }
+
+    /// Whether DO NOTHING skips a row because of an EXCLUDE constraint.
+    fn is_excluded(&mut self, key: &[u8], row: &[Datum], cx: &StepContext<'_>) -> Result<bool> {
+        let Some(exclusions) = &mut self.exclusions else { return Ok(false) };
+        let holder = exclusions.holder(key, row, &self.parts.earlier, cx)?;
+        if let Some(Holder::Stored(holder)) = &holder {
+            self.seen_row(holder, cx)?;
+            self.await_removal(holder, None, cx);
+        }
+        Ok(holder.is_some())
     }
 
     /// Makes DO NOTHING wait for a transaction that is removing the conflicting entry, or else the row under `key`.
@@ -261,7 +290,8 @@ impl InsertRows {
     ) -> Result<()> {
         let mut row = Vec::new();
         self.layout.encode(values, &mut row)?;
-        cx.memory.resize(&mut self.held_entries, self.entries.size_bytes())?;
+        let of_exclusions = self.exclusions.as_ref().map_or(0, ExclusionArbiters::size_bytes);
+        cx.memory.resize(&mut self.held_entries, self.entries.size_bytes() + of_exclusions)?;
         self.written_bytes += RowWrite::OWN_BYTES + key.len() + row.len();
         self.keys.insert(&key);
         let writes = (self.writes.len() + 1) * 2 * size_of::<RowWrite>() + self.written_bytes;
@@ -409,6 +439,7 @@ impl InsertRows {
 
         self.write(new_key, &new, seen, cx)?;
         self.report(Some(&old), &new, cx)?;
+        new.extend(self.parts.marks_updates.then_some(Datum::Bool(true)));
         Ok(Some(new))
     }
 
@@ -422,7 +453,8 @@ impl InsertRows {
     /// Inserts the next rows, and returns them for RETURNING; `None` at the end.
     fn insert_next(&mut self, cx: &mut StepContext<'_>) -> Result<Option<Batch>> {
         let types = if self.parts.returning.is_empty() { &[] } else { self.layout.types() };
-        let mut returned = Batch::with_types(types);
+        let mark = self.parts.marks_updates.then_some(phantom_types::TypeId::BOOL);
+        let mut returned = Batch::with_types(&[types, mark.as_slice()].concat());
         let held = cx.eval.meter.held();
         if let Some(row) = self.resume_conflict(cx)?.filter(|_| !self.parts.returning.is_empty()) {
             returned.push_row(&row);

@@ -32,7 +32,7 @@ pub(super) fn check(
 }
 
 fn unsupported_key(table: &Table, types: &CatalogView) -> Option<&'static str> {
-    let unique = table.indexes.iter().filter(|it| it.is_unique || it.deferrable.is_some());
+    let unique = table.indexes.iter().filter(|it| it.is_unique || it.is_constraint);
     let partition_keys = table.partitioning.iter().flat_map(|it| &it.keys);
     let columns = (unique.clone().flat_map(phantom_query::catalog::Index::columns))
         .chain(table.primary_key.iter().copied())

@@ -23,6 +23,7 @@ pub(super) mod homes;
 mod key_casts;
 mod key_types;
 pub(super) mod lookups;
+mod privileges;
 pub(super) mod replication;
 pub mod routes;
 pub(super) mod rows;

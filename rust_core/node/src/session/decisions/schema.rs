@@ -375,6 +375,7 @@ fn check_features(
         | statement.map_or(0, |statement| statement.additions)
         | super::homes::needs(objects)
         | super::collations::needs(objects)
+        | super::privileges::needs(objects)
         | super::key_casts::needs(catalog, objects)
         | super::stored_texts::needs(catalog, objects);
     require_features(needed, features).map_err(|refused| refused.to_client_error())

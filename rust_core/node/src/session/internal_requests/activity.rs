@@ -106,6 +106,9 @@ impl Sessions {
                     &census.usage(&self.catalog.snapshot()),
                     self.started,
                 )?,
+                system::GSSAPI => {
+                    system::gssapi(census.sessions.iter().map(|it| it.activity(false).pid))?
+                }
                 system::CURSORS => phantom_wire::pg::cursor_rows(&session.pg)?,
                 system::PREPARED_STATEMENTS => phantom_wire::pg::statement_rows(&session.pg)?,
                 system::ARCHIVER | system::BACKGROUND_WRITER => {
@@ -195,8 +198,9 @@ fn blocking(locks: &[(Vec<u8>, u64)]) -> Map<u32, Vec<u32>> {
 
 /// Whether a query reads a view of the node's sessions.
 pub(in crate::session) fn reads_sessions(planned: &Planned) -> bool {
-    let mut views =
-        [system::ACTIVITY, system::DATABASES].into_iter().chain(system::progress::VIEWS);
+    let mut views = [system::ACTIVITY, system::DATABASES, system::GSSAPI]
+        .into_iter()
+        .chain(system::progress::VIEWS);
     views.any(|view| planned.tables.iter().any(|table| table.oid == view))
 }
 

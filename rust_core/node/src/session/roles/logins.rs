@@ -234,7 +234,7 @@ impl Sessions {
         let role =
             catalog.role(name).filter(|it| it.has(Attribute::Login) && may_come_from(it, from));
         let oid = role.map_or(0, |role| role.oid);
-        let inherited = catalog.memberships(oid, |it| it.has(Attribute::Inherit)).into_iter();
+        let inherited = catalog.memberships(oid, Role::inherits).into_iter();
         let names: Vec<&str> =
             inherited.filter_map(|it| Some(catalog.role_by_oid(it)?.name.as_str())).collect();
         let verifier = self.logins.verifier(services.wall_us, name, role).to_string();

@@ -229,7 +229,7 @@ fn has_colocated_keys(planned: &Planned) -> bool {
     let has_local_duplicates = |table: &Arc<Table>| {
         let column = table.hashing().map(|it| it.column);
         column.is_none_or(|column| {
-            table.deferrable_keys().all(|key| key.columns().any(|it| it == column))
+            table.checked_keys().all(|key| key.equal_columns().any(|it| it == column))
         })
     };
     let checks_duplicates = concerns.duplicates || concerns.children;

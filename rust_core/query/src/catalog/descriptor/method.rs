@@ -4,8 +4,10 @@ use minicbor::decode::Error as DecodeError;
 use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, sqlstate};
+use phantom_types::functions::extensions::{BTREE_GIN_MARKER, BTREE_GIST_MARKER};
 use phantom_types::inverted::{Class, VERSION};
 use phantom_types::{Addition, TypeId};
+use std::borrow::Cow;
 
 use super::{Hnsw, Table};
 use crate::catalog::Index;
@@ -111,14 +113,26 @@ impl Kind {
             _ if ty.is_range() => (self != Self::Gin).then_some(Class::Value),
             (Self::Gin | Self::Gist, TypeId::TSVECTOR) => Some(Class::Lexeme),
             (Self::Gist, TypeId::LTREE) => Some(Class::Path),
-            (Self::Gist, _)
+            (Self::Gist, TypeId::JSONB | TypeId::CITEXT | TypeId::TID | TypeId::XID8)
             | (Self::Brin, TypeId::BOOL | TypeId::JSONB | TypeId::MONEY | TypeId::XID8)
             | (Self::Gin, TypeId::TID | TypeId::XID8)
             | (_, TypeId::TSVECTOR | TypeId::TSQUERY | TypeId::LTREE)
             | (Self::Hash, TypeId::BIT | TypeId::VARBIT | TypeId::MONEY) => None,
             (Self::Gin, _) if ty.is_array() => Some(Class::Array),
             (Self::Brin, _) if ty.is_array() || ty.is_enum() => None,
+            (Self::Gist, _) if ty.is_array() || ty.is_row() => None,
             _ => (!ty.has_vectors()).then_some(Class::Value),
+        }
+    }
+
+    /// The marker of the extension that adds the default class of a type.
+    pub fn extension_for(self, ty: TypeId) -> Option<&'static str> {
+        match (self, self.default_class(ty)?) {
+            (Self::Gin, Class::Value) => Some(BTREE_GIN_MARKER),
+            (Self::Gist, Class::Value) if !ty.is_range() && !ty.is_multirange() => {
+                Some(BTREE_GIST_MARKER)
+            }
+            _ => None,
         }
     }
 
@@ -145,7 +159,7 @@ impl Kind {
         let message =
             format!("data type {ty} has no default operator class for access method \"{method}\"");
         Error::new(sqlstate::UNDEFINED_OBJECT, message).with_hint(
-            "Name a class, such as gin_trgm_ops. For gin over scalars, CREATE EXTENSION btree_gin.",
+            "Name a class, such as gin_trgm_ops. For scalars, CREATE EXTENSION btree_gin or btree_gist.",
         )
     }
 }
@@ -212,6 +226,20 @@ impl Method {
 }
 
 impl Index {
+    /// The access method that it was declared with.
+    pub fn declared_method(&self, table: &Table) -> Cow<'_, Method> {
+        let Some((exclusion, kind)) = self.exclusion.as_ref().and_then(|it| Some((it, it.method?)))
+        else {
+            return Cow::Borrowed(&self.method);
+        };
+        let class = |ty| {
+            let is_network = kind == Kind::Gist && [TypeId::INET, TypeId::CIDR].contains(&ty);
+            is_network.then_some(NamedClass::Network)
+        };
+        let classes = exclusion.as_declared(self.key_types(table).map(class));
+        Cow::Owned(Method::Inverted(Inverted { kind, classes }))
+    }
+
     /// The operator class of each key; empty unless the index is inverted.
     ///
     /// # Errors
@@ -220,10 +248,11 @@ impl Index {
         let Some(Inverted { kind, classes }) = self.method.inverted() else {
             return Ok(Vec::new());
         };
-        let types = self.parts().filter_map(|(key, expression)| {
-            expression.map(|it| it.ty).or_else(|| Some(table.column(key.column)?.ty))
-        });
-        classes.iter().zip(types).map(|(named, ty)| kind.class(*named, ty)).collect()
+        classes
+            .iter()
+            .zip(self.key_types(table))
+            .map(|(named, ty)| kind.class(*named, ty))
+            .collect()
     }
 }
 
@@ -231,6 +260,16 @@ impl Table {
     /// Whether it has an inverted index.
     pub fn has_inverted(&self) -> bool {
         self.indexes.iter().any(|index| index.method.inverted().is_some())
+    }
+
+    /// Whether an index has a default class that the extension with this marker adds.
+    pub fn uses_classes_of(&self, marker: &str) -> bool {
+        self.indexes.iter().any(|index| {
+            let method = index.declared_method(self);
+            let Some(Inverted { kind, classes }) = method.inverted() else { return false };
+            let mut keys = classes.iter().zip(index.as_declared(index.key_types(self)));
+            keys.any(|(named, ty)| named.is_none() && kind.extension_for(ty) == Some(marker))
+        })
     }
 
     /// The feature bits of the additions that its columns and indexes use.
@@ -248,6 +287,7 @@ impl Table {
             .chain(self.is_in_partition_tree().then_some(Addition::Partitions))
             .chain(self.is_materialized().then_some(Addition::MaterializedViews))
             .chain(self.has_newer_constraints().then_some(Addition::Level(1)))
+            .chain(self.uses_classes_of(BTREE_GIST_MARKER).then_some(Addition::Level(1)))
             .chain(self.has_inverted().then_some(Addition::Inverted));
         additions.fold(0, |bits, addition| bits | addition.bit())
     }
@@ -258,6 +298,7 @@ impl Table {
     /// Errors from `Hnsw::check_column` and `Kind::class`.
     pub fn check_methods(&self) -> Result<(), Error> {
         self.indexes.iter().try_for_each(|index| index.classes(self).map(drop))?;
+        self.indexes.iter().try_for_each(|index| index.check_exclusion(self))?;
         if self.is_split() && !self.may_split() {
             return Err(Error::unsupported(format!(
                 "a search index on \"{}\", which has split shards,",

@@ -141,7 +141,7 @@ fn comments_and_rights_come_back_with_rules_and_without() {
         let table = Table { comments: vec![comment.clone()], ..table };
         assert_eq!(Table::decode(&table.encode()), Ok(table.clone()));
         for grants in grants.clone() {
-            let access = Access { owner: 20_000, grants };
+            let access = Access { owner: 20_000, grants, columns: None };
             let silent = Table { access: access.clone(), comments: Vec::new(), ..table.clone() };
             for table in [silent, Table { access, ..table.clone() }] {
                 assert_eq!(Table::decode(&table.encode()), Ok(table));

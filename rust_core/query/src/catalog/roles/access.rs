@@ -6,8 +6,9 @@
 use minicbor::{Decode, Encode};
 use phantom_types::Right;
 
+use super::POSTGRES;
+use super::Role;
 use super::database::schema_shown;
-use super::{Attribute, POSTGRES};
 use crate::catalog::codec::never_omitted;
 use crate::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
 
@@ -45,6 +46,9 @@ pub struct Access {
     /// The grants, including the owner's; `None` until the first GRANT or REVOKE.
     #[cbor(n(1), encode_with = "Encode::encode", is_nil = "never_omitted")]
     pub grants: Option<Vec<Grant>>,
+    /// The grants on single columns of a table, each with its column's number.
+    #[n(2)]
+    pub columns: Option<Vec<(u16, Grant)>>,
 }
 
 impl Default for Access {
@@ -56,7 +60,7 @@ impl Default for Access {
 impl Access {
     /// The access of a new object.
     pub fn of(owner: u32) -> Self {
-        Self { owner, grants: None }
+        Self { owner, grants: None, columns: None }
     }
 
     /// The access of a built-in schema, as `initdb` sets it.
@@ -64,13 +68,26 @@ impl Access {
         let owner = if name == "public" { DATABASE_OWNER } else { POSTGRES };
         let grant = |grantee, rights| Grant { grantee, grantor: owner, rights, options: 0 };
         let grants = vec![grant(owner, Right::OF_SCHEMAS), grant(PUBLIC_ROLE, Right::Usage as u16)];
-        Self { owner, grants: (name != "pg_toast").then_some(grants) }
+        Self { owner, grants: (name != "pg_toast").then_some(grants), columns: None }
     }
 
     /// The grants, which default to the privileges `all` for the owner.
     pub fn grants(&self, all: u16) -> Vec<Grant> {
         let owners = Grant { grantee: self.owner, grantor: self.owner, rights: all, options: 0 };
         self.grants.clone().unwrap_or_else(|| vec![owners])
+    }
+
+    /// The grants on the object and on its columns.
+    pub fn all_grants(&self) -> impl Iterator<Item = &Grant> {
+        self.grants.iter().flatten().chain(self.columns.iter().flatten().map(|(_, it)| it))
+    }
+
+    /// The access of a column. Its `grants` are `None` if there are none.
+    #[must_use]
+    pub fn of_column(&self, number: u16) -> Self {
+        let own = self.columns.iter().flatten().filter(|(column, _)| *column == number);
+        let grants: Vec<_> = own.map(|(_, grant)| *grant).collect();
+        Self { grants: (!grants.is_empty()).then_some(grants), ..Self::of(self.owner) }
     }
 
     /// The grants in PostgreSQL's notation: `grantee=rights/grantor`.
@@ -99,10 +116,13 @@ impl CatalogSnapshot {
         if self.is_superuser(role) {
             return all;
         }
-        let roles = self.memberships(role, |role| role.has(Attribute::Inherit));
+        let roles = self.memberships(role, Role::inherits);
         let is_its =
             |grant: &&Grant| grant.grantee == PUBLIC_ROLE || roles.contains(&grant.grantee);
         let mut held = access.grants(all).iter().filter(is_its).fold(0, |of, it| of | it.rights);
+        if roles.contains(&access.owner) {
+            held |= Right::Maintain as u16;
+        }
         if roles.contains(&READS_ALL) {
             held |= Right::Select as u16 | Right::Usage as u16;
         }
@@ -113,12 +133,44 @@ impl CatalogSnapshot {
         held & all
     }
 
+    /// The grants that apply to a role on a column, or else on any column. Those on the table are not included.
+    pub fn column_grants_to(
+        &self,
+        role: u32,
+        table: &Table,
+        column: Option<u16>,
+    ) -> impl Iterator<Item = Grant> {
+        let roles = self.memberships(role, Role::inherits);
+        let grants = table
+            .access
+            .columns
+            .iter()
+            .flatten()
+            .filter(move |(number, _)| column.is_none_or(|it| it == *number));
+        grants
+            .map(|(_, grant)| *grant)
+            .filter(move |it| it.grantee == PUBLIC_ROLE || roles.contains(&it.grantee))
+    }
+
+    /// Whether a role has a privilege on a table or on one given column.
+    pub fn has_column_right(&self, role: u32, table: &Table, column: u16, right: Right) -> bool {
+        self.rights_of(role, &self.access_of(table), right as u16) != 0
+            || self
+                .column_grants_to(role, table, Some(column))
+                .any(|it| it.rights & right as u16 != 0)
+    }
+
+    /// Whether a role may vacuum, analyse, reindex and refresh a table.
+    pub fn may_maintain(&self, role: u32, table: &Table) -> bool {
+        self.rights_of(role, &table.access, Right::Maintain as u16) != 0
+    }
+
     /// The privileges on an object that a role may grant to others.
     pub fn options_of(&self, role: u32, access: &Access, all: u16) -> u16 {
         if self.acts_for(role, access.owner) {
             return all;
         }
-        let roles = self.memberships(role, |role| role.has(Attribute::Inherit));
+        let roles = self.memberships(role, Role::inherits);
         let grants = access.grants(all);
         let own = grants.iter().filter(|grant| roles.contains(&grant.grantee));
         own.fold(0, |of, it| of | it.options)
@@ -126,10 +178,14 @@ impl CatalogSnapshot {
 
     /// Describes the ownerships and grants that prevent dropping a role, for the error's detail.
     pub fn held_by(&self, role: u32) -> Vec<String> {
-        let how = |access: &Access| match &access.grants {
-            _ if access.owner == role => Some("owner of"),
-            Some(grants) if grants.iter().any(|it| it.grantee == role) => Some("privileges for"),
-            _ => None,
+        let how = |access: &Access| {
+            if access.owner == role {
+                return Some("owner of");
+            }
+            access
+                .all_grants()
+                .any(|it| it.grantee == role || it.grantor == role)
+                .then_some("privileges for")
         };
         let qualified = |schema: &str, name: &str| match schema_shown(schema) {
             "public" => name.to_owned(),
@@ -206,7 +262,11 @@ impl CatalogSnapshot {
             options: 0,
         };
         let grants = is_shown.then(|| vec![reads]);
-        if is_shown { Access { owner: POSTGRES, grants } } else { table.access.clone() }
+        if is_shown {
+            Access { owner: POSTGRES, grants, columns: None }
+        } else {
+            table.access.clone()
+        }
     }
 
     /// The access of a schema.

@@ -167,16 +167,16 @@ impl Database {
             }
         }
         grants.sort_by_key(|it| it.grantee);
-        Access { owner, grants: (grants != built_in).then_some(grants) }
+        Access { owner, grants: (grants != built_in).then_some(grants), columns: None }
     }
 
     /// Its effective access. Until the first GRANT or REVOKE, PUBLIC has the default privileges.
     pub fn granted_access(&self) -> Access {
-        let Access { owner, grants } = self.access.clone();
+        let Access { owner, grants, .. } = self.access.clone();
         let grant = |grantee, rights| Grant { grantee, grantor: owner, rights, options: 0 };
         let defaults =
             || vec![grant(PUBLIC_ROLE, Right::PUBLIC_DEFAULT), grant(owner, Right::OF_DATABASES)];
-        Access { owner, grants: Some(grants.unwrap_or_else(defaults)) }
+        Access { owner, grants: Some(grants.unwrap_or_else(defaults)), columns: None }
     }
 
     pub(in crate::catalog) fn write(

@@ -14,6 +14,7 @@ use minicbor::decode::Error as DecodeError;
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::Set;
 use phantom_base::sync::Arc;
+use phantom_types::MembershipKind;
 use phantom_types::ROLES;
 
 use super::CatalogSnapshot;
@@ -43,7 +44,7 @@ pub enum Attribute {
 }
 
 /// A membership in a role.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Membership {
     /// The OID of that role.
     #[n(0)]
@@ -54,6 +55,12 @@ pub struct Membership {
     /// The role that granted the membership.
     #[n(2)]
     pub grantor: u32,
+    /// WITH INHERIT. Without it, the member's attribute decides.
+    #[n(3)]
+    pub inherits: Option<bool>,
+    /// WITH SET, which is true by default.
+    #[n(4)]
+    pub may_set: Option<bool>,
 }
 
 /// A role.
@@ -86,7 +93,12 @@ static KNOWN: LazyLock<Vec<Arc<Role>>> = LazyLock::new(|| {
     /// The roles that `pg_monitor` is a member of.
     const READERS: [u32; 3] = [3374, 3375, 3377];
     let role = |(oid, name): &(u32, &str)| {
-        let member = |role: &u32| Membership { role: *role, is_admin: false, grantor: POSTGRES };
+        let member = |role: &u32| Membership {
+            role: *role,
+            is_admin: false,
+            grantor: POSTGRES,
+            ..Membership::default()
+        };
         let member_of = if *name == "pg_monitor" { &READERS[..] } else { &[] };
         Arc::new(Role {
             oid: *oid,
@@ -114,6 +126,11 @@ impl Role {
     /// Whether it has an attribute.
     pub fn has(&self, attribute: Attribute) -> bool {
         self.attributes & attribute as u8 != 0
+    }
+
+    /// Whether one of its memberships passes privileges on.
+    pub fn inherits(&self, membership: &Membership) -> bool {
+        membership.inherits.unwrap_or(self.has(Attribute::Inherit))
     }
 
     /// Whether it is a built-in role.
@@ -202,16 +219,14 @@ fn is_null(input: &mut Decoder<'_>) -> Result<bool, DecodeError> {
 }
 
 impl CatalogSnapshot {
-    /// A role and all roles that it is transitively a member of. Only the memberships of roles that
+    /// A role and all roles that it is transitively a member of. Only the memberships that
     /// satisfy `follows` are followed.
-    pub fn memberships(&self, role: u32, follows: impl Fn(&Role) -> bool) -> Set<u32> {
+    pub fn memberships(&self, role: u32, follows: impl Fn(&Role, &Membership) -> bool) -> Set<u32> {
         let mut found = Set::from([role]);
         let mut next = vec![role];
         while let Some(role) = next.pop().and_then(|oid| self.role_by_oid(oid)) {
-            if follows(role) {
-                let others = role.member_of.iter().map(|it| it.role);
-                next.extend(others.filter(|other| found.insert(*other)));
-            }
+            let others = role.member_of.iter().filter(|it| follows(role, it)).map(|it| it.role);
+            next.extend(others.filter(|other| found.insert(*other)));
         }
         // The bootstrap superuser needs no such membership.
         let owner = self.database().access.owner;
@@ -226,14 +241,36 @@ impl CatalogSnapshot {
     pub fn acts_for(&self, role: u32, other: u32) -> bool {
         role == other
             || self.is_superuser(role)
-            || self.memberships(role, |it| it.has(Attribute::Inherit)).contains(&other)
+            || self.memberships(role, Role::inherits).contains(&other)
     }
 
     /// Whether `role` may SET ROLE to `other`.
     pub fn may_become(&self, role: u32, other: u32) -> bool {
         role == other
             || self.is_superuser(role)
-            || self.memberships(role, |_| true).contains(&other)
+            || self.memberships(role, |_, it| it.may_set != Some(false)).contains(&other)
+    }
+
+    /// Whether `role` belongs to `other`.
+    pub fn is_member(&self, role: u32, other: u32, kind: MembershipKind) -> bool {
+        let direct = |oid: u32| {
+            let role = self.role_by_oid(oid)?;
+            Some((role, role.member_of.iter().find(|it| it.role == other)?))
+        };
+        let all = || self.memberships(role, |_, _| true);
+        match kind {
+            MembershipKind::DirectlyInherited => {
+                direct(role).is_some_and(|(role, it)| role.inherits(it))
+            }
+            MembershipKind::DirectlySettable => {
+                direct(role).is_some_and(|(_, it)| it.may_set != Some(false))
+            }
+            _ if self.is_superuser(role) => true,
+            MembershipKind::Any => all().contains(&other),
+            MembershipKind::Admin => {
+                all().into_iter().filter_map(direct).any(|(_, it)| it.is_admin)
+            }
+        }
     }
 
     /// Whether a role is a superuser.
@@ -258,7 +295,12 @@ mod tests {
             connection_limit: 7,
             valid_until: Some(1 << 40),
             password: Some(text("SCRAM-SHA-256$..")),
-            member_of: vec![Membership { role: 20_002, is_admin: true, grantor: 10 }],
+            member_of: vec![Membership {
+                role: 20_002,
+                is_admin: true,
+                grantor: 10,
+                ..Membership::default()
+            }],
             settings: vec![(text("work_mem"), text("4MB"))],
             comment: Some(text("the first")),
         };
@@ -270,8 +312,12 @@ mod tests {
     #[test]
     fn inheritance_gives_privileges_and_membership_allows_set_role() {
         let role = |oid: u32, attributes, of: &[u32]| {
-            let member =
-                |role: &u32| Membership { role: *role, is_admin: false, grantor: POSTGRES };
+            let member = |role: &u32| Membership {
+                role: *role,
+                is_admin: false,
+                grantor: POSTGRES,
+                ..Membership::default()
+            };
             let member_of = of.iter().map(member).collect();
             let name = oid.to_string();
             (oid, Some(Role { oid, version: 1, name, attributes, member_of, ..Role::default() }))

@@ -206,6 +206,7 @@ pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStm
         comment: None,
         hints: RoutineHints::default(),
         standard_body,
+        aggregate: None,
     });
 
     // Validate the signature and the body.
@@ -250,6 +251,12 @@ fn rebuilding(binder: &mut Binder<'_>, routine: u32) -> Result<(Vec<Arc<Table>>,
         for index in table.indexes.iter().filter(|it| index_calls(it, routine)) {
             let name = format!("{}.{}", quoted(&table.schema), quoted(&index.name));
             let create = names.definition(Definition::Index { oid: index.oid, brief: false });
+            if index.is_constraint {
+                return Err(Error::unsupported(format!(
+                    "replacing a function that exclusion constraint {name} uses"
+                ))
+                .with_hint("Drop the constraint first, and add it again."));
+            }
             drops.push(format!("DROP INDEX {name}"));
             creates.push(
                 create.ok_or_else(|| Error::internal(format!("index {name} has no definition")))?,

@@ -22,7 +22,8 @@ pub(in crate::ddl) type Consulted = Vec<(TableName, Vec<Arc<Routine>>)>;
 pub(in crate::ddl) enum RoutineKind {
     Function,
     Procedure,
-    /// ROUTINE, which is either.
+    Aggregate,
+    /// ROUTINE, which is any of these.
     Any,
 }
 
@@ -31,6 +32,7 @@ impl RoutineKind {
         match kind {
             ObjectType::ObjectFunction => Some(Self::Function),
             ObjectType::ObjectProcedure => Some(Self::Procedure),
+            ObjectType::ObjectAggregate => Some(Self::Aggregate),
             ObjectType::ObjectRoutine => Some(Self::Any),
             _ => None,
         }
@@ -43,6 +45,7 @@ impl RoutineKind {
 
     fn admits(self, routine: &Routine) -> bool {
         self.is_procedure().is_none_or(|is_procedure| is_procedure == routine.is_procedure)
+            && (self != Self::Aggregate || routine.aggregate.is_some())
     }
 
     fn word(self) -> &'static str {
@@ -50,6 +53,7 @@ impl RoutineKind {
             Self::Function => "function",
             Self::Procedure => "procedure",
             Self::Any => "routine",
+            Self::Aggregate => "aggregate",
         }
     }
 
@@ -58,6 +62,7 @@ impl RoutineKind {
         match self {
             Self::Function => ("ALTER FUNCTION", "DROP FUNCTION"),
             Self::Procedure => ("ALTER PROCEDURE", "DROP PROCEDURE"),
+            Self::Aggregate => ("ALTER AGGREGATE", "DROP AGGREGATE"),
             Self::Any => ("ALTER ROUTINE", "DROP ROUTINE"),
         }
     }
@@ -160,7 +165,11 @@ pub(super) fn find_routine(
         return Err(Error::new(sqlstate::AMBIGUOUS_FUNCTION, message).with_hint(hint));
     }
     if found.iter().any(|routine| !kind.admits(routine)) {
-        let message = format!("{} is not a {}", shown_signature(binder, name)?, kind.word());
+        let shown = shown_signature(binder, name)?;
+        let message = match kind {
+            RoutineKind::Aggregate => format!("function {shown} is not an aggregate"),
+            _ => format!("{shown} is not a {}", kind.word()),
+        };
         return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
     }
     Ok(found.pop())

@@ -3,6 +3,7 @@
 //! The binder resolves names and types. The control plane applies the options, compiles PL/pgSQL
 //! and decides about replacement and dependents.
 
+mod aggregate;
 mod create;
 pub(super) mod lookup;
 pub(super) mod options;
@@ -26,6 +27,9 @@ pub(crate) fn routine_statement(binder: &mut Binder<'_>, node: &Node) -> Result<
     let kind = match node {
         Node::CreateFunctionStmt(create) => {
             return create::create_routine(binder, create).map(Some);
+        }
+        Node::DefineStmt(define) if define.kind() == ObjectType::ObjectAggregate => {
+            return aggregate::create(binder, define).map(Some);
         }
         Node::AlterFunctionStmt(it) => it.objtype(),
         Node::RenameStmt(it) => it.rename_type(),
@@ -61,6 +65,9 @@ fn routine_action(
     routine: &Routine,
 ) -> Result<RoutineAction> {
     Ok(match node {
+        Node::AlterFunctionStmt(_) if routine.aggregate.is_some() => {
+            return Err(is_aggregate(routine));
+        }
         Node::AlterFunctionStmt(alter) => RoutineAction::Alter(options::routine_options(
             binder,
             &alter.actions,
@@ -103,6 +110,10 @@ fn drop_routines(
         };
         let absent = [sqlstate::INVALID_SCHEMA_NAME, sqlstate::UNDEFINED_OBJECT];
         match found {
+            Ok(Some(routine)) if routine.aggregate.is_some() && kind == RoutineKind::Function => {
+                return Err(is_aggregate(&routine)
+                    .with_hint("Use DROP AGGREGATE to drop aggregate functions."));
+            }
             Ok(Some(routine)) if targets.contains(&routine) => {}
             Ok(Some(routine)) => targets.push(routine),
             Ok(None) => notices.push(lookup::skipped(name, kind)),
@@ -133,4 +144,11 @@ fn change(change: RoutineChange) -> Body {
 
 fn invalid(message: impl Into<String>) -> Error {
     Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message)
+}
+
+fn is_aggregate(routine: &Routine) -> Error {
+    Error::new(
+        sqlstate::WRONG_OBJECT_TYPE,
+        format!("\"{}\" is an aggregate function", routine.name),
+    )
 }

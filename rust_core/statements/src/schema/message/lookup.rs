@@ -6,7 +6,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Result, Set};
-use phantom_query::catalog::{Attribute, CatalogSnapshot, Object, Role, Term};
+use phantom_query::catalog::{CatalogSnapshot, Object, Role, Term};
 use serde::{Deserialize, Serialize};
 
 use super::objects::role_oid;
@@ -122,7 +122,7 @@ fn encode_with(
     results: Vec<Found<'_>>,
 ) -> Vec<u8> {
     let oid = role_oid(catalog, &statement.session.role);
-    let inherited = catalog.memberships(oid, |role| role.has(Attribute::Inherit));
+    let inherited = catalog.memberships(oid, Role::inherits);
     let verifier = statement.password.as_ref().map(|password| match password {
         Password::Kept(verifier) => verifier.as_str(),
         Password::Plaintext(_) => unreachable!("passwords are hashed before they are encoded"),
@@ -153,7 +153,7 @@ impl Lookup {
             Self::Roles(names) => {
                 let roles = names.iter().filter_map(|name| catalog.role(name));
                 let all: Set<u32> =
-                    roles.flat_map(|it| catalog.memberships(it.oid, |_| true)).collect();
+                    roles.flat_map(|it| catalog.memberships(it.oid, |_, _| true)).collect();
                 descriptors(all.into_iter().filter_map(|oid| catalog.role_by_oid(oid)))
             }
             Self::Members(roles) => {

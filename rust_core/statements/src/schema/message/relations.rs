@@ -47,6 +47,7 @@ pub(super) struct IndexMessage<'a> {
     is_constraint: bool,
     nulls_are_equal: bool,
     deferrable: Option<Bytes>,
+    exclusion: Option<Bytes>,
     expressions: Vec<Bytes>,
     condition: Option<Bytes>,
     method: Option<Bytes>,
@@ -179,8 +180,12 @@ impl<'a> IndexMessage<'a> {
         let name = if index.name.is_empty() && index.deferrable.is_some_and(|it| it.is_primary) {
             names.free("", "pkey")
         } else if index.name.is_empty() {
-            let label = if index.is_constraint { "key" } else { "idx" };
-            names.free(&index.key_names().join("_"), label)
+            let label = match index.exclusion {
+                Some(_) => "excl",
+                None if index.is_constraint => "key",
+                None => "idx",
+            };
+            names.free(&index.name_of_keys(), label)
         } else {
             index.name.clone()
         };
@@ -192,6 +197,7 @@ impl<'a> IndexMessage<'a> {
             is_constraint: index.is_constraint,
             nulls_are_equal: index.nulls_are_equal,
             deferrable: index.deferrable.as_ref().map(Bytes::part),
+            exclusion: index.exclusion.as_ref().map(|it| Bytes::part(&it.numbers())),
             expressions: index.expressions.iter().map(Bytes::part).collect(),
             condition: index.condition.as_ref().map(Bytes::part),
             method: method.map(|it| Bytes::written(|out| it.write(out))),

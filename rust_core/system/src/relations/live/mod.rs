@@ -17,6 +17,8 @@ use phantom_sql::statement::internal_requests::AdvisoryKey;
 
 /// The OID of `pg_stat_activity`.
 pub const ACTIVITY: u32 = 12_222;
+/// The OID of `pg_stat_gssapi`.
+pub const GSSAPI: u32 = 12_253;
 /// The OID of `pg_cursors`.
 pub const CURSORS: u32 = 12_077;
 /// The OID of `pg_prepared_statements`.
@@ -108,7 +110,8 @@ pub struct Activity<'a> {
 
 /// Whether a relation shows live state.
 pub fn is_live(table: &Table) -> bool {
-    [ACTIVITY, CURSORS, LOCKS, PREPARED_STATEMENTS, databases::DATABASES].contains(&table.oid)
+    [ACTIVITY, CURSORS, GSSAPI, LOCKS, PREPARED_STATEMENTS, databases::DATABASES]
+        .contains(&table.oid)
         || replicas::SLOT_VIEWS.contains(&table.oid)
         || [databases::ARCHIVER, databases::BACKGROUND_WRITER].contains(&table.oid)
         || progress::VIEWS.contains(&table.oid)
@@ -142,6 +145,15 @@ pub fn activity<'a>(
             ("state", session.state.into()),
             ("query", session.query.into()),
         ])?;
+    }
+    Ok(rows.finish())
+}
+
+/// The rows of `pg_stat_gssapi`. No session uses GSSAPI.
+pub fn gssapi(pids: impl Iterator<Item = u32>) -> Result<EncodedRows> {
+    let mut rows = Rows::of(relation(GSSAPI).expect("the relation is listed"));
+    for pid in pids {
+        rows.add(&[("pid", pid.cast_signed().into())])?;
     }
     Ok(rows.finish())
 }

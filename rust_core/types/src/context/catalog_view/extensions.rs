@@ -14,6 +14,8 @@ pub const PG_TRGM_MARKER: &str = "pg_trgm";
 
 /// The marker schema of `btree_gin`.
 pub const BTREE_GIN_MARKER: &str = "pg_btree_gin";
+/// The marker schema of `btree_gist`.
+pub const BTREE_GIST_MARKER: &str = "pg_btree_gist";
 
 /// The marker schema of `citext`.
 pub const CITEXT_MARKER: &str = "pg_citext";

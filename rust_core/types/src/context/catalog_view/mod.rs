@@ -22,7 +22,7 @@ use crate::{Datum, EvalContext, SequenceBounds, TypeId};
 pub use labels::{ENUM_IN, Label, with_type_names};
 pub(crate) use read::{is_missing, read, read_checked};
 pub use request::{CatalogKey, ColumnFilter, RowRequest};
-pub use right::Right;
+pub use right::{MembershipKind, Right};
 pub use routines::{Routine, support_routines};
 pub use row_labels::replace_labels;
 pub use user_routines::{
@@ -97,6 +97,8 @@ pub enum Definition {
         /// Whether to omit redundant parentheses and schemas.
         brief: bool,
     },
+    /// The order of a key of an index, such as `desc nulls_first`; empty unless the index is a B-tree.
+    IndexOrder(u32, u16),
     /// A column of an index.
     IndexColumn {
         /// The index's OID.
@@ -113,6 +115,10 @@ pub enum Definition {
 pub enum Securable {
     /// A table or a sequence.
     Relation(u32),
+    /// A column of a table, by its number. The table's privileges count too.
+    Column(u32, u16),
+    /// Any column of a table.
+    AnyColumn(u32),
     /// A schema.
     Schema(u32),
     /// A database.
@@ -144,6 +150,9 @@ pub trait Relations: Send + Sync {
     /// Whether `role` may SET ROLE to `other`.
     fn may_become(&self, role: u32, other: u32) -> bool;
 
+    /// Whether a chain of memberships of a kind leads from `role` to `other`.
+    fn is_member(&self, role: u32, other: u32, kind: MembershipKind) -> bool;
+
     /// Whether `role` has the privileges of `other`.
     fn acts_for(&self, role: u32, other: u32) -> bool;
 
@@ -172,8 +181,8 @@ pub trait Relations: Send + Sync {
         uses_triggers: bool,
     ) -> bool;
 
-    /// Whether a relation has a column of that name.
-    fn has_column(&self, table: u32, column: &str) -> bool;
+    /// The number of a relation's column.
+    fn column_number(&self, table: u32, column: &str) -> Option<u16>;
 
     /// The OID of the sequence that a column owns.
     fn sequence_of(&self, table: u32, column: &str) -> Option<u32>;
@@ -354,7 +363,9 @@ impl CatalogView {
     /// The name of a type, which may be one of PostgreSQL's that are absent here. A row type has the OID
     /// of its relation.
     pub fn any_type_name(&self, oid: u32) -> Option<String> {
-        if oid >= crate::FIRST_USER_OID && matches!(self.kind(oid), "table" | "view") {
+        if oid >= crate::FIRST_USER_OID
+            && matches!(self.kind(oid), "table" | "view" | "materialized view")
+        {
             return self.relation_name(oid);
         }
         let ty = TypeId::from_oid(oid).or(Some(TypeId(oid)).filter(|ty| ty.is_domain()));
@@ -455,6 +466,11 @@ impl CatalogView {
         self.relations.as_ref().is_some_and(|relations| relations.may_become(role, other))
     }
 
+    /// See `Relations::is_member`.
+    pub(crate) fn is_member(&self, role: u32, other: u32, kind: MembershipKind) -> bool {
+        self.relations.as_ref().is_some_and(|it| it.is_member(role, other, kind))
+    }
+
     /// Whether `role` has the privileges of `other`.
     pub(crate) fn acts_for(&self, role: u32, other: u32) -> bool {
         self.relations.as_ref().is_some_and(|relations| relations.acts_for(role, other))
@@ -539,6 +555,11 @@ impl CatalogView {
 
     /// Whether the relation's unqualified name resolves to it; `None` if it does not exist.
     pub(crate) fn is_visible(&self, oid: u32) -> Option<bool> {
+        if TypeId(oid).is_composite()
+            && let Some(is_visible) = self.is_visible_type(TypeId(oid))
+        {
+            return Some(is_visible);
+        }
         let (_, name) = self.relations.as_ref()?.name(oid)?;
         Some(self.relation(None, &name) == Some(oid))
     }
@@ -561,9 +582,9 @@ impl CatalogView {
             .is_some_and(|it| it.is_writable(relation, write, column, uses_triggers))
     }
 
-    /// Whether a relation has a column of that name.
-    pub(crate) fn has_column(&self, table: u32, column: &str) -> bool {
-        self.relations.as_ref().is_some_and(|relations| relations.has_column(table, column))
+    /// The number of a relation's column.
+    pub(crate) fn column_number(&self, table: u32, column: &str) -> Option<u16> {
+        self.relations.as_ref()?.column_number(table, column)
     }
 
     /// The COMMENT ON text of an object.

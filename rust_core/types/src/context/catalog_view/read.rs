@@ -33,7 +33,8 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
     if ty == TypeId::REGTYPE {
         let found = read_type(text, catalog_view)
             .map(TypeId::shown_oid)
-            .or_else(|| super::absent_type(text));
+            .or_else(|| super::absent_type(text))
+            .or_else(|| row_type(text, catalog_view).filter(|it| *it >= crate::FIRST_USER_OID));
         return found.ok_or_else(|| missing_type(text, catalog_view));
     }
     if ty == TypeId::REGPROCEDURE {
@@ -126,12 +127,17 @@ pub(super) fn qualified(
     Ok((Some(schema.to_owned()), name.clone()))
 }
 
-/// The error for an unknown type. In PostgreSQL, each table and view is also a type.
+/// The row type of the table or view with this name, which has the relation's OID.
+fn row_type(text: &str, catalog_view: &CatalogView) -> Option<u32> {
+    let oid = read(TypeId::REGCLASS, text, catalog_view).ok()?;
+    matches!(catalog_view.kind(oid), "table" | "view" | "materialized view").then_some(oid)
+}
+
+/// The error for an unknown type. The row types of system relations cannot be named, and row types have no arrays.
 fn missing_type(text: &str, catalog_view: &CatalogView) -> Error {
-    let relation = read(TypeId::REGCLASS, text.trim_end().trim_end_matches("[]"), catalog_view);
-    match relation.map(|oid| catalog_view.kind(oid)) {
-        Ok("table" | "view") => Error::unsupported(format!("the row type of {text}")),
-        _ => missing(sqlstate::UNDEFINED_OBJECT, "type", text),
+    match row_type(text.trim_end().trim_end_matches("[]"), catalog_view) {
+        Some(_) => Error::unsupported(format!("the row type of {text}")),
+        None => missing(sqlstate::UNDEFINED_OBJECT, "type", text),
     }
 }
 

@@ -27,10 +27,12 @@ pub enum Right {
     Temporary = 1024,
     /// CONNECT
     Connect = 2048,
+    /// MAINTAIN, of PostgreSQL 17. An owner has it without a grant, and ALL does not include it.
+    Maintain = 16384,
 }
 
 /// All privileges, in the order in which ACLs show them.
-const ALL: [(Right, char, &str); 12] = [
+const ALL: [(Right, char, &str); 13] = [
     (Right::Insert, 'a', "INSERT"),
     (Right::Select, 'r', "SELECT"),
     (Right::Update, 'w', "UPDATE"),
@@ -43,11 +45,15 @@ const ALL: [(Right, char, &str); 12] = [
     (Right::Create, 'C', "CREATE"),
     (Right::Temporary, 'T', "TEMPORARY"),
     (Right::Connect, 'c', "CONNECT"),
+    (Right::Maintain, 'm', "MAINTAIN"),
 ];
 
 impl Right {
     /// All privileges on a table.
     pub const OF_TABLES: u16 = 127;
+    /// All privileges on a column.
+    pub const OF_COLUMNS: u16 =
+        Self::Insert as u16 | Self::Select as u16 | Self::Update as u16 | Self::References as u16;
     /// All privileges on a sequence.
     pub const OF_SEQUENCES: u16 = Self::Select as u16 | Self::Update as u16 | Self::Usage as u16;
     /// All privileges on a schema.
@@ -62,6 +68,11 @@ impl Right {
         let name = if name.eq_ignore_ascii_case("temp") { "temporary" } else { name };
         let found = ALL.iter().find(|(_, _, known)| known.eq_ignore_ascii_case(name));
         found.map(|(right, ..)| *right)
+    }
+
+    /// The keyword of the privilege with an ACL letter.
+    pub fn name_of_letter(letter: char) -> Option<&'static str> {
+        ALL.iter().find(|(_, known, _)| *known == letter).map(|(.., name)| *name)
     }
 
     /// The privileges in a mask, with their keywords.
@@ -83,4 +94,17 @@ impl Right {
         }
         letters
     }
+}
+
+/// The ways in which one role can belong to another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MembershipKind {
+    /// Through memberships with any options, or as a superuser.
+    Any,
+    /// The same, where the last membership has the ADMIN option.
+    Admin,
+    /// Through one membership with the INHERIT option.
+    DirectlyInherited,
+    /// Through one membership with the SET option.
+    DirectlySettable,
 }

@@ -105,6 +105,18 @@ pub(crate) fn read_text(
     read: &dyn Fn(TypeId, i32, &str) -> Result<Datum>,
 ) -> Result<Datum> {
     let attributes = attributes_of(ty, cx)?;
+    let values = read_fields(text, attributes.len(), &|at, field| {
+        read(attributes[at].ty, attributes[at].typmod, field)
+    })?;
+    packed(ty, &attributes, &values)
+}
+
+/// Splits the text of a row with so many fields. `read` gets the position and the text of each that is not NULL.
+pub(crate) fn read_fields(
+    text: &str,
+    count: usize,
+    read: &dyn Fn(usize, &str) -> Result<Datum>,
+) -> Result<Vec<Datum>> {
     let malformed = |detail: &str| {
         let message = format!("malformed record literal: \"{text}\"");
         Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
@@ -112,8 +124,8 @@ pub(crate) fn read_text(
 
     let mut letters = text.trim_start_matches(is_blank).chars().peekable();
     letters.next_if_eq(&'(').ok_or_else(|| malformed("Missing left parenthesis."))?;
-    let mut values = Vec::with_capacity(attributes.len());
-    for attribute in &attributes {
+    let mut values = Vec::new();
+    for at in 0..count {
         if !values.is_empty() {
             letters.next_if_eq(&',').ok_or_else(|| malformed("Too few columns."))?;
         }
@@ -124,7 +136,7 @@ pub(crate) fn read_text(
         } else {
             let field = field_text(&mut letters, ",)");
             let field = field.ok_or_else(|| malformed("Unexpected end of input."))?;
-            read(attribute.ty, attribute.typmod, &field)?
+            read(at, &field)?
         });
     }
 
@@ -132,7 +144,7 @@ pub(crate) fn read_text(
     if !letters.all(is_blank) {
         return Err(malformed("Junk after right parenthesis."));
     }
-    packed(ty, &attributes, &values)
+    Ok(values)
 }
 
 /// Reads PostgreSQL's binary format from bind parameter `parameter`.

@@ -15,8 +15,9 @@ use super::digest::Algorithm;
 use crate::EvalContext;
 
 pub use crate::context::catalog_view::extensions::{
-    BTREE_GIN_MARKER, CITEXT_MARKER, FUZZYSTRMATCH_MARKER, HSTORE_MARKER, LTREE_MARKER,
-    PG_TRGM_MARKER, PGCRYPTO_MARKER, UNACCENT_MARKER, UUID_OSSP_MARKER, marker_of_type,
+    BTREE_GIN_MARKER, BTREE_GIST_MARKER, CITEXT_MARKER, FUZZYSTRMATCH_MARKER, HSTORE_MARKER,
+    LTREE_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER, UNACCENT_MARKER, UUID_OSSP_MARKER,
+    marker_of_type,
 };
 
 static RANDOM_KEY: OnceLock<[u8; 32]> = OnceLock::new();

@@ -3,6 +3,7 @@
 //! Other values are converted to JSON text, and `jsonb` is parsed from that text, so both types
 //! agree.
 
+pub(crate) mod constructors;
 pub(crate) mod hstore;
 pub(crate) mod path;
 pub mod pieces;
@@ -411,7 +412,7 @@ fn write(value: ValueRef<'_>, format: &SessionFormat, out: &mut String) {
         ValueRef::Jsonb(bytes) | ValueRef::Packed(crate::TypeId::HSTORE, bytes) => {
             json::write_text(Json::new(bytes), out);
         }
-        ValueRef::Array(array) if !array.ty().is_vector() => write_array(array, format, out),
+        ValueRef::Array(array) => write_array(array, format, out),
         ValueRef::Packed(ty, row) if ty.is_row() => {
             out.push('{');
             for (name, value) in &crate::record::forms::named_fields(ty, row, format) {

@@ -18,7 +18,7 @@ pub fn write_element(
     out: &mut String,
 ) -> &'static str {
     write(value, format, out);
-    let has_own_line = matches!(value, ValueRef::Array(array) if !array.ty().is_vector())
+    let has_own_line = matches!(value, ValueRef::Array(_))
         || matches!(value, ValueRef::Packed(ty, _) if ty.is_row());
     if has_own_line { LINE_DELIMITER } else { DELIMITER }
 }

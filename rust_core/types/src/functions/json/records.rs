@@ -200,7 +200,12 @@ fn objects_of<'a>(array: &'a str, source: TypeId, verb: &str) -> Result<Vec<&'a 
 }
 
 /// Converts a JSON value to an input literal of type `ty`; `None` is NULL.
-fn literal(ty: TypeId, value: &str, default: &Datum, cx: &EvalContext) -> Result<Option<String>> {
+pub(super) fn literal(
+    ty: TypeId,
+    value: &str,
+    default: &Datum,
+    cx: &EvalContext,
+) -> Result<Option<String>> {
     let Datum::Text(text) = text_part(Some(value), true)? else { return Ok(None) };
     Ok(Some(match ty.element() {
         Some(element) if value.starts_with('[') => in_array(element, value, 0, cx)?,

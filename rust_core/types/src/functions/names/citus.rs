@@ -32,7 +32,7 @@ const SHARD_ID: Kernel = Kernel::scalar(|arguments, cx| {
 /// `column_to_column_name(regclass, text)` and its inverse. `pg_dist_partition.partkey` is the name itself here.
 const COLUMN_NAME: Kernel = Kernel::scalar(|arguments, cx| {
     let (table, column) = (oid_of(&arguments[0])?, arguments[1].as_str().unwrap_or_default());
-    if cx.format.names.has_column(table, column) {
+    if cx.format.names.column_number(table, column).is_some() {
         return Ok(arguments[1].clone());
     }
     let name = cx.format.names.name_of(table).unwrap_or_else(|| table.to_string());

@@ -1,7 +1,9 @@
 //! Functions of the OID alias types (`regclass`, `regtype` and so on), and name look-ups.
 
 pub(crate) mod citus;
+pub(crate) mod descriptions;
 pub(crate) mod labels;
+pub(crate) mod privileges;
 pub(crate) mod system;
 
 use phantom_base::{Error, Result};
@@ -46,7 +48,7 @@ const TO_REG: Kernel = Kernel::typed(|ty, arguments, cx| {
     match read_checked(ty, Text::of(&arguments[0]), &cx.format.names) {
         Ok(oid) => Ok(Datum::Registered(ty, oid)),
         Err(error) if is_missing(&error) => Ok(Datum::Null),
-        // Drivers probe for types by name, and a table's row type does not exist here.
+        // Drivers probe for types by name, and some row types do not exist here.
         Err(error) if ty == TypeId::REGTYPE && error.sqlstate.as_str() == "0A000" => {
             Ok(Datum::Null)
         }

@@ -9,7 +9,7 @@ use crate::format::show_stored;
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Bool, Int4, Int8, Kind, Text};
 use crate::{
-    Addition, Array, Column, Datum, Definition, EvalContext, FIRST_USER_OID, Kernel, TypeId, oids,
+    Addition, Array, Datum, Definition, EvalContext, FIRST_USER_OID, Kernel, TypeId, oids,
 };
 
 pub(crate) fn known(is_known: bool) -> Datum {
@@ -24,7 +24,12 @@ const TABLE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
 const TYPE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     let ty = TypeId(oid_of(&arguments[0])?);
     Ok(match ty.user_type() {
-        Some(of) => cx.format.names.is_visible_type(of).map_or(Datum::Null, Datum::Bool),
+        Some(of) => cx
+            .format
+            .names
+            .is_visible(ty.0)
+            .or_else(|| cx.format.names.is_visible_type(of))
+            .map_or(Datum::Null, Datum::Bool),
         None => known(TypeId::from_oid(ty.0).is_some()),
     })
 });
@@ -136,40 +141,6 @@ const IS_PUBLISHABLE: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(if is_known { Datum::Bool(oid >= FIRST_USER_OID) } else { Datum::Null })
 });
 
-/// `acldefault("char", oid)`: the default privileges for a kind of object, first those of PUBLIC
-/// and then the owner's.
-const DEFAULT_RIGHTS: Kernel = Kernel::scalar(|arguments, cx| {
-    let Datum::Char(kind) = arguments[0] else { unreachable!("the object kind is a char") };
-    let (everybodys, owners) = match kind {
-        b'c' => ("", ""),
-        b'r' => ("", "arwdDxt"),
-        b's' => ("", "rwU"),
-        b'd' => ("Tc", "CTc"),
-        b'f' => ("X", "X"),
-        b'l' | b'T' => ("U", "U"),
-        b'L' => ("", "rw"),
-        b'n' => ("", "UC"),
-        b'p' => ("", "sA"),
-        b't' => ("", "C"),
-        b'F' | b'S' => ("", "U"),
-        _ => {
-            let message = format!("unrecognized object type abbreviation: {}", char::from(kind));
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
-        }
-    };
-    let owner = oid_of(&arguments[1])?;
-    let name = cx.format.names.role_name(owner).unwrap_or_else(|| owner.to_string());
-    let mut rights = Vec::new();
-    if !everybodys.is_empty() {
-        rights.push(Datum::text(&format!("={everybodys}/{name}")));
-    }
-    if !owners.is_empty() {
-        rights.push(Datum::text(&format!("{name}={owners}/{name}")));
-    }
-    let rights = Array::list(TypeId::TEXT_ARRAY, Column::from_datums(TypeId::TEXT, &rights));
-    Ok(Datum::Array(rights.into()))
-});
-
 /// The fallback for a function that the session must run before the statement, if it has not done
 /// so.
 const INTERNAL_REQUEST: Kernel = Kernel::scalar(|_, _| {
@@ -248,7 +219,7 @@ const DATABASE_SIZE: Kernel = Kernel::scalar(|arguments, cx| {
 });
 
 /// The OID of a database that is given by name or by OID.
-fn database_of(database: &Datum, cx: &EvalContext) -> Result<u32> {
+pub(super) fn database_of(database: &Datum, cx: &EvalContext) -> Result<u32> {
     let Datum::Text(name) = database else { return oid_of(database) };
     cx.format.names.database_named(name).ok_or_else(|| {
         let message = format!("database \"{name}\" does not exist");
@@ -334,148 +305,11 @@ const ENCODING_NAME: Kernel = Kernel::scalar(|arguments, _| {
     }
 });
 
-/// Whether any privilege in the list `wanted` is held. Each may end in WITH GRANT OPTION, and must
-/// be in `known`. `held` is `None` if the object does not exist.
-fn has_one(known: &[Right], wanted: &str, held: Option<(u16, u16)>) -> Result<Datum> {
-    let mut has = false;
-    for word in wanted.split(',').map(str::trim) {
-        let upper = word.to_ascii_uppercase();
-        let (name, of_options) = match upper.strip_suffix(" WITH GRANT OPTION") {
-            Some(name) => (name.trim_end(), true),
-            None => (&*upper, false),
-        };
-        // RULE is an obsolete privilege that is accepted and never held.
-        if name == "RULE" && known.contains(&Right::Trigger) {
-            continue;
-        }
-        let right = Right::named(name).filter(|right| known.contains(right)).ok_or_else(|| {
-            let message = format!("unrecognized privilege type: \"{word}\"");
-            Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
-        })?;
-        let (rights, options) = held.unwrap_or_default();
-        has |= if of_options { options } else { rights } & right as u16 != 0;
-    }
-    Ok(if held.is_some() { Datum::Bool(has) } else { Datum::Null })
-}
-
-/// Splits the arguments of a `has_*_privilege` call into the optional role, the object and the
-/// privilege list.
-fn asked<'a>(
-    arguments: &'a [Datum],
-    cx: &EvalContext,
-) -> Result<(Option<u32>, &'a Datum, &'a str)> {
-    let [others @ .., object, privileges] = arguments else {
-        panic!("expected an object and privileges")
-    };
-    let role = others.first().map(|role| role_of(role, cx)).transpose()?;
-    Ok((role, object, Text::of(privileges)))
-}
-
-/// The OID of a role that is given by name or by OID.
-fn role_of(role: &Datum, cx: &EvalContext) -> Result<u32> {
-    let Datum::Text(name) = role else { return oid_of(role) };
-    match &**name {
-        "public" => Ok(0),
-        name => cx.format.names.role(name).ok_or_else(|| {
-            let message = format!("role \"{name}\" does not exist");
-            Error::new(sqlstate::UNDEFINED_OBJECT, message)
-        }),
-    }
-}
-
-fn relation_of(relation: &Datum, cx: &EvalContext) -> Result<u32> {
-    match relation {
-        Datum::Text(name) => read_checked(TypeId::REGCLASS, name, &cx.format.names),
-        oid => oid_of(oid),
-    }
-}
-
-const OF_TABLES: [Right; 7] = [
-    Right::Select,
-    Right::Insert,
-    Right::Update,
-    Right::Delete,
-    Right::Truncate,
-    Right::References,
-    Right::Trigger,
-];
-const OF_COLUMNS: [Right; 4] = [Right::Select, Right::Insert, Right::Update, Right::References];
-const OF_SEQUENCES: [Right; 3] = [Right::Usage, Right::Select, Right::Update];
-
-const HAS_TABLE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, table, wanted) = asked(arguments, cx)?;
-    let table = Securable::Relation(relation_of(table, cx)?);
-    has_one(&OF_TABLES, wanted, cx.format.names.rights(role, table))
-});
-/// `has_any_column_privilege`. There are no column-level grants, so the table's privileges decide.
-const HAS_ANY_COLUMN_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, table, wanted) = asked(arguments, cx)?;
-    let table = Securable::Relation(relation_of(table, cx)?);
-    has_one(&OF_COLUMNS, wanted, cx.format.names.rights(role, table))
-});
-const HAS_SEQUENCE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, sequence, wanted) = asked(arguments, cx)?;
-    let oid = relation_of(sequence, cx)?;
-    if let (Datum::Text(name), None) = (sequence, cx.format.names.sequence(oid)) {
-        let message = format!("\"{name}\" is not a sequence");
-        return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
-    }
-    has_one(&OF_SEQUENCES, wanted, cx.format.names.rights(role, Securable::Relation(oid)))
-});
-const HAS_SCHEMA_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, schema, wanted) = asked(arguments, cx)?;
-    let oid = match schema {
-        Datum::Text(name) => cx.format.names.schema(name).ok_or_else(|| {
-            let message = format!("schema \"{name}\" does not exist");
-            Error::new(sqlstate::INVALID_SCHEMA_NAME, message)
-        })?,
-        oid => oid_of(oid)?,
-    };
-    let held = cx.format.names.rights(role, Securable::Schema(oid));
-    has_one(&[Right::Create, Right::Usage], wanted, held)
-});
-/// `has_function_privilege`. Every role may execute the built-in functions.
-const HAS_FUNCTION_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, function, wanted) = asked(arguments, cx)?;
-    let names = &cx.format.names;
-    let oid = match function {
-        Datum::Text(name) => read_checked(TypeId::REGPROCEDURE, name, names)?,
-        oid => oid_of(oid)?,
-    };
-    let built_in = || names.routine(oid).map(|_| (Right::Execute as u16, 0));
-    let held = names.rights(role, Securable::Routine(oid)).or_else(built_in);
-    has_one(&[Right::Execute], wanted, held)
-});
-/// `pg_has_role([role,] role, text)`: whether one role is a member of another, or has its
-/// privileges.
-const HAS_ROLE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, other, wanted) = asked(arguments, cx)?;
-    let names = &cx.format.names;
-    let (role, other) = (role.or(names.asker()).unwrap_or(10), role_of(other, cx)?);
-    let mut has = false;
-    for word in wanted.split(',').map(str::trim) {
-        has |= match word.to_ascii_uppercase().as_str() {
-            "USAGE" => names.acts_for(role, other),
-            "MEMBER" => names.may_become(role, other),
-            _ => {
-                let message = format!("unrecognized privilege type: \"{word}\"");
-                return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
-            }
-        };
-    }
-    Ok(Datum::Bool(has))
-});
-const HAS_DATABASE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (role, database, wanted) = asked(arguments, cx)?;
-    let held = cx.format.names.rights(role, Securable::Database(database_of(database, cx)?));
-    has_one(&[Right::Create, Right::Temporary, Right::Connect], wanted, held)
-});
-
 /// `pg_get_serial_sequence(text, text)`
 const SERIAL_SEQUENCE: Kernel = Kernel::scalar(|arguments, cx| {
     let (table, column) = (Text::of(&arguments[0]), Text::of(&arguments[1]));
     let oid = read_checked(TypeId::REGCLASS, table, &cx.format.names)?;
-    if !cx.format.names.has_column(oid, column) {
+    if cx.format.names.column_number(oid, column).is_none() {
         let message = format!("column \"{column}\" of relation \"{table}\" does not exist");
         return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
     }
@@ -498,12 +332,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_get_triggerdef(oid)", TRIGGER_DEFINITION).reads_catalog(),
     function("pg_get_serial_sequence(text, text)", SERIAL_SEQUENCE).reads_catalog(),
     function("pg_get_expr(text, oid)", EXPRESSION).reads_catalog(),
-    function("has_table_privilege(name, text, text)", HAS_TABLE_PRIVILEGE).reads_catalog(),
-    function("has_table_privilege(name, oid, text)", HAS_TABLE_PRIVILEGE).reads_catalog(),
-    function("has_table_privilege(oid, text, text)", HAS_TABLE_PRIVILEGE).reads_catalog(),
-    function("has_table_privilege(oid, oid, text)", HAS_TABLE_PRIVILEGE).reads_catalog(),
-    function("has_table_privilege(text, text)", HAS_TABLE_PRIVILEGE).reads_catalog(),
-    function("has_table_privilege(oid, text)", HAS_TABLE_PRIVILEGE).reads_catalog(),
     function("shobj_description(oid, name)", OBJECT_COMMENT).reads_catalog(),
     function("pg_backend_pid()", SETTING),
     function("pg_conf_load_time()", SETTING),
@@ -516,30 +344,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_terminate_backend(int4, int8)", END_SESSION),
     function("pg_database_size(name)", DATABASE_SIZE),
     function("pg_cancel_backend(int4)", CANCEL_SESSION),
-    function("has_sequence_privilege(name, text, text)", HAS_SEQUENCE_PRIVILEGE).reads_catalog(),
-    function("has_sequence_privilege(name, oid, text)", HAS_SEQUENCE_PRIVILEGE).reads_catalog(),
-    function("has_sequence_privilege(oid, text, text)", HAS_SEQUENCE_PRIVILEGE).reads_catalog(),
-    function("has_sequence_privilege(oid, oid, text)", HAS_SEQUENCE_PRIVILEGE).reads_catalog(),
-    function("has_sequence_privilege(text, text)", HAS_SEQUENCE_PRIVILEGE).reads_catalog(),
-    function("has_sequence_privilege(oid, text)", HAS_SEQUENCE_PRIVILEGE).reads_catalog(),
-    function("has_database_privilege(name, text, text)", HAS_DATABASE_PRIVILEGE).reads_catalog(),
-    function("has_database_privilege(name, oid, text)", HAS_DATABASE_PRIVILEGE).reads_catalog(),
-    function("has_database_privilege(oid, text, text)", HAS_DATABASE_PRIVILEGE).reads_catalog(),
-    function("has_database_privilege(oid, oid, text)", HAS_DATABASE_PRIVILEGE).reads_catalog(),
-    function("has_database_privilege(text, text)", HAS_DATABASE_PRIVILEGE).reads_catalog(),
-    function("has_database_privilege(oid, text)", HAS_DATABASE_PRIVILEGE).reads_catalog(),
-    function("has_function_privilege(name, text, text)", HAS_FUNCTION_PRIVILEGE).since(Addition::Routines).reads_catalog(),
-    function("has_function_privilege(name, oid, text)", HAS_FUNCTION_PRIVILEGE).since(Addition::Routines).reads_catalog(),
-    function("has_function_privilege(oid, text, text)", HAS_FUNCTION_PRIVILEGE).since(Addition::Routines).reads_catalog(),
-    function("has_function_privilege(oid, oid, text)", HAS_FUNCTION_PRIVILEGE).since(Addition::Routines).reads_catalog(),
-    function("has_function_privilege(text, text)", HAS_FUNCTION_PRIVILEGE).since(Addition::Routines).reads_catalog(),
-    function("has_function_privilege(oid, text)", HAS_FUNCTION_PRIVILEGE).since(Addition::Routines).reads_catalog(),
-    function("has_schema_privilege(name, text, text)", HAS_SCHEMA_PRIVILEGE).reads_catalog(),
-    function("has_schema_privilege(name, oid, text)", HAS_SCHEMA_PRIVILEGE).reads_catalog(),
-    function("has_schema_privilege(oid, text, text)", HAS_SCHEMA_PRIVILEGE).reads_catalog(),
-    function("has_schema_privilege(oid, oid, text)", HAS_SCHEMA_PRIVILEGE).reads_catalog(),
-    function("has_schema_privilege(text, text)", HAS_SCHEMA_PRIVILEGE).reads_catalog(),
-    function("has_schema_privilege(oid, text)", HAS_SCHEMA_PRIVILEGE).reads_catalog(),
     function("pg_total_relation_size(regclass)", TOTAL_SIZE),
     function("pg_size_pretty(int8)", SIZE_PRETTY),
     function("pg_database_size(oid)", DATABASE_SIZE),
@@ -553,12 +357,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_postmaster_start_time()", SETTING),
     function("pg_blocking_pids(int4)", BLOCKING),
     function("pg_sleep(float8)", INTERNAL_REQUEST),
-    function("pg_has_role(name, name, text)", HAS_ROLE).reads_catalog(),
-    function("pg_has_role(name, oid, text)", HAS_ROLE).reads_catalog(),
-    function("pg_has_role(oid, name, text)", HAS_ROLE).reads_catalog(),
-    function("pg_has_role(oid, oid, text)", HAS_ROLE).reads_catalog(),
-    function("pg_has_role(name, text)", HAS_ROLE).reads_catalog(),
-    function("pg_has_role(oid, text)", HAS_ROLE).reads_catalog(),
     function("pg_get_triggerdef(oid, bool)", TRIGGER_DEFINITION).reads_catalog(),
     function("pg_current_wal_lsn()", SETTING),
     function("pg_current_wal_insert_lsn()", SETTING),
@@ -580,12 +378,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("txid_current()", SETTING),
     function("pg_table_size(regclass)", RELATION_SIZE),
     function("pg_indexes_size(regclass)", INDEXES_SIZE),
-    function("has_any_column_privilege(name, text, text)", HAS_ANY_COLUMN_PRIVILEGE).reads_catalog(),
-    function("has_any_column_privilege(name, oid, text)", HAS_ANY_COLUMN_PRIVILEGE).reads_catalog(),
-    function("has_any_column_privilege(oid, text, text)", HAS_ANY_COLUMN_PRIVILEGE).reads_catalog(),
-    function("has_any_column_privilege(oid, oid, text)", HAS_ANY_COLUMN_PRIVILEGE).reads_catalog(),
-    function("has_any_column_privilege(text, text)", HAS_ANY_COLUMN_PRIVILEGE).reads_catalog(),
-    function("has_any_column_privilege(oid, text)", HAS_ANY_COLUMN_PRIVILEGE).reads_catalog(),
     function("pg_is_wal_replay_paused()", REPLAY_IS_PAUSED),
     function("pg_advisory_xact_lock(int8)", INTERNAL_REQUEST),
     function("pg_advisory_xact_lock_shared(int8)", INTERNAL_REQUEST),
@@ -616,8 +408,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_last_wal_replay_lsn()", SETTING),
     function("pg_opfamily_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
     function("pg_last_xact_replay_timestamp()", SETTING),
-    // The type `aclitem` is absent.
-    function("acldefault(char, oid) -> text[]", DEFAULT_RIGHTS).oid(3943),
     function("pg_relation_is_publishable(regclass)", IS_PUBLISHABLE).reads_catalog(),
     function("pg_relation_is_updatable(regclass, bool)", RELATION_IS_UPDATABLE).reads_catalog().since(Addition::Level(1)),
     function("pg_column_is_updatable(regclass, int2, bool)", COLUMN_IS_UPDATABLE).reads_catalog().since(Addition::Level(1)),

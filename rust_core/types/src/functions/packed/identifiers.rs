@@ -28,6 +28,12 @@ kernels! {
     };
 }
 
+/// The `ctid` of the row with a key. All rows are at the first position, so a scan by ranges of blocks finds each once.
+const OF_ROW_KEY: Kernel = Kernel::scalar(|it, _| {
+    let Datum::Bytes(key) = &it[0] else { unreachable!("a key is a bytea") };
+    Ok(Datum::packed(TypeId::TID, [&[0, 0, 0, 0, 0, 1], &key[..]].concat()))
+});
+
 const XMIN: Kernel = Kernel::typed(|ty, it, _| Ok(datum(ty, snapshot(&it[0]).xmin)));
 const XMAX: Kernel = Kernel::typed(|ty, it, _| Ok(datum(ty, snapshot(&it[0]).xmax)));
 
@@ -38,6 +44,7 @@ const RUNNING: RowsFn = |types, it, _| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
+    function("(bytea) -> tid", OF_ROW_KEY).oid(crate::oids::TID_OF_KEY),
     function("tideq(tid, tid)", super::EQ),
     function("tidne(tid, tid)", super::NE),
     function("tidlt(tid, tid)", super::LT),

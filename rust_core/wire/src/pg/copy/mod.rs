@@ -230,7 +230,7 @@ fn encoding_of(copy: &Copy, settings: &Settings) -> Encoding {
 #[cfg(test)]
 mod tests {
     use phantom_sql::copy::{CopyForm, Forced, Header};
-    use phantom_sql::needs::Need;
+    use phantom_sql::needs::{Extent, Need};
     use phantom_types::TypeId;
 
     use super::super::Progress;
@@ -251,7 +251,8 @@ mod tests {
             escape: b'"',
             encoding: None,
         };
-        let need = Need { of: 0, rights: 0, any: false, by: None, is_named: true };
+        let need =
+            Need { of: 0, rights: 0, any: false, by: None, is_named: true, extent: Extent::Whole };
         let columns = vec![("a".into(), TypeId::INT4)];
         // With a WHERE, all rows are inserted in batches.
         let filter = Some("true".into());

@@ -66,7 +66,7 @@ fn endangered_keys(settings: &Settings, statement: &Prepared) -> Vec<(u32, bool)
     }
 
     // The action of a foreign key may repeat a value too.
-    let indexes = planned.tables.iter().flat_map(|table| table.deferrable_keys());
+    let indexes = planned.tables.iter().flat_map(|table| table.checked_keys());
     for index in indexes.filter(|it| constraints.is_deferred(it.oid, it.deferral())) {
         let checks = possible_checks(planned);
         found.extend((checks.duplicates || checks.children).then_some((index.oid, false)));
@@ -111,7 +111,7 @@ impl Transaction {
         let changed = planned.tables.iter().filter(|it| may_update && planned.may_change(it));
         let of_changed = changed.flat_map(|table| {
             let foreign = table.foreign_keys.iter().map(|it| it.oid);
-            foreign.chain(table.deferrable_keys().map(|it| it.oid))
+            foreign.chain(table.checked_keys().map(|it| it.oid))
         });
         let endangered = endangered_keys(settings, statement).into_iter().map(|(key, _)| key);
         for key in endangered.chain(of_changed).filter(|it| self.owed.contains(it)) {

@@ -3,6 +3,7 @@
 //! Only the session tracks these tables, by OID, because they can be renamed or rolled back with a
 //! savepoint. The catalog stores nothing, and sessions without such tables pay nothing.
 
+use phantom_query::catalog::Table;
 use phantom_sql::schema::foreign_keys::due_triggers;
 use phantom_sql::schema::{CreateTable, OnCommit, SchemaChange, Step, TableName};
 use phantom_sql::settings::Settings;
@@ -69,7 +70,10 @@ impl OnCommitActions {
             Body::Query(planned) if planned.query.is_write() => {
                 let mut is_due = false;
                 for table in &mut self.tables {
-                    if planned.written_tables().any(|written| written.oid == table.oid) {
+                    if planned
+                        .written_tables()
+                        .any(|it| it.oid == table.oid || is_temporary_parent(it))
+                    {
                         (table.is_due, is_due) = (true, true);
                     }
                 }
@@ -160,4 +164,9 @@ impl PgSession {
             outcome => self.commit_outcome(&tag, after, outcome),
         }
     }
+}
+
+/// Whether a write of a table may reach temporary partitions, which are chosen when it runs.
+fn is_temporary_parent(table: &Table) -> bool {
+    table.partitioning.is_some() && phantom_types::is_temporary(&table.schema)
 }

@@ -130,9 +130,17 @@ pub(in crate::bind) fn check_routine_call<'e>(
     if collation.is_default() || collation.collator().is_none() {
         return Ok(());
     }
-    let body = routine.source.to_lowercase().replace("<>", "=");
+    let catalog = binder.context.catalog;
+    let called = || routine.aggregate.iter().flat_map(|it| [it.transition, it.finish]);
+    let sources: Vec<_> = called()
+        .filter_map(|it| catalog.routine(it))
+        .map(|it| &*it.source)
+        .chain([&*routine.source])
+        .collect();
+    let body = sources.join(" ").to_lowercase().replace("<>", "=");
     let mut words = body.split(|it: char| !it.is_alphanumeric() && it != '_');
     let may_compare = !collation.is_deterministic()
+        || called().any(|it| it != 0 && catalog.routine(it).is_none())
         || body.contains(['<', '>'])
         || words.any(|it| {
             matches!(

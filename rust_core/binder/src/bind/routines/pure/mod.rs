@@ -149,7 +149,7 @@ impl Binder<'_> {
         zone: &TimeZone,
     ) -> Option<Expr> {
         let routine = callee.routine()?;
-        let zone = Some(zone).filter(|_| routine.volatility == Volatility::Immutable);
+        let zone = Some(zone).filter(|_| is_stored || routine.volatility == Volatility::Immutable);
         in_own_binder(self, routine, is_stored, zone, |inner| {
             inner.whole_body(callee, routine, arguments)
         })

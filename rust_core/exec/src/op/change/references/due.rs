@@ -57,7 +57,7 @@ impl References {
         all.rechecked.extend(wanted.chunk_by(u32::eq).filter_map(|equal| equal.get(1)));
         for table in tables {
             let (listed, others): (Vec<u32>, Vec<u32>) =
-                table.deferrable_keys().map(|it| it.oid).partition(|oid| wanted.contains(oid));
+                table.checked_keys().map(|it| it.oid).partition(|oid| wanted.contains(oid));
             all.deferred.extend(others);
 
             all.due.extend((!listed.is_empty()).then_some(PendingCheck::Unique(table.oid)));

@@ -2,7 +2,7 @@
 //!
 //! This starts once the statement's own writes are known. Each changed row is propagated to the
 //! referencing tables, recursively. Parents are checked last, so rows of one statement may
-//! reference each other in any order. Deferrable unique keys follow (`unique`).
+//! reference each other in any order. Deferrable keys and EXCLUDE constraints follow (`unique`).
 //!
 //! Parents are locked against removal. The absence of children cannot be locked, so after a
 //! concurrent write the group's leader retries the statement under its locks
@@ -11,6 +11,7 @@
 mod actions;
 mod columns;
 mod due;
+mod exclusion;
 mod prefetch;
 mod unique;
 mod written;
@@ -38,6 +39,7 @@ use crate::referring::referenced_key;
 use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
 use columns::{encoded, is_identical};
 use due::{PendingCheck, TableScan};
+pub(super) use exclusion::ExclusionArbiters;
 use prefetch::Announced;
 pub(super) use prefetch::announce;
 use unique::UniqueCheck;
@@ -160,7 +162,7 @@ impl References {
         (locked, defers): (LockedRows, bool),
     ) -> Self {
         let keys = tables.iter().flat_map(|table| &table.foreign_keys);
-        let indexes = tables.iter().flat_map(|table| table.deferrable_keys());
+        let indexes = tables.iter().flat_map(|table| table.checked_keys());
         let deferred = keys
             .map(|key| (key.oid, key.deferral))
             .chain(indexes.map(|index| (index.oid, index.deferral())))

@@ -1,4 +1,4 @@
-//! Checks deferrable UNIQUE and PRIMARY KEY constraints.
+//! Checks deferrable UNIQUE and PRIMARY KEY constraints, and EXCLUDE constraints.
 //!
 //! Their indexes allow duplicates, so two writers of a value do not meet under one key. A check therefore deletes the
 //! value's *guard*: the prefix of its entries, under which nothing is stored. That locks the value. As after a search
@@ -11,6 +11,7 @@ use phantom_types::Datum;
 use phantom_types::encode_key_column;
 
 use super::due::{PendingCheck, TableScan};
+use super::exclusion::{ExclusionIndex, Member};
 use super::{ChangedRow, References, Rows, WRITE_BYTES};
 use crate::operator::StepContext;
 use crate::path::{Place, Span};
@@ -21,14 +22,37 @@ pub(super) struct UniqueCheck {
     index: u32,
     /// A row with that value. Its other columns are NULL.
     row: Vec<Datum>,
+    row_key: Arc<[u8]>,
+    /// For an EXCLUDE constraint, the same columns before an update.
+    old: Option<Vec<Datum>>,
 }
 
 impl UniqueCheck {
+    /// Checks the index at a position, and returns the guard to lock.
+    fn run(&self, rows: &Rows, at: usize, cx: &StepContext<'_>) -> Result<Option<Vec<u8>>> {
+        let kept = rows.entries.indexes.get(at);
+        let Some(index) = ExclusionIndex::at(rows, at, cx) else {
+            return match guard_of(&rows.table, &kept.index, &self.row) {
+                Some(guard) if rows.entries.has_several(at, &guard, cx.newest())? => {
+                    Err(kept.duplicate(&rows.table, &self.row, cx.eval))
+                }
+                guard => Ok(guard),
+            };
+        };
+
+        let member = |row: &Vec<Datum>| Member::of(kept, &self.row_key, row.clone(), cx.eval);
+        let old = self.old.as_ref().map(member).transpose()?.flatten();
+        let is_changed = |new: &Member| old.is_none_or(|old| old.encoded != new.encoded);
+        let Some(new) = member(&self.row)?.filter(is_changed) else { return Ok(None) };
+        index.check(&new)?;
+        Ok(Some(index.guard(&new)))
+    }
+
     /// The entries that the check reads.
     pub fn place(&self, written: &Map<u32, Rows>) -> Option<(Arc<Table>, Place)> {
         let rows = written.get(&self.table)?;
         let mut indexes = rows.entries.indexes.iter();
-        let kept = indexes.find(|it| it.index.oid == self.index)?;
+        let kept = indexes.find(|it| it.index.oid == self.index && it.index.exclusion.is_none())?;
         let guard = guard_of(&rows.table, &kept.index, &self.row)?;
         Some((Arc::clone(&kept.relation), Place::Span(Span::under(&guard))))
     }
@@ -45,26 +69,41 @@ fn guard_of(table: &Table, index: &Index, row: &[Datum]) -> Option<Vec<u8>> {
     Some(guard)
 }
 
+/// A row with NULL for the columns that an index does not read.
+fn indexed_columns(index: &Index, row: &[Datum]) -> Vec<Datum> {
+    let read = index.reads();
+    let value = |(attnum, value): (u16, &Datum)| {
+        if read.contains(&attnum) { value.clone() } else { Datum::Null }
+    };
+    (1..=read.iter().copied().max().unwrap_or(0)).zip(row).map(value).collect()
+}
+
 impl References {
     /// Queues a check for each key that a change gives a new value, unless the key is deferred.
     pub(super) fn queue_unique_checks(&mut self, changed: &ChangedRow) -> Result<()> {
         let Some(new) = &changed.new else { return Ok(()) };
         let table = self.table(changed.table)?;
-        for index in table.deferrable_keys().filter(|it| !self.deferred.contains(&it.oid)) {
-            if changed.old.as_ref().and_then(|old| guard_of(&table, index, old))
-                == guard_of(&table, index, new)
+        for index in table.checked_keys().filter(|it| !self.deferred.contains(&it.oid)) {
+            let old = changed.old.as_deref();
+            if index.exclusion.is_none()
+                && old.and_then(|old| guard_of(&table, index, old)) == guard_of(&table, index, new)
             {
                 continue;
             }
-            let mut row = vec![Datum::Null; index.columns().max().map_or(0, usize::from)];
-            for ((attnum, to), value) in (1..).zip(&mut row).zip(new) {
-                if index.columns().any(|it| it == attnum) {
-                    to.clone_from(value);
-                }
-            }
-            self.queued_bytes += WRITE_BYTES
-                + row.iter().map(|it| size_of::<Datum>() + it.heap_bytes()).sum::<usize>();
-            self.unique_checks.push_back(UniqueCheck { table: table.oid, index: index.oid, row });
+            let row = indexed_columns(index, new);
+            let old =
+                old.filter(|_| index.exclusion.is_some()).map(|old| indexed_columns(index, old));
+            let values = row.iter().chain(old.iter().flatten());
+            self.queued_bytes +=
+                WRITE_BYTES + values.map(|it| size_of::<Datum>() + it.heap_bytes()).sum::<usize>();
+            let row_key = Arc::clone(&changed.key);
+            self.unique_checks.push_back(UniqueCheck {
+                table: table.oid,
+                index: index.oid,
+                row,
+                row_key,
+                old,
+            });
         }
         Ok(())
     }
@@ -75,11 +114,7 @@ impl References {
         let at = rows.entries.indexes.iter().position(|it| it.index.oid == check.index);
         let at = at.expect("the table has the index");
         let kept = rows.entries.indexes.get(at);
-        let Some(guard) = guard_of(&rows.table, &kept.index, &check.row) else { return Ok(()) };
-        if rows.entries.has_several(at, &guard, cx.newest())? {
-            return Err(kept.duplicate(&rows.table, &check.row, cx.eval));
-        }
-
+        let Some(guard) = check.run(rows, at, cx)? else { return Ok(()) };
         let relation = Arc::clone(&kept.relation);
         self.written_bytes += guard.len();
         self.gone.insert((relation.oid, guard.into()), relation);

@@ -27,9 +27,15 @@ pub(super) struct Rows {
 impl Rows {
     /// An empty set of writes.
     pub fn of(table: Arc<Table>, formulas: &[IndexFormulas]) -> Self {
+        let indexes = Indexes::of(&table, formulas, |_| true);
+        Self::with(table, indexes)
+    }
+
+    /// The same, given all indexes of the table.
+    pub fn with(table: Arc<Table>, indexes: Indexes) -> Self {
         Self {
             layout: layout_of(&table),
-            entries: EntryWrites::new(Indexes::of(&table, formulas, |_| true)),
+            entries: EntryWrites::new(indexes),
             table,
             by_key: Map::new(),
             now_at: Map::new(),

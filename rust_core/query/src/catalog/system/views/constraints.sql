@@ -62,7 +62,7 @@ JOIN _relations r ON r.oid = k.conrelid
 LEFT JOIN pg_index x ON x.indexrelid = k.conindid AND k.contype = 'f'
 CROSS JOIN unnest(k.conkey, k.confkey) WITH ORDINALITY part (own, referenced, number)
 JOIN pg_attribute a ON a.attrelid = r.oid AND a.attnum = ANY (k.conkey) AND a.attnum = part.own
-WHERE k.contype IN ('p', 'u', 'f') AND (r.is_owned OR r.may_use_columns);
+WHERE k.contype IN ('p', 'u', 'f') AND (r.is_owned OR has_column_privilege(r.oid, a.attnum, 'SELECT, INSERT, UPDATE, REFERENCES'));
 
 -- A foreign key uses the table that it references, and another key its own table.
 CREATE VIEW information_schema.constraint_table_usage WITH (oid = 13305) AS

@@ -34,6 +34,10 @@ SELECT
 FROM _relations r
 WHERE r.kind IN ('r', 'p', 'v')
 UNION ALL
+SELECT 'COLUMN ' || a.attnum, r.oid, r.schema, r.name, r.owner, a.attacl, '', ''
+FROM _relations r
+JOIN pg_attribute a ON a.attrelid = r.oid AND a.attacl IS NOT NULL
+UNION ALL
 -- As in PostgreSQL, a sequence is listed only after a GRANT or REVOKE.
 SELECT 'SEQUENCE', oid, schema, name, owner, acl, '', '' FROM _relations WHERE kind = 'S'
 UNION ALL
@@ -109,7 +113,8 @@ SELECT
     g.is_grantable::varchar(3) AS is_grantable
 FROM _grants g
 JOIN pg_attribute a ON a.attrelid = g.oid AND a.attnum > 0 AND NOT a.attisdropped
-WHERE g.kind = 'TABLE' AND g.privilege IN ('SELECT', 'INSERT', 'UPDATE', 'REFERENCES');
+WHERE g.kind IN ('TABLE', 'COLUMN ' || a.attnum) AND g.privilege IN ('SELECT', 'INSERT', 'UPDATE', 'REFERENCES')
+GROUP BY g.grantor, g.grantee, g.schema, g.name, a.attname, g.privilege, g.is_grantable;
 
 CREATE VIEW information_schema.routine_privileges WITH (oid = 13353) AS
 SELECT

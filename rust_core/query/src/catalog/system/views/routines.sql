@@ -55,7 +55,7 @@ SELECT
 FROM _routines r
 JOIN pg_proc p ON p.oid = r.oid
 JOIN pg_language l ON l.oid = p.prolang
-LEFT JOIN _declared_types t ON t.oid = p.prorettype;
+LEFT JOIN _types t ON t.oid = p.prorettype;
 
 CREATE VIEW information_schema.parameters WITH (oid = 13334) AS
 SELECT
@@ -85,7 +85,7 @@ JOIN pg_proc p ON p.oid = r.oid
 CROSS JOIN unnest(
     coalesce(p.proallargtypes, string_to_array(p.proargtypes::text, ' ')::oid[]), p.proargmodes, p.proargnames
 ) WITH ORDINALITY a (type, mode, name, number)
-LEFT JOIN _declared_types t ON t.oid = a.type;
+LEFT JOIN _types t ON t.oid = a.type;
 
 -- A row for each event but TRUNCATE. In tgtype, 1 is the level, and 2 and 64 are the timing.
 CREATE VIEW information_schema.triggers WITH (oid = 13440) AS

@@ -12,7 +12,6 @@ SELECT
     c.relowner::oid AS owner,
     c.relacl::text[] AS acl,
     pg_has_role(c.relowner, 'USAGE')::bool AS is_owned,
-    has_table_privilege(c.oid, 'SELECT')::bool AS may_read,
     has_table_privilege(c.oid, 'INSERT, UPDATE, DELETE, TRUNCATE, REFERENCES, TRIGGER')::bool AS may_change,
     has_any_column_privilege(c.oid, 'SELECT, INSERT, UPDATE, REFERENCES')::bool AS may_use_columns
 FROM pg_class c
@@ -37,14 +36,6 @@ SELECT
     pg_has_role(t.typowner, 'USAGE')::bool AS is_owned
 FROM pg_type t
 JOIN pg_namespace n ON n.oid = t.typnamespace;
-
--- The types that a routine can declare, except the pseudo-types that pg_type lacks. The row type of a table has
--- the table's OID.
-CREATE VIEW information_schema._declared_types WITH (oid = 13702) AS
-SELECT oid::oid AS oid, schema::name AS schema, name::name AS name, data_type::text AS data_type
-FROM _types
-UNION ALL
-SELECT oid, schema, name, 'USER-DEFINED' FROM _relations WHERE kind <> 'c';
 
 -- Each column and attribute, with the properties of its type. A domain appears as its own column 0.
 CREATE VIEW information_schema._columns WITH (oid = 13703) AS

@@ -41,7 +41,7 @@ SELECT
     'NO'::varchar(3) AS is_typed,
     NULL::varchar AS commit_action
 FROM _relations r
-WHERE r.kind IN ('r', 'p', 'v') AND (r.is_owned OR r.may_read OR r.may_change);
+WHERE r.kind IN ('r', 'p', 'v') AND (r.is_owned OR r.may_use_columns OR r.may_change);
 
 CREATE VIEW information_schema.views WITH (oid = 13483) AS
 SELECT
@@ -67,7 +67,7 @@ LEFT JOIN (
     WHERE tgtype & 64 <> 0
     GROUP BY tgrelid
 ) instead ON instead.tgrelid = r.oid
-WHERE r.kind = 'v' AND (r.is_owned OR r.may_read OR r.may_change);
+WHERE r.kind = 'v' AND (r.is_owned OR r.may_use_columns OR r.may_change);
 
 CREATE VIEW information_schema.columns WITH (oid = 13295) AS
 SELECT
@@ -120,7 +120,7 @@ LEFT JOIN pg_attrdef d ON d.adrelid = c.parent AND d.adnum = c.number
 LEFT JOIN (pg_depend link JOIN pg_sequence s ON s.seqrelid = link.objid)
     ON link.refobjid = c.parent AND link.refobjsubid = c.number AND link.deptype = 'i'
     AND link.classid = 1259 -- pg_class
-WHERE r.kind IN ('r', 'p', 'v') AND (r.is_owned OR r.may_use_columns);
+WHERE r.kind IN ('r', 'p', 'v') AND (r.is_owned OR has_column_privilege(r.oid, c.number::int2, 'SELECT, INSERT, UPDATE, REFERENCES'));
 
 -- The columns from which generated columns are computed.
 CREATE VIEW information_schema.column_column_usage WITH (oid = 13275) AS

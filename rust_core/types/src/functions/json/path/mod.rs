@@ -2,6 +2,7 @@
 //! the data are silent. The operators have only the first two, and are silent.
 
 mod evaluate;
+pub(crate) mod extraction;
 mod moments;
 mod object_ids;
 

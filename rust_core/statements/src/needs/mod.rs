@@ -4,6 +4,9 @@
 //! is shared by all roles that send the same text, so it records the requirements and never the
 //! result of a check.
 
+mod columns;
+
+pub use columns::ColumnUses;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query};
 use phantom_query::catalog::{
@@ -25,6 +28,19 @@ pub struct Need {
     pub by: Option<u32>,
     /// Whether the statement looks the relation up by name, which requires USAGE on its schema.
     pub is_named: bool,
+    /// The part of a table on which it is enough to have them.
+    pub extent: Extent,
+}
+
+/// A part of a table that has privileges.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    /// The whole object.
+    Whole,
+    /// Any column, as for `count(*)`.
+    AnyColumn,
+    /// The column with this number.
+    Column(u16),
 }
 
 impl Need {
@@ -36,6 +52,7 @@ impl Need {
             any: true,
             by: None,
             is_named: true,
+            extent: Extent::Whole,
         }
     }
 
@@ -46,7 +63,14 @@ impl Need {
 
     /// EXECUTE on a routine. As in PostgreSQL, the current role needs it even for a call in a view.
     pub fn execute(routine: u32) -> Self {
-        Self { of: routine, rights: Right::Execute as u16, any: false, by: None, is_named: true }
+        Self {
+            of: routine,
+            rights: Right::Execute as u16,
+            any: false,
+            by: None,
+            is_named: true,
+            extent: Extent::Whole,
+        }
     }
 }
 
@@ -96,6 +120,8 @@ pub struct Seen {
     pub routines: Set<u32>,
     /// For each derived relation that is a view, its index in `views`.
     pub view_places: Map<u16, usize>,
+    /// The columns that the statement uses.
+    pub columns: ColumnUses,
 }
 
 impl Seen {
@@ -122,7 +148,7 @@ pub fn check(needs: &[Need], names: &CatalogView) -> Result<()> {
         let message = format!("permission denied for {kind} {name}");
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
     };
-    for Need { of, rights, any, by, is_named } in needs {
+    for Need { of, rights, any, by, is_named, extent } in needs {
         if *rights == Right::Execute as u16 {
             let is_held = |(held, _)| held & rights != 0;
             match names.user_routine(*of) {
@@ -139,7 +165,12 @@ pub fn check(needs: &[Need], names: &CatalogView) -> Result<()> {
         if *is_named && usage == 0 {
             return denied("schema", &schema);
         }
-        let (held, _) = names.rights(*by, Securable::Relation(*of)).unwrap_or_default();
+        let object = match extent {
+            Extent::Whole => Securable::Relation(*of),
+            Extent::AnyColumn => Securable::AnyColumn(*of),
+            Extent::Column(number) => Securable::Column(*of, *number),
+        };
+        let (held, _) = names.rights(*by, object).unwrap_or_default();
         if held & rights != *rights && !(*any && held & rights != 0) {
             return denied(names.kind(*of), &name);
         }
@@ -148,7 +179,7 @@ pub fn check(needs: &[Need], names: &CatalogView) -> Result<()> {
 }
 
 /// The privileges that a query requires.
-pub fn of(query: &Query, seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
+pub fn of(query: &Query, mut seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
     let compared = seen.compared.iter().map(|relation| (*relation, Right::Select as u16));
     let mut tables: Map<u16, u16> = compared.collect();
     let mut needs: Vec<Need> = Vec::new();
@@ -166,14 +197,26 @@ pub fn of(query: &Query, seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
         *need != Need::draw(need.of) || !table_of_identity(catalog, need.of).is_some_and(is_written)
     });
     needs.extend(seen.others);
-    needs.extend(seen.views);
+    seen.columns.complete(query, catalog);
+    for (place, need) in seen.views.iter().enumerate() {
+        let relations =
+            seen.view_places.iter().filter(|(_, it)| **it == place).map(|(relation, _)| *relation);
+        seen.columns.add_needs(*need, relations, catalog, &mut needs);
+    }
     needs.extend(seen.routines.into_iter().map(Need::execute));
-    let relation = |(at, rights): (u16, u16)| {
+    for (at, rights) in tables {
         let relation = query.relations.get(usize::from(at)).expect("the relation is in the query");
         let by = seen.owners.get(&at).copied();
-        Need { of: relation.table, rights, any: false, by, is_named: true }
-    };
-    needs.extend(tables.into_iter().map(relation));
+        let need = Need {
+            of: relation.table,
+            rights,
+            any: false,
+            by,
+            is_named: true,
+            extent: Extent::Whole,
+        };
+        seen.columns.add_needs(need, [at], catalog, &mut needs);
+    }
     needs
 }
 
@@ -273,9 +316,14 @@ pub(crate) fn sequence_of(expr: &Expr) -> Option<Need> {
         _ => return None,
     };
     match arguments.first().map(|argument| &argument.kind) {
-        Some(ExprKind::Const(Datum::Registered(_, of))) => {
-            Some(Need { of: *of, rights, any, by: None, is_named: *oid != LAST_VALUE })
-        }
+        Some(ExprKind::Const(Datum::Registered(_, of))) => Some(Need {
+            of: *of,
+            rights,
+            any,
+            by: None,
+            is_named: *oid != LAST_VALUE,
+            extent: Extent::Whole,
+        }),
         _ => None,
     }
 }

@@ -1,0 +1,95 @@
+"""EXCLUDE constraints hold under many sessions, and read few keys for each row."""
+
+import random
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext, suppress
+
+import pytest
+from kit.databases import fresh_database
+from kit.gauges import metric
+from psycopg import errors
+
+#: A local table, one whose groups each lie in a shard, and one whose groups do not.
+PLACEMENTS = [None, "room", "id"]
+LEVELS = ["read committed", "repeatable read", "serializable"]
+RULE = "EXCLUDE USING gist (nights WITH &&, room WITH =)"
+
+
+def create_stays(db, column=None, timing=""):
+    db.execute("CREATE EXTENSION btree_gist")
+    db.execute(f"CREATE TABLE stays (id int, room int, nights int4range, {RULE} {timing})")
+    if column:
+        db.execute(f"SELECT create_distributed_table('stays', '{column}', shard_count => 4)")
+
+
+@pytest.mark.parametrize(
+    ("timing", "clause"), [("", ""), ("INITIALLY DEFERRED", ""), ("", "ON CONFLICT DO NOTHING")]
+)
+@pytest.mark.parametrize("column", PLACEMENTS)
+def test_of_racing_sessions_one_gets_each_room(node, column, timing, clause):
+    start = threading.Barrier(6, timeout=60)
+    expected = [errors.SerializationFailure, *([] if clause else [errors.ExclusionViolation])]
+
+    def book(number):
+        with made.connect() as db:
+            db.execute(f"SET default_transaction_isolation = '{LEVELS[number // 2]}'")
+            for room in range(20):
+                start.wait()
+                row = f"({number}, {room}, '[{number},10)')"
+                with suppress(*expected), db.transaction() if room % 2 else nullcontext():
+                    db.execute(f"INSERT INTO stays VALUES {row} {clause}")
+
+    with fresh_database(node.pg.port) as made, made.connect() as db, ThreadPoolExecutor(6) as pool:
+        create_stays(db, column, timing)
+        list(pool.map(book, range(6)))
+        assert [it for (it,) in db.execute("SELECT room FROM stays ORDER BY 1")] == list(range(20))
+
+
+def drawn_write(draw):
+    def row():
+        start = draw.randrange(60)
+        return (
+            f"({draw.randrange(9)}, {draw.randrange(2)}, '[{start},{start + draw.randrange(9)})')"
+        )
+
+    shifted = f"int4range(lower(nights) + 1, upper(nights) + {draw.randint(1, 3)})"
+    return draw.choice(
+        [
+            f"INSERT INTO stays VALUES {row()}",
+            f"INSERT INTO stays VALUES {row()}, {row()}, {row()}",
+            f"UPDATE stays SET nights = {shifted} WHERE id < {draw.randrange(9)}",
+            f"DELETE FROM stays WHERE id = {draw.randrange(40)} OR isempty(nights)",
+        ]
+    )
+
+
+@pytest.mark.parametrize("column", PLACEMENTS)
+def test_drawn_writes_have_postgresqls_results(node, oracle, column):
+    def history(port, column):
+        draw = random.Random(1)
+        with fresh_database(port) as made, made.connect() as db:
+            create_stays(db, column, "DEFERRABLE")
+            for _ in range(150):
+                with suppress(errors.ExclusionViolation):
+                    db.execute(drawn_write(draw))
+                yield db.execute("SELECT * FROM stays ORDER BY 1, 2, 3").fetchall()
+
+    assert list(history(node.pg.port, column)) == list(history(oracle, None))
+
+
+@pytest.mark.parametrize("rows", [1_000, pytest.param(100_000, marks=pytest.mark.slow)])
+def test_a_row_is_compared_only_with_its_neighbours(quiet_node, rows):
+    def keys_read(sql):
+        before = metric(quiet_node, "phantomdb_keys_read_total")
+        db.execute(sql)
+        return metric(quiet_node, "phantomdb_keys_read_total") - before
+
+    with fresh_database(quiet_node.pg.port) as made, made.connect() as db:
+        create_stays(db)
+        new = f"SELECT n, 1, int4range(4 * n, 4 * n + 1) FROM generate_series(1, {rows}) n"
+        assert keys_read(f"INSERT INTO stays {new}") < 20 * rows
+        assert keys_read("INSERT INTO stays VALUES (0, 1, '[2002,2003)')") < 30
+        shifted = "int4range(lower(nights), upper(nights) + 1)"
+        assert keys_read(f"UPDATE stays SET nights = {shifted}") < 30 * rows
+        assert keys_read(f"ALTER TABLE stays ADD {RULE}") < 10 * rows

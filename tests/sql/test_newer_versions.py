@@ -1,0 +1,94 @@
+"""Features of PostgreSQL 16 to 18 give its answers, and its dumps load."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+from kit.databases import fresh_database
+from kit.frontend import Frontend
+from kit.servers import postgres_programs, postgres_server
+from kit.sqlfile import statements
+
+pytestmark = pytest.mark.slow
+
+SCHEMA = """
+    CREATE EXTENSION btree_gist;
+    CREATE DOMAIN positive AS int NOT NULL CHECK (VALUE > 0);
+    CREATE DOMAIN room AS positive CHECK (VALUE < 100);
+    CREATE TABLE guest (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, name text NOT NULL);
+    CREATE TABLE stay (
+        guest int REFERENCES guest, room room, nights int4range,
+        EXCLUDE USING gist (nights WITH &&, room WITH =) WHERE (guest > 0));
+    CREATE AGGREGATE product(int) (SFUNC = int4mul, STYPE = int, INITCOND = 1);
+    CREATE VIEW report AS SELECT JSON_OBJECT('guests': product(id))::text FROM guest;
+    INSERT INTO guest (name) VALUES ('a'), ('b');
+    INSERT INTO stay VALUES (1, 1, '[1,3)'), (2, 1, '[3,5)');
+    ALTER TABLE guest RENAME name TO surname;
+    GRANT SELECT (surname), MAINTAIN ON guest TO PUBLIC;
+    ANALYZE"""
+PROBE = """
+    WITH added AS (INSERT INTO stay VALUES (1, 1, '[2,4)') ON CONFLICT DO NOTHING RETURNING 1)
+    SELECT *, (SELECT count(*) FROM added), has_table_privilege('public', 'guest', 'maintain'),
+        has_column_privilege('public', 'guest', 'surname', 'select')
+    FROM report"""
+
+
+def programs_of(version):
+    return postgres_programs(version) or pytest.skip("needs micromamba and root")
+
+
+def outcome(answer):
+    if answer.errors:
+        return answer.sqlstate
+    return [(it.name, it.type_oid) for it in answer.columns or ()], answer.rows
+
+
+@pytest.mark.parametrize(
+    "path", sorted(Path(__file__).with_name("newer").glob("*.sql")), ids=lambda it: it.name
+)
+def test_a_statement_has_the_answer_of_postgresql_18(node, path):
+    with (
+        postgres_server(programs_of(18)) as server,
+        fresh_database(node.pg.port) as made,
+        Frontend.connect(server.port) as theirs,
+        Frontend.connect(made.port, database=made.name) as ours,
+    ):
+        wrong = []
+        for it in statements(path):
+            wanted, found = theirs.query(it.sql), ours.query(it.sql)
+            if outcome(wanted) != outcome(found):
+                wrong.append(f"{it.sql}\n  {outcome(wanted)}\n  {found.errors or outcome(found)}")
+    assert not wrong, "\n".join(wrong)
+
+
+def copy(programs, source, target):
+    def run(program, *arguments, **options):
+        command = [programs / program, *arguments]
+        return subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=120, **options)
+
+    dump = run("pg_dump", source.url).stdout
+    run("psql", "-Xq", "-v", "ON_ERROR_STOP=1", target.url, input=dump)
+    with target.connect() as db:
+        assert db.execute(PROBE).fetchall() == [('{"guests" : 2}', 0, True, True)]
+
+
+@pytest.mark.parametrize("version", [17, 18])
+def test_a_dump_loads_and_returns_from_a_database_that_reports_17(node, version):
+    programs = programs_of(version)
+    with (
+        postgres_server(programs) as server,
+        fresh_database(server.port, "source") as source,
+        fresh_database(node.pg.port) as ours,
+        fresh_database(server.port, "returned") as returned,
+    ):
+        with source.connect() as db:
+            db.execute(SCHEMA)
+        copy(programs, source, ours)
+
+        with ours.connect() as db:
+            assert db.execute("SELECT version()").fetchone()[0].startswith("PostgreSQL 15.")
+            db.execute(f"ALTER DATABASE {ours.name} SET phantom.postgres_version = 17")
+        with ours.connect() as db:
+            assert db.info.server_version == 170_000
+            assert db.execute("SELECT version()").fetchone()[0].startswith("PostgreSQL 17.")
+        copy(programs, ours, returned)
