@@ -63,6 +63,7 @@ SCRIPTS = {
     "superset": "superset_migrations.py",
     "prefect": "prefect_flows.py",
     "liquibase": "liquibase_changelog.py",
+    "tryton": "tryton_ledger.py",
 }
 #: The packages whose own tests are run. Only their source distributions have those.
 SOURCES = {
