@@ -64,6 +64,7 @@ SCRIPTS = {
     "prefect": "prefect_flows.py",
     "liquibase": "liquibase_changelog.py",
     "tryton": "tryton_ledger.py",
+    "pgqueuer": "pgqueuer_jobs.py",
 }
 #: The packages whose own tests are run. Only their source distributions have those.
 SOURCES = {
