@@ -65,6 +65,7 @@ SCRIPTS = {
     "liquibase": "liquibase_changelog.py",
     "tryton": "tryton_ledger.py",
     "pgqueuer": "pgqueuer_jobs.py",
+    "postgraphile": "postgraphile_api.js",
 }
 #: The packages whose own tests are run. Only their source distributions have those.
 SOURCES = {
@@ -75,7 +76,7 @@ SOURCES = {
     "SQLAlchemy": "sqlalchemy",
 }
 #: These print the schema that they find, which must be the same on both servers.
-COMPARED = {"typeorm", "drizzle", "active_record", "liquibase"}
+COMPARED = {"typeorm", "drizzle", "active_record", "liquibase", "postgraphile"}
 #: These need Citus or pgvector.
 NOT_ON_POSTGRESQL = {"langchain", "llama-index", "pgvector", "multitenant"}
 
