@@ -66,6 +66,7 @@ SCRIPTS = {
     "tryton": "tryton_ledger.py",
     "pgqueuer": "pgqueuer_jobs.py",
     "postgraphile": "postgraphile_api.js",
+    "pgadmin": "pgadmin_session.py",
 }
 #: The packages whose own tests are run. Only their source distributions have those.
 SOURCES = {
@@ -76,7 +77,7 @@ SOURCES = {
     "SQLAlchemy": "sqlalchemy",
 }
 #: These print the schema that they find, which must be the same on both servers.
-COMPARED = {"typeorm", "drizzle", "active_record", "liquibase", "postgraphile"}
+COMPARED = {"typeorm", "drizzle", "active_record", "liquibase", "postgraphile", "pgadmin"}
 #: These need Citus or pgvector.
 NOT_ON_POSTGRESQL = {"langchain", "llama-index", "pgvector", "multitenant"}
 
