@@ -136,7 +136,7 @@ ALTER ROLE nobody_at_all SET work_mem = '5MB'
 
 SHOW shared_buffers
 
-SET geqo_threshold = 13
+SET geqo_effort = 6
 
 SELECT 'a'::aclitem
 

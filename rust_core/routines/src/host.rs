@@ -27,7 +27,7 @@ pub trait Host {
     /// The transaction's deferred triggers.
     fn deferred_triggers(&mut self) -> &mut DeferredTriggers;
     /// The transaction's open large objects.
-    fn descriptors(&mut self) -> &mut crate::Descriptors;
+    fn descriptors(&mut self) -> &mut crate::descriptors::Descriptors;
     /// Calls `DeferredTriggers::delay_key` for the deferred keys that a statement may violate.
     fn delay_keys(&mut self, statement: &Prepared, turn: usize);
     /// Creates a savepoint.

@@ -12,6 +12,7 @@
 //! shortcut   faster forms of the expressions of loops         call       one call of a staged statement
 //! actions    the statements of foreign keys                   deferred   the triggers that wait for the commit
 //! large_cast the cast of a large value                        large_objects  `lo_open` and its kin
+//! descriptors  the open large objects
 //! ```
 
 mod actions;
@@ -19,6 +20,7 @@ mod call;
 mod code;
 mod context;
 mod deferred;
+mod descriptors;
 mod host;
 mod large_cast;
 mod large_objects;
@@ -31,9 +33,9 @@ mod triggers;
 
 pub use context::Cache;
 pub use deferred::{DeferredMark, DeferredTriggers};
+pub use descriptors::Descriptors;
 pub use host::{Action, Finished, Host, Input, OpenedCursor, PausedQuery};
 pub use large_cast::LargeCast;
-pub use large_objects::Descriptors;
 pub use machine::Machine;
 pub use rows::{Continuation, Rows, failed_portal};
 pub use statement::StatementShare;

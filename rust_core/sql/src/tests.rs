@@ -335,7 +335,7 @@ fn errors_name_the_unsupported_feature() {
             "EXECUTE with a large computed value or a sequence call",
         ),
         ("select * from pg_catalog.pg_statistic", "system catalog pg_catalog.pg_statistic"),
-        ("select ctid from flights", "system column \"ctid\""),
+        ("select xmin from flights", "system column \"xmin\""),
         ("explain select 1 into made", "EXPLAIN SELECT INTO"),
         ("explain (format yaml) select 1", "EXPLAIN (FORMAT YAML)"),
         (

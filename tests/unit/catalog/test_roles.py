@@ -94,15 +94,15 @@ def test_a_role_without_createrole_changes_only_its_own_password() -> None:
 def test_no_role_is_a_member_of_itself_at_any_distance() -> None:
     for role, member in [("ada", "team"), ("ada", "ada")]:
         with pytest.raises(InvalidGrant, match="is a member of role"):
-            decide(POSTGRES, [GrantRole, [role], [member], False, False])
+            decide(POSTGRES, [GrantRole, [role], [member], {}, False])
 
 
 def test_the_admin_option_allows_managing_members() -> None:
-    assert decide(ADA, [GrantRole, ["team"], ["maker"], False, False]).objects
+    assert decide(ADA, [GrantRole, ["team"], ["maker"], {}, False]).objects
     with pytest.raises(Denied, match="must have admin option"):
-        decide(TEAM, [GrantRole, ["ada"], ["maker"], False, False])
+        decide(TEAM, [GrantRole, ["ada"], ["maker"], {}, False])
     with pytest.raises(Denied, match="must be superuser"):
-        decide(MAKER, [GrantRole, ["postgres"], ["ada"], False, False])
+        decide(MAKER, [GrantRole, ["postgres"], ["ada"], {}, False])
 
 
 def test_dropping_a_role_removes_its_memberships() -> None:

@@ -34,6 +34,7 @@ use phantom_query::bound::{
     Aggregate, DERIVED, Derived, Expr, ExprKind, JoinKind, JoinTree, Phase, Query, Rows, SortKey,
 };
 use phantom_query::equality::{is_equality, same_keys};
+use phantom_types::catalog::TID_OF_KEY;
 
 use crate::estimate::{Estimate, Estimator, UNKNOWN_PART, equated_column, plain_column};
 use crate::path::{Presorted, RowGoal};
@@ -208,7 +209,10 @@ fn scanned<'q>(
     wanted: Option<RowGoal<'q>>,
     with: &Estimator<'_>,
 ) -> Plan<'q> {
-    let is_above = |it: &Condition<'_>| it.expr.has_subquery() || it.expr.is_sample_by_row_key();
+    let reads_ctid = |it: &Expr| it.any(&mut |it| matches!(it.kind, ExprKind::Call(TID_OF_KEY, _)));
+    let is_above = |it: &Condition<'_>| {
+        it.expr.has_subquery() || it.expr.is_sample_by_row_key() || reads_ctid(it.expr)
+    };
     let (above, simple): (Vec<_>, Vec<_>) = conditions.into_iter().partition(is_above);
     let conditions = in_order(&above);
     let scan = ScanPlan::new(relation, (in_order(&simple), &conditions), wanted, with);

@@ -1,10 +1,9 @@
 //! The functions of large objects. They check the caller's privileges themselves, and run their statements as a superuser.
 //!
 //! ```text
-//! store  the rows     script  the statements of one call     descriptors  the open objects
+//! store  the rows     script  the statements of one call
 //! ```
 
-mod descriptors;
 mod script;
 mod store;
 
@@ -15,9 +14,8 @@ use phantom_query::catalog::large_objects::SET_OWNER;
 use phantom_types::Datum::{self, Bytes, Int4, Int8, Oid};
 
 use crate::context::{Context, Reply, Step, Stop};
+use crate::descriptors::Descriptor;
 use crate::rows::Rows;
-use descriptors::Descriptor;
-pub use descriptors::Descriptors;
 use script::Script;
 use store::{OBJECT_BYTES_MAX, Object, Store, end_of};
 

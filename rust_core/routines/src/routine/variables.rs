@@ -95,6 +95,13 @@ impl Value {
         match self {
             Self::Scalar(value, ty) => cx.convert(value.clone(), *ty, to),
             Self::Row(..) if to.0.is_composite() => self.packed(to.0, cx),
+            Self::Row(_, None) if to.0 == TypeId::RECORD => Ok(Datum::Null),
+            Self::Row(fields, Some(values)) if to.0 == TypeId::RECORD => {
+                let (types, names): (Vec<_>, Vec<_>) =
+                    fields.iter().map(|it| (it.ty, it.name.as_str())).unzip();
+                let names = if names.contains(&"") { &[] } else { names.as_slice() };
+                Ok(record::pack(to.0, &types, values, names)?)
+            }
             row => cx.convert(
                 row.shown(cx).map_or(Datum::Null, |it| Datum::text(&it)),
                 TypeId::TEXT,

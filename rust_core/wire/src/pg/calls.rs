@@ -18,7 +18,7 @@ use phantom_types::{Datum, RowEvent, TypeId};
 use super::activity::{Activity, After};
 use super::conversion::{LARGE_BYTES, convert};
 use super::message::{Outcome, Request};
-use super::portals::{ByName, FetchCommand, Lifetime, Origin, Portal, Portals};
+use super::portals::{ByName, FetchCommand, Lifetime, Origin, Portal, Portals, move_cursor};
 use super::routine_host::RoutineHost;
 use super::savepoints::Savepoints;
 use super::session::PgSession;
@@ -356,7 +356,7 @@ impl PgSession {
                 self.ask(Request::Resume(query, results), Activity::Calling);
             }
             Action::Fetch(fetch) => {
-                self.move_cursor(&fetch, None, FetchCommand::Routine { is_move: fetch.is_move });
+                move_cursor(self, &fetch, None, FetchCommand::Routine { is_move: fetch.is_move });
             }
             Action::EndTransaction { commits, chain } => self.end_in_procedure(commits, chain),
             Action::Convert(cast) => {
@@ -437,7 +437,7 @@ impl PgSession {
         match &statement.body {
             Body::Empty => self.answer_later(done(0), Activity::Calling),
             Body::Utility(Utility::Fetch(fetch)) => {
-                self.move_cursor(fetch, None, FetchCommand::Routine { is_move: fetch.is_move });
+                move_cursor(self, fetch, None, FetchCommand::Routine { is_move: fetch.is_move });
             }
             Body::Utility(Utility::Close(name)) => {
                 self.portals.close_inactive(name.as_deref())?;

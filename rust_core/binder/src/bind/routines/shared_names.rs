@@ -58,7 +58,7 @@ pub(super) fn is_built_in_aggregate(
         binder,
         &site,
         given,
-        builtin::aggregates(site.name()).chain(windows),
+        builtin::aggregates(site.name()).filter(|it| !it.properties.is_yielding).chain(windows),
     );
     Ok(built_in.is_ok_and(|it| it.wanted == given || !routines.iter().any(is_exact)))
 }

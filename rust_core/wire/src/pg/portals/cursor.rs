@@ -276,7 +276,7 @@ impl PgSession {
         }
         let candidates =
             locking.clone().map(|it| Box::new(Candidates::new(it, parameters.clone())));
-        let portal = Portal::of_cursor(declare, self.origin(), &self.settings);
+        let portal = Portal::of_cursor(declare, Origin::of_command(self), &self.settings);
         let life = portal.life;
         if let Err(error) =
             self.portals.add(&mut self.requests, self.transaction.depth(), name, portal)
@@ -299,48 +299,7 @@ impl PgSession {
         after: After,
     ) {
         let by = if fetch.is_move { FetchCommand::Move(after) } else { FetchCommand::Fetch(after) };
-        self.move_cursor(fetch, formats, by);
-    }
-
-    /// Begins a FETCH or MOVE of the client or of a routine.
-    pub(in crate::pg) fn move_cursor(
-        &mut self,
-        fetch: &FetchRows,
-        formats: Option<Vec<i16>>,
-        by: FetchCommand,
-    ) {
-        let cursor = &fetch.cursor;
-        let Some(portal) = self.portals.get_mut(cursor) else {
-            return self.fail_fetch(&no_cursor(cursor), &by);
-        };
-        if matches!(by, FetchCommand::Routine { .. }) {
-            if portal.is_running() {
-                return self.fail_fetch(&failed_portal(cursor), &by);
-            }
-            portal.moved_at_depth = self.transaction.depth();
-        }
-        let is_new = portal.rest.is_none();
-        if is_new && !portal.reads_rows() {
-            return self
-                .fail_fetch(&Error::unsupported("FETCH from a portal that is not a query"), &by);
-        }
-
-        let formats = formats.unwrap_or_else(|| portal.result_formats.clone());
-        let (statement, parameters) = (portal.statement.clone(), portal.parameters.clone());
-        let start = RowBuffer::default();
-        let (movement, got) =
-            Movement::of(fetch, portal.rest.as_ref().map_or(&start, |it| &it.rows));
-        if matches!(by, FetchCommand::Fetch(After::Pieces(_))) {
-            self.row_description(&statement, &formats);
-        }
-        let fetch = Fetch { portal: cursor.clone(), movement, formats, by, got };
-        if is_new {
-            // The portal was bound by a message and has not run: a driver may skip rows before it
-            // fetches any.
-            self.run_portal(statement, parameters, fetch, false);
-        } else {
-            self.go_on_fetching(fetch);
-        }
+        move_cursor(self, fetch, formats, by);
     }
 
     /// Starts a portal to serve `fetch`; `is_last` as in `run_request`.
@@ -369,4 +328,44 @@ fn may_change_rows(statement: &Prepared, query: &Prepared) -> bool {
 
 pub(in crate::pg) fn no_cursor(name: &str) -> Error {
     Error::new(sqlstate::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
+}
+
+/// Begins a FETCH or MOVE of the client or of a routine.
+pub(in crate::pg) fn move_cursor(
+    session: &mut PgSession,
+    fetch: &FetchRows,
+    formats: Option<Vec<i16>>,
+    by: FetchCommand,
+) {
+    let cursor = &fetch.cursor;
+    let Some(portal) = session.portals.get_mut(cursor) else {
+        return session.fail_fetch(&no_cursor(cursor), &by);
+    };
+    if matches!(by, FetchCommand::Routine { .. }) {
+        if portal.is_running() {
+            return session.fail_fetch(&failed_portal(cursor), &by);
+        }
+        portal.moved_at_depth = session.transaction.depth();
+    }
+    let is_new = portal.rest.is_none();
+    if is_new && !portal.reads_rows() {
+        return session
+            .fail_fetch(&Error::unsupported("FETCH from a portal that is not a query"), &by);
+    }
+
+    let formats = formats.unwrap_or_else(|| portal.result_formats.clone());
+    let (statement, parameters) = (portal.statement.clone(), portal.parameters.clone());
+    let start = RowBuffer::default();
+    let (movement, got) = Movement::of(fetch, portal.rest.as_ref().map_or(&start, |it| &it.rows));
+    if matches!(by, FetchCommand::Fetch(After::Pieces(_))) {
+        session.row_description(&statement, &formats);
+    }
+    let fetch = Fetch { portal: cursor.clone(), movement, formats, by, got };
+    if is_new {
+        // The portal was bound by a message and has not run: a driver may skip rows before it
+        // fetches any.
+        session.run_portal(statement, parameters, fetch, false);
+    } else {
+        session.go_on_fetching(fetch);
+    }
 }

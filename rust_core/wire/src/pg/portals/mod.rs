@@ -42,8 +42,8 @@ use super::requests::Requests;
 use super::session::PgSession;
 use buffer::RowBuffer;
 use candidates::Candidates;
-pub(super) use cursor::no_cursor;
 pub(super) use cursor::{SuspendedWork, as_locking_cursor, cursor_bound};
+pub(super) use cursor::{move_cursor, no_cursor};
 pub(super) use fetch::{Fetch, FetchCommand};
 pub(super) use movement::Movement;
 pub(super) use named::ByName;
@@ -73,6 +73,13 @@ pub(super) struct Origin {
     pub command: Option<Arc<str>>,
     /// Microseconds since 2000-01-01 UTC.
     pub time: i64,
+}
+
+impl Origin {
+    /// The origin of what the session's current command creates.
+    fn of_command(session: &PgSession) -> Self {
+        Self { command: session.command.clone(), time: session.times.statement }
+    }
 }
 
 impl Statement {

@@ -137,11 +137,6 @@ impl Statements {
 }
 
 impl PgSession {
-    /// The origin of the running command's statement or cursor.
-    pub(super) fn origin(&self) -> Origin {
-        Origin { command: self.command.clone(), time: self.times.statement }
-    }
-
     /// PREPARE.
     pub(in crate::pg) fn prepare(&mut self, name: &str, text: &str, types: &[u32], after: After) {
         if let Err(error) = self.statements.check_new(name) {
@@ -156,8 +151,10 @@ impl PgSession {
     pub(in crate::pg) fn prepare_outcome(&mut self, name: String, after: After, outcome: Outcome) {
         match outcome {
             Outcome::Prepared(prepared, catalog_version) => {
-                self.statements
-                    .insert(name, Statement::new(prepared, catalog_version, self.origin()));
+                self.statements.insert(
+                    name,
+                    Statement::new(prepared, catalog_version, Origin::of_command(self)),
+                );
                 self.command_done("PREPARE".into(), after);
             }
             // The error's position does not refer to the client's text.

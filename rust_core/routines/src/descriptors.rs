@@ -8,7 +8,7 @@ const DESCRIPTORS_MAX: usize = 1 << 16;
 
 /// An open large object.
 #[derive(Clone, Debug)]
-pub(super) struct Descriptor {
+pub(crate) struct Descriptor {
     pub object: u32,
     pub position: i64,
     /// The value of `Descriptors::changes` when its position last changed.
@@ -45,7 +45,7 @@ impl Descriptors {
         self.close_if(|_, descriptor| descriptor.moved_at >= Some(mark));
     }
 
-    pub(super) fn move_to(&mut self, number: i32, position: i64) {
+    pub(crate) fn move_to(&mut self, number: i32, position: i64) {
         if let Some((_, descriptor)) =
             self.open.get_mut(&number).filter(|(_, it)| it.position != position)
         {
@@ -56,7 +56,7 @@ impl Descriptors {
     }
 
     /// Adds a descriptor under the lowest free number.
-    pub(super) fn add(&mut self, descriptor: Descriptor) -> Result<i32> {
+    pub(crate) fn add(&mut self, descriptor: Descriptor) -> Result<i32> {
         if self.open.len() >= DESCRIPTORS_MAX {
             let message =
                 format!("a transaction can keep at most {DESCRIPTORS_MAX} large objects open");
@@ -68,7 +68,7 @@ impl Descriptors {
         Ok(number)
     }
 
-    pub(super) fn get(&self, number: i32) -> Result<&Descriptor> {
+    pub(crate) fn get(&self, number: i32) -> Result<&Descriptor> {
         let unknown = || {
             Error::new(
                 sqlstate::UNDEFINED_OBJECT,
@@ -78,11 +78,11 @@ impl Descriptors {
         self.open.get(&number).map(|(_, descriptor)| descriptor).ok_or_else(unknown)
     }
 
-    pub(super) fn close(&mut self, number: i32) {
+    pub(crate) fn close(&mut self, number: i32) {
         self.free.extend(self.open.remove(&number).map(|_| number));
     }
 
-    pub(super) fn close_all_of(&mut self, object: u32) {
+    pub(crate) fn close_all_of(&mut self, object: u32) {
         self.close_if(|_, descriptor| descriptor.object == object);
     }
 
