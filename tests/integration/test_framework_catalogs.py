@@ -106,7 +106,6 @@ def test_a_database_is_as_large_as_its_own_tables(db, sharding_node):
     "statement",
     [
         "SELECT t.row_to_json FROM t",
-        "SELECT 't'::regtype",
         "COMMENT ON TABLE pg_class IS 'classes'",
         "COMMENT ON COLUMN pg_catalog.pg_class.oid IS 'number'",
         "SELECT suppress_redundant_updates_trigger()",

@@ -15,11 +15,16 @@ NUMBERS = (16, 20, 21, 23, 26, 700, 701, 1700)
 TEXTS = (17, 18, 19, 25, 705, 1042, 1043, 2950, 3220)
 TIMES = (1082, 1083, 1114, 1184, 1186, 1266)
 JSON = (114, 3802)
-ADDRESSES = (650, 829, 869)
+ADDRESSES = (650, 774, 829, 869)
+TID = 27
+XID = 28
+TXID_SNAPSHOT = 2970
+MONEY = 790
+REFCURSOR = 1790
 BITS = (1560, 1562)
 TEXT_SEARCH = (3614, 3615)
 RANGES = (3904, 3906, 3908, 3910, 3912, 3926)
-PACKED = (*ADDRESSES, *BITS, *TEXT_SEARCH, *RANGES)
+PACKED = (*ADDRESSES, *BITS, *TEXT_SEARCH, *RANGES, TXID_SNAPSHOT)
 NAMES = (24, 2202, 2205, 2206, 3734)
 #: The vectors of catalogs: PostgreSQL 15 is content with the beginning of one.
 VECTORS = (22, 30)
@@ -28,13 +33,14 @@ ARRAYS = (
     *(199, 1000, 1001, 1002, 1003, 1005, 1007, 1008, 1009, 1014, 1015, 1016, 1021, 1022),
     *(1028, 1115, 1182, 1183, 1185, 1187, 1231, 2207, 2210, 2211, 2951, 3221, 3807),
     *(651, 1040, 1041, 1270, 1561, 1563, 3643, 3645, 3735),
+    *(271, 775, 791, 1010, 1011, 2201, 2949),
     *(oid + 1 for oid in RANGES),
 )
 #: The type `void`, which accepts any input.
 VOID = 2278
 RECORD_ARRAY = 2287
 OURS = (0, *NUMBERS, *TEXTS, *TIMES, *JSON, *NAMES, *VECTORS, *ARRAYS, VOID)
-OURS += (*PACKED, RECORD_ARRAY)
+OURS += (*PACKED, TID, XID, MONEY, REFCURSOR, RECORD_ARRAY)
 ANY = 2276
 #: Scripts that are sent before the first answer is read.
 AT_ONCE = 100
@@ -86,6 +92,10 @@ def test_declared_types_take_what_postgresql_takes(
     # The validity of names is tested in tests/sql/registered.sql.
     compared = [oid for oid in OURS if oid not in (*NAMES, *VECTORS, *PACKED)]
     scripts = [script(oid, value, form) for oid in compared for value in VALUES]
+    # In a binary `tid`, a row's key may follow the six bytes that PostgreSQL accepts.
+    with_key = [script(TID, it, BINARY) for it in VALUES if it and len(it) > 6]
+    assert answers(node.pg.port, with_key) == [("", [("f",)])] * 2
+    scripts = [it for it in scripts if it not in with_key]
     assert answers(node.pg.port, scripts) == answers(oracle, scripts)
 
 

@@ -252,9 +252,7 @@ fn overloads_that_are_absent_are_candidates_too() {
     ] {
         assert_eq!(refused(text).0, sqlstate::AMBIGUOUS_FUNCTION, "{text}");
     }
-    for text in ["select substring('hello', '2', '3')", "select substring($1, $2, $3)"] {
-        assert_eq!(refused(text).0, sqlstate::FEATURE_NOT_SUPPORTED, "{text}");
-    }
+    assert_eq!(bind("select substring($1, $2, $3)").parameters, [TypeId::TEXT; 3]);
     let text = "select substring($1, 2), substring($2 for $3), day - $4, now() + $5 from flights";
     let types = bind(text);
     let wanted = [TypeId::TEXT, TypeId::TEXT, TypeId::INT4, TypeId::DATE, TypeId::INTERVAL];

@@ -59,10 +59,14 @@ fn a_grant_keeps_its_bytes() {
 
 #[test]
 fn a_membership_keeps_its_bytes() {
-    assert_stored_as(
-        &Membership { role: 7, is_admin: true, grantor: 10, ..Membership::default() },
-        b"\x83\x07\xf5\x0a",
-    );
+    let plain = Membership { role: 7, is_admin: true, grantor: 10, ..Membership::default() };
+    let golden = b"\x83\x07\xf5\x0a";
+    assert_eq!(minicbor::to_vec(plain).unwrap(), golden);
+    assert_eq!(minicbor::decode::<Membership>(golden).unwrap(), plain);
+    assert!(minicbor::decode::<Membership>(b"\x82\x07\xf5").is_err());
+
+    let with_options = Membership { inherits: Some(true), may_set: Some(false), ..plain };
+    assert_bytes(&with_options, b"\x85\x07\xf5\x0a\xf5\xf4");
 }
 
 #[test]
