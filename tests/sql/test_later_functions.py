@@ -64,7 +64,7 @@ def answers(port):
 @pytest.mark.slow
 def test_results_are_those_of_postgresql_18(node):
     if not (programs := postgres_programs(18)):
-        pytest.skip("needs PostgreSQL 18")
+        pytest.skip("needs micromamba and root")
     with postgres_server(programs) as server:
         wanted = answers(server.port)
     found = answers(node.pg.port)
