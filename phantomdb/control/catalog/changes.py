@@ -338,7 +338,7 @@ class Request:
     existing: tuple[Descriptor | None, ...] = ()
     #: Those tables, and the tables that foreign keys, partitions and views connect with them.
     related: tuple[Table, ...] = ()
-    #: The types that it moves or drops, and the types that are made of those.
+    #: The types that it moves or drops, and the types that depend on those or on its routines.
     types: tuple[UserType, ...] = ()
     foreign_keys: tuple[NewForeignKey, ...] = ()
     #: The temporary schema that it must create.
@@ -399,7 +399,7 @@ def _extended(change: Change, request: Request, reached: tuple[Routine, ...]) ->
 
     alter = change if isinstance(change, AlterTable) else None
     if reached:
-        change = _with_routines(change, request.related, reached)
+        change = _with_routines(change, request, reached)
     if alter:
         change = children.guarded(change, alter, is_step=request.is_step)
     if keeps_branches and any(it.partitioning for it in request.related):
@@ -411,39 +411,37 @@ def _extended(change: Change, request: Request, reached: tuple[Routine, ...]) ->
     return change if request.new_schema is None else WithSchema(change, request.new_schema)
 
 
-def _with_routines(
-    change: Change, related: tuple[Table, ...], reached: tuple[Routine, ...]
-) -> Change:
+def _with_routines(change: Change, request: Request, reached: tuple[Routine, ...]) -> Change:
     """Extend a change to the routines that it may reach."""
+    related = request.related
     schemas: tuple[str, ...] = ()
-    types: Sequence[Descriptor | None] = ()
+    types = request.types
     match change:
         case namespaces.RenameSchema(names=(old, new)):
             return WithMovedRoutines(change, old, new, reached)
         case ClearSchema():
-            return WithRoutines(change, change, None, related, reached, (change.schema,))
+            return WithRoutines(change, change, None, related, reached, (change.schema,), types)
         case AlterTable(existing=(Table() as table, *_)):
             for action in (it for it in change.actions if it.kind == "set_type"):
                 check_type_alterable(reached, table, action.fields["name"])
             cascades = any(it.fields.get("cascades") for it in change.actions)
             subject = Subject(_dropped_part(change), cascades)
-            return WithRoutines(change, change, subject, related, reached)
+            return WithRoutines(change, change, subject, related, reached, (), types)
         case Drop():
             names = [f"{change.kind} {name}" for name in change.names]
         case routines.DropRoutines():
             names = [f"function {it.signature}" for it in change.existing]
         case enumerations.DropTypes():
-            names, types = [f"type {name}" for name in change.names], change.existing
+            names = [f"type {name}" for name in change.names]
+            types = (*(it for it in change.existing if isinstance(it, UserType)), *types)
         case namespaces.DropSchema():
-            names, types = [f"schema {name}" for name in change.names], change.types_inside
+            names = [f"schema {name}" for name in change.names]
             schemas = change.names
         case _:
             return change
-    dropped = [it for it in types if isinstance(it, UserType)]
-    named = [(it.oid + at, shown(it) + "[]" * at) for it in dropped for at in (1, 0)]
     subject = Subject(names[0] if len(names) == 1 else MANY, change.cascades)
     forced = replace(change, cascades=True)
-    return WithRoutines(change, forced, subject, related, reached, schemas, tuple(named))
+    return WithRoutines(change, forced, subject, related, reached, schemas, types)
 
 
 def _dropped_part(change: AlterTable) -> str:

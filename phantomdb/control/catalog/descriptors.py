@@ -88,6 +88,11 @@ class Formula:
         """Decode the stored form."""
         return cls(*fields[:2])
 
+    @property
+    def indirect_calls(self) -> str:
+        """The comment at the end of `text`, which names the routines that its routines call."""
+        return self.text.rpartition(" /*")[2] if self.text.endswith("*/") else ""
+
 
 @dataclass(frozen=True, slots=True)
 class Column:

@@ -17,7 +17,7 @@ from phantomdb.control.catalog.descriptors import (
     Table,
     UserType,
 )
-from phantomdb.control.catalog.enumerations import check_name_free
+from phantomdb.control.catalog.enumerations import check_name_free, user_type_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +111,8 @@ class AlterDomain:
     action: SetDefault | SetNotNull | AddCheck | DropCheck | ValidateCheck
     existing: UserType
     related: tuple[Table, ...]
+    #: The types that are made of the domain.
+    types: tuple[UserType, ...] = ()
 
     @property
     def oids_needed(self) -> int:
@@ -126,7 +128,8 @@ class AlterDomain:
             if not (isinstance(action, DropCheck) and action.if_exists):
                 raise UndefinedObject(message)
             return Decision(notices=(skipped(message),))
-        users = (it for it in self.related if any(of.domain == domain.oid for of in it.columns))
+        holders = {domain.oid, *(it.oid for it in self.types)}
+        users = (it for it in self.related if any(user_type_of(of) in holders for of in it.columns))
         changed: list[Table | UserType] = [self._changed(numbers), *users]
         return Decision({it.oid: replace(it, version=it.version + 1) for it in changed})
 

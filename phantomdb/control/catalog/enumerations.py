@@ -20,7 +20,14 @@ from phantomdb.control.catalog.decisions import (
     skipped,
     updated,
 )
-from phantomdb.control.catalog.descriptors import COMPOSITE, Descriptor, Label, Table, UserType
+from phantomdb.control.catalog.descriptors import (
+    COMPOSITE,
+    Column,
+    Descriptor,
+    Label,
+    Table,
+    UserType,
+)
 from phantomdb.control.catalog.foreign_keys import (
     CASCADE_HINT,
     MANY,
@@ -109,6 +116,20 @@ class CreateType:
         positions = first_positions(len(self.labels))
         labels = map(Label, numbers[3:], positions, self.labels)
         return Decision({oid: UserType(oid, 1, self.schema, self.name, tuple(labels))})
+
+
+def user_type_of(column: Column) -> int:
+    """Return the OID of the user-defined type that a column or its elements are declared with."""
+    return (column.domain or column.type_oid) & ~1
+
+
+def derived_domains(types: Sequence[UserType], of: UserType) -> Iterator[tuple[UserType, str]]:
+    """Yield the domains that are based on a type, directly or not, each with its base."""
+    for it in types:
+        if it.kind != COMPOSITE and it.columns and user_type_of(base := it.columns[0]) == of.oid:
+            is_array = of.oid not in (base.domain, base.type_oid)
+            yield it, f"type {shown(of)}{'[]' * is_array}"
+            yield from derived_domains(types, it)
 
 
 def parts_using(
@@ -263,11 +284,16 @@ class DropTypes:
             else:
                 raise _undefined(name)
         draft = Draft(self.related)
-        lost = [
-            it
-            for of in dropped.values()
-            for it in drop_type_dependents(draft, self.related, of, cascades=self.cascades)
-        ]
+        lost: list[tuple[str, str]] = []
+        for of in list(dropped.values()):
+            for derived, base in derived_domains(self.types, of):
+                if derived.oid not in dropped:
+                    dropped[derived.oid] = derived
+                    lost.append((f"type {shown(derived)}", base))
+                    lost += drop_type_dependents(
+                        draft, self.related, derived, cascades=self.cascades
+                    )
+            lost += drop_type_dependents(draft, self.related, of, cascades=self.cascades)
         lost += parts_using(self.types, dropped.values(), cascades=self.cascades)
         if lost and not self.cascades:
             is_one = len(self.names) == 1

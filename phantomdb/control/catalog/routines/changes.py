@@ -4,14 +4,14 @@ The core has resolved the names and types, and checked the privileges. A change 
 behaviour gives its callers' tables new versions, so that leaders refuse writers with the old one.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from phantomdb.base.errors import Notice, NotSupported, PhantomError
 from phantomdb.control.catalog.actions import SetComment, SetOwner
 from phantomdb.control.catalog.decisions import SUCCESS, Decision, updated
-from phantomdb.control.catalog.descriptors import Descriptor, Table
+from phantomdb.control.catalog.descriptors import Descriptor, Formula, Table
 from phantomdb.control.catalog.foreign_keys import shown
 from phantomdb.control.catalog.routines.bodies import SyntaxCheck, compiled
 from phantomdb.control.catalog.routines.definition import Option, check_replacement, with_options
@@ -37,9 +37,14 @@ def _check_unindexed(old: Routine, new: Routine, tables: Sequence[Table]) -> Non
     behaviours = {(it.language, it.source, it.is_strict, it.settings) for it in (old, new)}
     if len(behaviours) == 1 and new.volatility in ("i", old.volatility):
         return
+    _refuse_indexed(old, tables, lambda formula: formula.text)
+
+
+def _refuse_indexed(old: Routine, tables: Sequence[Table], part: Callable[[Formula], str]) -> None:
+    """Refuse to change a routine that a part of an index's formula names."""
     for table in tables:
         for index in table.indexes:
-            if any(old.oid in named_in(it.text) for it in index.formulas):
+            if any(old.oid in named_in(part(it)) for it in index.formulas):
                 name = shown(replace(table, name=index.name))
                 raise NotSupported(
                     f"cannot change function {old.signature} because index {name} uses it",
@@ -140,6 +145,8 @@ class AlterRoutine:
                 if is_taken:
                     subject = f"function {name}({', '.join(input_types)})"
                     raise DuplicateFunction(f'{subject} already exists in schema "{schema}"')
+                # A body calls it by name, and every statement on the table binds that body.
+                _refuse_indexed(old, self.related, lambda formula: formula.indirect_calls)
                 return updated(replace(old, schema=schema, name=name))
             case SetOwner(owner):
                 return updated(replace(old, access=old.access.with_owner(owner)))

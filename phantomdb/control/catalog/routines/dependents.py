@@ -15,7 +15,7 @@ from phantomdb.control.catalog.decisions import (
     DependentObjectsExist,
     cascaded,
 )
-from phantomdb.control.catalog.descriptors import Descriptor, Table
+from phantomdb.control.catalog.descriptors import Descriptor, Table, UserType
 from phantomdb.control.catalog.enumerations import drop_column, drop_expressions, drop_views
 from phantomdb.control.catalog.foreign_keys import (
     CASCADE_HINT,
@@ -62,6 +62,21 @@ class _Cascade:
         for routine in list(self.left.values()):
             if oid in routine.dependencies | routine.named_objects:
                 yield from self._drop(routine, description)
+
+    def of_type(self, of: UserType) -> Iterator[tuple[str, str]]:
+        yield from self.of_object(of.oid + 1, f"type {shown(of)}[]")
+        yield from self.of_object(of.oid, f"type {shown(of)}")
+
+    def of_domain(self, domain: UserType, routines: Iterable[Routine]) -> Iterator[tuple[str, str]]:
+        """Yield the parts of a remaining domain that call a dropped routine. Refuses CASCADE."""
+        parts = [(f"type {shown(domain)}", str(it.default)) for it in domain.columns]
+        parts += [(f"constraint {it.name}", it.condition) for it in domain.checks]
+        for routine in (it for it in routines if it.oid not in self.left):
+            for part in (part for part, text in parts if routine.oid in named_in(text)):
+                if self._cascades:
+                    message = f"a drop that cascades to {part} is not supported"
+                    raise NotSupported(message, hint=f"Alter domain {shown(domain)} first.")
+                yield part, f"function {routine.signature}"
 
     def of_relation(self, table: Table) -> Iterator[tuple[str, str]]:
         for routine in list(self.left.values()):
@@ -135,8 +150,8 @@ class WithRoutines:
     routines: tuple[Routine, ...]
     #: The schemas that it drops or empties.
     schemas: tuple[str, ...] = ()
-    #: The OIDs and names of the types that it drops.
-    types: tuple[tuple[int, str], ...] = ()
+    #: The types that it may drop, and the domains that call the routines.
+    types: tuple[UserType, ...] = ()
 
     @property
     def oids_needed(self) -> int:
@@ -175,10 +190,12 @@ class WithRoutines:
             cascades=self.subject is None or self.subject.cascades,
         )
         lost = [it for name in self.schemas for it in cascade.of_schema(name)]
-        lost += [it for oid, name in self.types for it in cascade.of_object(oid, f"type {name}")]
+        lost += [it for of in self.types if of.oid in gone for it in cascade.of_type(of)]
         lost += [it for of in self.related if of.oid in gone for it in cascade.of_relation(of)]
         lost += [it for of in self.routines if of.oid in gone for it in cascade.of_routine(of)]
         lost += [it for of in self.related for it in cascade.of_dropped_columns(of)]
+        for domain in (it for it in self.types if it.oid not in gone):
+            lost += cascade.of_domain(domain, self.routines)
         objects = objects | {it.oid: None for it in self.routines if it.oid not in cascade.left}
         versions = {it.oid: it.version + 1 for it in self.related}
         for oid, table in cascade.draft.decision().objects.items():

@@ -258,8 +258,8 @@ pub struct Binder<'a> {
     exemptions: Option<Arc<Exemptions>>,
     /// Whether `current_user` and its like are bound as placeholders, in order to print them.
     keeps_keywords: bool,
-    /// Whether result columns record their domains, which few statements need.
-    pub tracks_domains: bool,
+    /// Whether any value can have a domain.
+    tracks_domains: bool,
     /// The aggregates that return arrays, each with its `domain_of`.
     array_aggregates: Vec<(Expr, Option<u32>)>,
     /// Whether EXPLAIN shows the plan, which must then have its partitions.
@@ -313,7 +313,7 @@ impl<'a> Binder<'a> {
             partition_steps: None,
             exemptions: None,
             keeps_keywords: false,
-            tracks_domains: expr::domains::is_type_observed(text, context.catalog),
+            tracks_domains: context.catalog.has_domains(),
             array_aggregates: Vec::new(),
             shows_plan: false,
             routines: routines::Routines::default(),

@@ -311,9 +311,7 @@ impl Printer<'_> {
                 catalog::DOMAIN_CAST,
                 [of, Expr { kind: ExprKind::Const(Datum::Oid(oid)), .. }, ..],
             ) => {
-                // An array of a domain has no OID, and is shown as one of the base type.
-                let ty = if oid.cast_signed() < 0 { expr.ty } else { TypeId(*oid) };
-                self.cast(of, &Expr::null(ty));
+                self.cast(of, &Expr::null(TypeId(*oid)));
             }
             (catalog::ROW_TO_RECORD, [row, _]) => self.expr(row),
             (catalog::ROW_NULL_TEST, [row, is_null]) => {

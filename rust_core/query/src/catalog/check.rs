@@ -4,6 +4,7 @@
 //! expressions, including defaults, refer to relations by OID.
 
 use phantom_base::Set;
+use phantom_types::KEPT_ROUTINES;
 use phantom_types::quoted;
 
 use super::{Check, Column, ColumnDefault, ForeignKey, Formula, Index, KeyExpression, Table};
@@ -48,7 +49,7 @@ fn columns(text: &str) -> Vec<u16> {
 
 /// Replaces the column numbers in a text with the column names.
 fn named(text: &str, table: &Table) -> String {
-    parts(text).fold(String::new(), |text, part| match part {
+    parts(split_comment(text).0).fold(String::new(), |text, part| match part {
         Part::Text(part) => text + part,
         Part::Column(column) => {
             text + &table.column(column).map_or(String::new(), |column| quoted(&column.name))
@@ -107,6 +108,22 @@ impl Check {
 }
 
 impl Formula {
+    /// Records the routines that the bodies of its routines call, in a comment at the end of its text.
+    #[must_use]
+    pub fn with_indirect_calls(mut self, routines: &phantom_base::Set<u32>) -> Self {
+        if !routines.is_empty() {
+            let names: Vec<_> =
+                routines.iter().map(|oid| format!("{KEPT_ROUTINES}.\"{oid}\"")).collect();
+            self.text = format!("{} /*{}*/", self.text, names.join(" "));
+        }
+        self
+    }
+
+    /// The routines that `with_indirect_calls` has recorded.
+    pub fn indirect_calls(&self) -> impl Iterator<Item = u32> {
+        super::routine::routines_in(split_comment(&self.text).1)
+    }
+
     /// A copy for a table in which the columns have other numbers.
     #[must_use]
     pub fn renumbered(&self, number: &impl Fn(u16) -> u16) -> Self {
@@ -164,6 +181,11 @@ impl Table {
     pub fn declared_key<'t>(&'t self, key: &'t ForeignKey) -> &'t ForeignKey {
         self.declared_keys().find(|it| it.oid == key.oid).unwrap_or(key)
     }
+}
+
+/// An expression, and the comment at its end.
+fn split_comment(text: &str) -> (&str, &str) {
+    text.strip_suffix("*/").and_then(|it| it.rsplit_once(" /*")).unwrap_or((text, ""))
 }
 
 #[cfg(test)]

@@ -135,7 +135,7 @@ pub enum Mode {
 pub enum Declared {
     /// A type of values.
     Scalar(TypeId),
-    /// The domain with this OID.
+    /// The domain, or the array of one, with this OID.
     Domain(u32),
     /// The row type of the table or view with this OID.
     Row(u32),
@@ -228,8 +228,7 @@ impl Declared {
     #[must_use]
     pub fn base(self, catalog: &CatalogSnapshot) -> Self {
         let Self::Domain(oid) = self else { return self };
-        let base = catalog.user_type_by_oid(oid).and_then(|domain| domain.base());
-        base.map_or(self, |it| Self::Scalar(it.ty))
+        catalog.domain_column(oid).map_or(self, |it| Self::Scalar(it.ty))
     }
 }
 
@@ -350,7 +349,8 @@ impl Routine {
         let declared = self.parameters.iter().map(|it| it.declared).chain([self.result]);
         let types = declared.filter_map(|declared| match declared {
             Declared::Scalar(ty) => Some(ty.user_type()?.0),
-            Declared::Domain(oid) | Declared::Row(oid) => Some(oid),
+            Declared::Domain(oid) => Some(TypeId(oid).user_type()?.0),
+            Declared::Row(oid) => Some(oid),
             _ => None,
         });
         let defaults = self.parameters.iter().filter_map(|it| it.default.as_deref());
@@ -393,6 +393,7 @@ impl Routine {
         let additions = declared.filter_map(|declared| match declared {
             Declared::Scalar(ty) => ty.addition(),
             Declared::Polymorphic(oid) => TypeId(oid).addition(),
+            Declared::Domain(oid) if TypeId(oid).is_array() => Some(Addition::Level(1)),
             Declared::Domain(_) => Some(Addition::RowKeys),
             _ => None,
         });

@@ -7,12 +7,15 @@
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
+use phantom_base::Map;
 use phantom_base::sync::Arc;
 use phantom_types::{Label, TypeId};
 
 use super::descriptor::{counted, skip, types_in};
 use super::namespace::CATALOG_SET;
+use super::routine::routines_in;
 use super::{Access, Check, Column, ColumnDefault};
+use super::{CatalogSnapshot, Term};
 
 /// A user-defined type. Its OID tells its kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,13 +58,12 @@ impl UserType {
         defaults.chain(self.checks.iter().map(|check| &check.condition)).map(String::as_str)
     }
 
-    /// The OIDs of the user-defined types that it is made of.
+    /// The OIDs of the user-defined types that it is made of, and of the routines that it calls.
     pub fn dependencies(&self) -> phantom_base::Set<u32> {
-        let of_columns = self
-            .columns
-            .iter()
-            .filter_map(|column| column.domain.or_else(|| Some(column.ty.user_type()?.0)));
-        of_columns.chain(self.stored_expressions().flat_map(types_in)).collect()
+        let of_columns =
+            self.columns.iter().filter_map(|column| Some(column.declared_type().user_type()?.0));
+        let named = self.stored_expressions().flat_map(|it| types_in(it).chain(routines_in(it)));
+        of_columns.chain(named).collect()
     }
 
     /// The base type, default and NOT NULL, if it is a domain.
@@ -151,6 +153,60 @@ impl UserType {
         skip(input, fields, 8 + Self::OWN_FIELDS + 2 * u64::from(!is_enum))?;
         let labels = labels.into();
         Ok(Self { oid, version, schema, name, labels, comment, access, columns, checks })
+    }
+}
+
+impl CatalogSnapshot {
+    /// Whether any domain exists.
+    pub fn has_domains(&self) -> bool {
+        self.find(Term::Domain).next().is_some()
+    }
+
+    /// A column without a name or constraints, of a domain or of its array type. A domain over an array has no
+    /// array type here.
+    pub fn domain_column(&self, oid: u32) -> Option<Column> {
+        let base = self.user_type_by_oid(TypeId(oid).user_type()?.0)?.base()?;
+        let ty = if TypeId(oid).is_array() { base.ty.array()? } else { base.ty };
+        Some(Column {
+            domain: Some(oid),
+            typmod: base.typmod,
+            collation: base.collation,
+            ..Column::new("", ty)
+        })
+    }
+
+    /// The domain of the elements, for an array of a domain and for the domains over such an array.
+    pub fn element_domain(&self, oid: u32) -> Option<u32> {
+        let mut bases =
+            std::iter::successors(Some(oid), |it| self.user_type_by_oid(*it)?.base()?.domain);
+        bases.find_map(|it| Some(TypeId(it).element()?.0))
+    }
+
+    /// A type and the types of all its parts, as far as users have defined them.
+    pub fn types_within(&self, ty: TypeId) -> Vec<&UserType> {
+        let mut found = Map::new();
+        let mut pending = vec![ty];
+        while let Some(ty) = pending.pop() {
+            if let Some(of) = ty.user_type().and_then(|it| self.user_type_by_oid(it.0))
+                && found.insert(of.oid, &**of).is_none()
+            {
+                pending.extend(of.columns.iter().map(Column::declared_type));
+            }
+        }
+        found.into_values().collect()
+    }
+
+    /// The types with these OIDs, and those that depend on them, directly or not.
+    pub fn types_depending_on(&self, mut pending: Vec<u32>) -> Vec<&UserType> {
+        let mut found = Map::new();
+        while let Some(oid) = pending.pop() {
+            if let Some(of) = self.user_type_by_oid(oid)
+                && found.insert(oid, &**of).is_none()
+            {
+                pending.extend(self.find(Term::DependsOn(oid)));
+            }
+        }
+        found.into_values().collect()
     }
 }
 

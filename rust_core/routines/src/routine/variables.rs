@@ -260,7 +260,10 @@ impl Variables {
                 .iter()
                 .position(|it| it.name == name)
                 .ok_or_else(|| no_field(self.name(slot), name))?;
-            let value = value.to_scalar((fields[at].ty, fields[at].typmod), cx)?;
+            let mut value = value.to_scalar((fields[at].ty, fields[at].typmod), cx)?;
+            if let Some(check) = self.loaded.field_checks.get(&(slot, at)) {
+                value = cx.cast(value, check)?;
+            }
             if let Value::Scalar(_, ty) = self.values[slot] {
                 let mut values = old.clone().unwrap_or_else(|| vec![Datum::Null; fields.len()]);
                 values[at] = value;
@@ -295,6 +298,11 @@ impl Variables {
             _ => value.clone(),
         };
 
+        if let Value::Row(source, _) = value
+            && !self.loaded.field_checks.is_empty()
+        {
+            self.check_fields(slot, source, &new, cx)?;
+        }
         if variable.not_null && new.is_null() {
             let message = format!(
                 "null value cannot be assigned to variable \"{}\" declared NOT NULL",
@@ -328,7 +336,7 @@ impl Variables {
             _ if self.loaded.domains.contains_key(&target.slot) => return None,
             (Value::Scalar(value, _), None) => value,
             (Value::Row(fields, Some(values)), Some(name)) => {
-                &mut values[fields.iter().position(|it| it.name == *name)?]
+                &mut values[fields.iter().position(|it| it.name == *name && it.domain.is_none())?]
             }
             _ => return None,
         };
@@ -362,6 +370,31 @@ impl Variables {
             if let Some(Datum::Array(old)) = old { Array::clone(old) } else { Array::empty(ty) };
         array.assign(&parts[1..], &parts[0], &check_growth)?;
         self.assign(target, &Value::Scalar(Datum::Array(array.into()), ty), cx)
+    }
+
+    /// Checks the fields of a variable's new row against their domains, unless they had those in `source`.
+    fn check_fields(
+        &self,
+        slot: usize,
+        source: &Fields,
+        new: &Value,
+        cx: &mut Context<'_>,
+    ) -> Step {
+        let composite = new.expanded(cx);
+        let Value::Row(fields, Some(values)) = composite.as_ref().unwrap_or(new) else {
+            return Ok(());
+        };
+        // A query without rows leaves only NULLs.
+        if values.iter().all(Datum::is_null) {
+            return Ok(());
+        }
+        for (&(_, at), check) in self.loaded.field_checks.range((slot, 0)..(slot + 1, 0)) {
+            if source.get(at).is_none_or(|it| it.domain.is_none() || it.domain != fields[at].domain)
+            {
+                cx.cast(values[at].clone(), check)?;
+            }
+        }
+        Ok(())
     }
 
     /// Checks a value against the domain of its variable, if that has one.

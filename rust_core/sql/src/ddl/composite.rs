@@ -52,7 +52,7 @@ fn attribute(
 ) -> Result<Column> {
     // Unlike a column, an attribute cannot be `serial`.
     let ty = definition.type_name.as_ref().expect("an attribute has a type");
-    binder.resolve_type(ty).map_err(|error| error.with_position(0))?;
+    super::domain::column_of_type(binder, ty).map_err(|error| error.with_position(0))?;
     let column =
         column::column_definition(binder, definition, of, &mut Constraints::default())?.column;
     if !column.collation.is_default() {

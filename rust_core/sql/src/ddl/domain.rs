@@ -2,12 +2,12 @@
 //!
 //! A value has its domain's base type. A column records its domain, and each write checks it like a CHECK
 //! constraint. A cast checks its operand. The interpreter checks the variables and results of routines.
-//! Anywhere else, a domain is refused.
+//! The same holds for the domains inside arrays and composite types.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType, ObjectType};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{Check, Column, ColumnDefault, Table, UserType};
+use phantom_query::catalog::{CatalogSnapshot, Check, Column, ColumnDefault, Table, UserType};
 use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
 use super::check;
@@ -76,7 +76,12 @@ pub(super) fn checking(table: &Table, actions: &[Action]) -> Vec<Step> {
 }
 
 /// The steps that look for values which violate a domain's new rule.
-fn validating(domain: &UserType, action: &DomainAction, table: &Table) -> Vec<Step> {
+fn validating(
+    domain: &UserType,
+    action: &DomainAction,
+    table: &Table,
+    catalog: &CatalogSnapshot,
+) -> Vec<Step> {
     let check = match action {
         DomainAction::AddCheck(check) if !check.is_not_valid => Some(check),
         DomainAction::Validate(name) => domain.checks.iter().find(|it| it.name == *name),
@@ -102,14 +107,13 @@ fn validating(domain: &UserType, action: &DomainAction, table: &Table) -> Vec<St
         let refusal = Error::from_fields(fields);
         Some(Step { refusal: Some(refusal), ..Step::of(probe(table, &condition)) })
     };
-    table.columns.iter().filter(|it| it.domain == Some(domain.oid)).filter_map(step).collect()
+    table.columns.iter().filter(|it| has_domain(it, domain.oid, catalog)).filter_map(step).collect()
 }
 
 /// A column without a name or constraints, of a type that may be a domain.
 pub(super) fn column_of_type(binder: &mut Binder<'_>, name: &protobuf::TypeName) -> Result<Column> {
-    let domain = domain_rules::domain_named(binder, name);
-    if let Some((domain, base)) = domain.as_ref().and_then(|it| Some((it.oid, it.base()?))) {
-        return Ok(Column { domain: Some(domain), default: None, not_null: false, ..base.clone() });
+    if let Some(column) = domain_rules::domain_named(binder, name) {
+        return Ok(column);
     }
     let (ty, typmod) = binder.resolve_type(name)?;
     Ok(Column {
@@ -172,7 +176,6 @@ fn create_domain(binder: &mut Binder<'_>, create: &protobuf::CreateDomainStmt) -
 
     if base.domain.is_some() {
         base = domain_rules::with_domain_default(binder, &base);
-        binder.dependencies.additions |= phantom_types::Addition::Level(1).bit();
     }
 
     // The default and NOT NULL go into that column, and checks into a list.
@@ -217,7 +220,7 @@ fn domain_default(
         .map(|value| defaults::default_text(binder, value, base))
         .transpose()?
         .flatten();
-    text.as_deref().map_or(Ok(()), refuse_routines).map(|()| text)
+    Ok(text)
 }
 
 /// A new CHECK constraint of the domain whose name `base` has.
@@ -231,7 +234,7 @@ fn domain_check(
     let node = node.filter(|_| constraint.contype() == ConstrType::ConstrCheck);
     let node = node.ok_or_else(|| Error::unsupported("a domain constraint other than CHECK"))?;
     let (condition, shown) = check::kept_condition(binder, &table_of(base, "value"), node)?;
-    refuse_routines(&condition)?;
+
     let is_taken = |name: &str| others.iter().any(|other| other.name == name);
     if is_taken(&constraint.conname) {
         let (name, domain) = (&constraint.conname, &base.name);
@@ -275,37 +278,39 @@ fn alter_domain(binder: &mut Binder<'_>, alter: &protobuf::AlterDomainStmt) -> R
         }
         _ => return Err(Error::unsupported("ALTER DOMAIN of this form")),
     };
-    let is_derived = |it: &UserType| it.base().is_some_and(|it| it.domain == Some(bound.oid));
     let validates = matches!(
         action,
         DomainAction::AddCheck(Check { is_not_valid: false, .. })
             | DomainAction::Validate(_)
             | DomainAction::SetNotNull(true)
     );
-    if validates
-        && let Some(derived) = binder.context.catalog.user_types().find(|it| is_derived(it))
-    {
-        return Err(Error::unsupported(format!(
-            "validating a constraint of the base of domain {}",
-            derived.name
-        )));
-    }
     binder.dependencies.is_single_use = true;
 
     let users: Vec<_> = AlterDomain::users_of(bound.oid, binder.context.catalog).cloned().collect();
-    let steps = users
-        .iter()
-        .filter(|it| !it.is_view())
-        .flat_map(|table| validating(&bound, &action, table))
-        .collect();
+    let mut steps = Vec::new();
+    for table in users.iter().filter(|it| validates && !it.is_view()) {
+        check_not_nested(&bound, table, binder.context.catalog)?;
+        steps.extend(validating(&bound, &action, table, binder.context.catalog));
+    }
     let alter = Box::new(AlterDomain { bound, users, action, steps });
     Ok(change(vec![name], UserTypeAction::AlterDomain(alter)))
 }
 
-/// Refuses a stored expression that calls a routine, since dropping that would not find the domain.
-fn refuse_routines(text: &str) -> Result<()> {
-    if phantom_types::kept_calls(text).is_empty() {
-        return Ok(());
-    }
-    Err(Error::unsupported("a user-defined function in a domain"))
+/// Whether a column's type is a domain, or a domain that is based on it.
+fn has_domain(column: &Column, domain: u32, catalog: &CatalogSnapshot) -> bool {
+    std::iter::successors(column.domain, |it| catalog.user_type_by_oid(*it)?.base()?.domain)
+        .any(|it| it == domain)
+}
+
+/// Refuses to validate a domain that a table stores inside an array or a row, as PostgreSQL does.
+fn check_not_nested(domain: &UserType, table: &Table, catalog: &CatalogSnapshot) -> Result<()> {
+    let is_nested = |it: &&Column| {
+        AlterDomain::is_within(domain.oid, it, catalog) && !has_domain(it, domain.oid, catalog)
+    };
+    let Some(column) = table.columns.iter().find(is_nested) else { return Ok(()) };
+    let message = format!(
+        "cannot alter type \"{}\" because column \"{}.{}\" uses it",
+        domain.name, table.name, column.name
+    );
+    Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
 }

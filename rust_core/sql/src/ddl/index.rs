@@ -212,6 +212,7 @@ pub(super) fn index_formula(
     clause: &'static str,
 ) -> Result<Over> {
     let asked = std::mem::take(&mut binder.dependencies.asks_session);
+    binder.routines.indirect.clear();
     let (bound, (settled, collation)) = row_scope::over_table(binder, table, |binder| {
         let bound = formulas::over_row(binder, node, clause)?;
         Ok((bound.clone(), formulas::settled(binder, bound)?))
@@ -231,7 +232,8 @@ pub(super) fn index_formula(
         _ => String::new(),
     };
     let formula =
-        Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) };
+        Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) }
+            .with_indirect_calls(&binder.routines.indirect);
     // Bind the stored text again, since later writes will evaluate that.
     let Ok(expr) = formulas::bound_formula(binder, table, &formula, clause) else {
         let what = format!("storing this expression in an {one}");

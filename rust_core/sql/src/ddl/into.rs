@@ -11,7 +11,6 @@ use phantom_types::{TypeId, quoted};
 use super::table::{self, refuse_absent_options};
 use super::view;
 use crate::bind::access::check_named_tables;
-use crate::bind::expr::domain_arrays::DomainArray;
 use crate::bind::query::nested::Selected;
 use crate::bind::scope::RangeColumn;
 use crate::bind::temporary::on_commit;
@@ -40,27 +39,17 @@ pub(crate) fn select_into(binder: &mut Binder<'_>, select: &protobuf::SelectStmt
     table_of_query(binder, &Node::SelectStmt(Box::new(query)), into, false)
 }
 
-/// The table's column for a column of the query. `is_passed_over` means that no table will be created.
-fn stored_column(
-    binder: &mut Binder<'_>,
-    name: &str,
-    column: &RangeColumn,
-    is_passed_over: bool,
-) -> Result<Column> {
+/// The table's column for a column of the query.
+fn stored_column(binder: &mut Binder<'_>, name: &str, column: &RangeColumn) -> Result<Column> {
     let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
     if ty == TypeId::VOID {
         let message = format!("column \"{name}\" has pseudo-type void");
         return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
-    if let Some(array) =
-        DomainArray::of(binder.context.catalog, column.domain).filter(|_| !is_passed_over)
-    {
-        return Err(array.column_error(name));
-    }
     let (mut typmod, domain) = (column.typmod, column.known_domain());
-    if let Some(domain) = domain.and_then(|it| binder.context.catalog.user_type_by_oid(it)) {
-        typmod = domain.base().map_or(typmod, |base| base.typmod);
-        binder.rest_on(domain.ty());
+    if let Some(declared) = domain.and_then(|it| binder.context.catalog.domain_column(it)) {
+        typmod = declared.typmod;
+        binder.rest_on(declared.declared_type());
     }
     Ok(Column { typmod, collation: column.collation, domain, ..Column::new(name, ty) })
 }
@@ -81,7 +70,6 @@ fn table_of_query(
     refuse_absent_options(&like)?;
 
     // The query is bound here only for its columns.
-    binder.tracks_domains = true;
     let Selected { columns, .. } = binder.inner_select(query, true)?;
     check_named_tables(binder)?;
     if !binder.parameters.is_empty() && !binder.routines.has_variables() {
@@ -106,7 +94,7 @@ fn table_of_query(
             let message = format!("column \"{name}\" specified more than once");
             return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
-        made.push(stored_column(binder, name, column, is_passed_over)?);
+        made.push(stored_column(binder, name, column)?);
     }
 
     // A later step fills the table with INSERT.

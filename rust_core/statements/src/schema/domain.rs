@@ -1,7 +1,7 @@
 //! The changes of a domain's default and constraints.
 
 use phantom_base::sync::Arc;
-use phantom_query::catalog::{CatalogSnapshot, Check, Table, UserType};
+use phantom_query::catalog::{CatalogSnapshot, Check, Column, Table, UserType};
 
 use super::Step;
 
@@ -34,11 +34,17 @@ pub enum DomainAction {
 }
 
 impl AlterDomain {
-    /// The tables with columns of a domain.
+    /// Whether a column's values, or parts of them, have a domain.
+    pub fn is_within(domain: u32, column: &Column, catalog: &CatalogSnapshot) -> bool {
+        !column.is_dropped
+            && catalog.types_within(column.declared_type()).iter().any(|it| it.oid == domain)
+    }
+
+    /// The tables with such columns.
     pub fn users_of(domain: u32, catalog: &CatalogSnapshot) -> impl Iterator<Item = &Arc<Table>> {
-        catalog
-            .tables()
-            .filter(move |table| table.columns.iter().any(|it| it.domain == Some(domain)))
+        catalog.tables().filter(move |table| {
+            table.columns.iter().any(|it| Self::is_within(domain, it, catalog))
+        })
     }
 
     /// Whether its steps still cover all columns of the domain.

@@ -124,7 +124,7 @@ impl UserTypeChange {
     ) -> impl Iterator<Item = &'c UserType> {
         let reaches = self.reaches_columns();
         let found = self.names.iter().filter_map(|(schema, name)| catalog.user_type(schema, name));
-        found.filter(move |_| reaches).map(|it| &**it)
+        catalog.types_depending_on(found.filter(|_| reaches).map(|it| it.oid).collect()).into_iter()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use phantom_base::Result;
 use phantom_query::catalog::UserType;
-use phantom_query::catalog::system::numbers::{CLASSES, TYPES};
+use phantom_query::catalog::system::numbers::{CLASSES, ROUTINES, TYPES};
 use phantom_query::catalog::system::rows::Rows;
 
 use super::classes;
@@ -43,7 +43,8 @@ pub fn pg_attribute(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for of in catalog.user_types() {
         let relation = of.ty().is_composite().then_some((CLASSES, (TYPES, of.oid), "i"));
-        let parts = of.dependencies().into_iter().map(|oid| (TYPES, (TYPES, oid), "n"));
+        let class_of = |oid| if catalog.routine(oid).is_some() { ROUTINES } else { TYPES };
+        let parts = of.dependencies().into_iter().map(|oid| (TYPES, (class_of(oid), oid), "n"));
         for (class, on, kind) in relation.into_iter().chain(parts) {
             rows.add(&[
                 ("classid", class.into()),

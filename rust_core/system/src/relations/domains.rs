@@ -17,17 +17,13 @@ fn checks<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c UserType, &'
 
 /// The columns of `pg_type` in which a domain differs from its base type. `default` is that of `base`.
 pub(super) fn of_type<'a>(
-    domain: &UserType,
     base: &Column,
     default: Option<&'a String>,
-) -> [(&'static str, Cell<'a>); 13] {
+) -> [(&'static str, Cell<'a>); 10] {
     [
-        ("oid", domain.oid.into()),
         ("typtype", "d".into()),
         ("typispreferred", false.into()),
         ("typrelid", 0.into()),
-        ("typelem", 0.into()),
-        ("typarray", 0.into()),
         ("typnotnull", base.not_null.into()),
         ("typbasetype", base.domain.unwrap_or(base.ty.shown_oid()).into()),
         ("typtypmod", base.domain.map_or(base.typmod, |_| -1).into()),

@@ -48,11 +48,14 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             .map(|(ty, name)| (ty, name, schema, owner))
     });
     for (ty, name, schema, owner) in systems.chain(users) {
-        // A domain is shown like its base type, and has no array type.
+        // A domain is shown like its base type, and its array type like an array of that.
         let domain = catalog.user_type_by_oid(ty.0).and_then(|of| Some((of, of.base()?)));
+        let declared = ty;
         let ty = match domain {
             Some((_, base)) => base.ty,
-            None if ty.is_domain() => continue,
+            None if ty.is_domain() => {
+                catalog.domain_column(ty.0).map_or(TypeId::TEXT_ARRAY, |it| it.ty)
+            }
             None => ty,
         };
         let default = domain.and_then(|(_, base)| super::sequences::default(base));
@@ -67,9 +70,9 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         };
         let category = ty.category().letter().to_string();
         // As in PostgreSQL, `name` has the element type `"char"`.
-        let element = if ty == TypeId::NAME { Some(TypeId::CHAR) } else { ty.element() };
+        let element = if ty == TypeId::NAME { Some(TypeId::CHAR) } else { declared.element() };
         let mut row = vec![
-            ("oid", ty.into()),
+            ("oid", declared.into()),
             ("typname", (&name).into()),
             ("typnamespace", schema.into()),
             ("typowner", owner.into()),
@@ -80,15 +83,15 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("typispreferred", ty.is_preferred().into()),
             ("typrelid", if ty.is_composite() { ty.0 } else { 0 }.into()),
             ("typelem", element.map_or(0, TypeId::shown_oid).into()),
-            ("typarray", ty.array().map_or(0, TypeId::shown_oid).into()),
+            ("typarray", declared.array().map_or(0, TypeId::shown_oid).into()),
             ("typalign", facts.alignment.into()),
             ("typstorage", facts.storage.into()),
             ("typcollation", collation_of(ty, Collation::Default).into()),
         ];
         let functions = FUNCTIONS.into_iter().zip(facts.functions);
         row.extend(functions.map(|(name, oid)| (name, oid.into())));
-        if let Some((of, base)) = domain {
-            row.extend(super::domains::of_type(of, base, default.as_ref()));
+        if let Some((_, base)) = domain {
+            row.extend(super::domains::of_type(base, default.as_ref()));
         }
         rows.add(&row)?;
     }

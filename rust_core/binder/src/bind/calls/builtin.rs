@@ -11,10 +11,12 @@ use super::{CallSite, extensions, no_overload, sql_body};
 use crate::bind::expr::array::of_elements;
 use crate::bind::expr::coerce::{Context, casts_without_function};
 use crate::bind::expr::domain_arrays::convert_literals;
-use crate::bind::expr::domains::as_argument;
+use crate::bind::expr::domains::{as_argument, domain_of, is_known};
 use crate::bind::expr::operator::{Unresolved, choose};
 use crate::bind::expr::percentile::is_percentile;
 use crate::bind::expr::polymorphic;
+use crate::bind::stored::domain_rules::checked_input;
+use crate::bind::stored::nested_domains::may_add_checks;
 use crate::bind::{Binder, unsupported};
 
 /// An overload that has a parameter for each argument of a call.
@@ -193,6 +195,11 @@ pub(in crate::bind) fn scalar_call(
     let ty = binder.at(location, overload.concrete(signature.ret))?;
     let values = overload.bind(binder, arguments, location)?;
 
+    if signature.name.ends_with("populate_record") && may_add_checks(binder) {
+        let domain = domain_of(binder, &values[0]).filter(|it| is_known(*it));
+        let row = Expr { kind: ExprKind::Call(signature.oid, values), ty, typmod: NO_TYPMOD };
+        return checked_input(binder, row, domain);
+    }
     let kind = if let Some(body) = catalog::sql_body(signature.oid) {
         sql_body::call(signature, body, values, ty)?
     } else if let Some(location) = site.variadic_location.filter(|_| signature.repeats_last()) {

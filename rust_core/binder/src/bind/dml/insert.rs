@@ -15,6 +15,7 @@ use super::conflict::Conflicts;
 use super::draws::draw_order;
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
+use crate::bind::expr::parts::{part_has_no_default, with_part};
 use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::set_named;
 use crate::bind::query::set;
@@ -79,10 +80,7 @@ impl Binder<'_> {
                     self.without_queries(rows, order, &table)
                 }
             }
-            Some(node) => {
-                self.tracks_domains |= table.columns.iter().any(|column| column.domain.is_some());
-                self.insert_found(node, &wanted, &table, insert)?
-            }
+            Some(node) => self.insert_found(node, &wanted, &table, insert)?,
         };
 
         // The target table is in scope only for ON CONFLICT and RETURNING.
@@ -121,7 +119,10 @@ impl Binder<'_> {
                 return Err(Error::unsupported(words::of(inner(Some(name)))));
             };
             let attnum = self.target_column(target, table)?;
-            if columns.contains(&attnum) {
+            let earlier = columns.iter().position(|it| *it == attnum);
+            if earlier
+                .is_some_and(|at| part_at(names, at).is_none() || target.indirection.is_empty())
+            {
                 let message = format!("column \"{}\" specified more than once", target.name);
                 return Err(self.error(sqlstate::DUPLICATE_COLUMN, target.location, message));
             }
@@ -135,9 +136,6 @@ impl Binder<'_> {
         target: &protobuf::ResTarget,
         table: &Table,
     ) -> Result<u16> {
-        if !target.indirection.is_empty() {
-            return Err(self.unsupported(target.location, "INSERT into a part of a column"));
-        }
         let view = self.level.written_view.clone();
         let table = view.as_ref().map_or(table, |it| &it.view);
         let attnum = table.attnum(&target.name).ok_or_else(|| {
@@ -233,14 +231,11 @@ impl Binder<'_> {
         let relation = derived.relation;
         let given: Vec<u16> = wanted.iter().take(values.len()).copied().collect();
         let mut row = self.default_row(table, &given)?;
-        for (((value, attnum), own), location) in
-            values.into_iter().zip(wanted).zip(1..).zip(locations)
-        {
-            let found = || self.ranges.get(&relation).map(|range| range.column(relation, own));
-            let value = value.or_else(found).expect("the relation is in scope");
-            let bound = self.inserted(Some((value, location)), table, *attnum, insert)?;
-            *row.get_mut(usize::from(*attnum) - 1).expect("the column is in the table") = bound;
-        }
+        let range = &self.ranges[&relation];
+        let values =
+            (1..).zip(values).map(|(at, it)| it.unwrap_or_else(|| range.column(relation, at)));
+        let values = values.zip(locations).map(Some).collect();
+        fill_row(self, &mut row, values, wanted, table, insert)?;
         Ok((vec![row], vec![JoinTree::Derived(Box::new(derived))]))
     }
 
@@ -270,6 +265,13 @@ impl Binder<'_> {
             .filter(|(it, _)| !matches!(it.node, Some(Node::SetToDefault(_))));
         let (target_list, wanted): (Vec<_>, Vec<u16>) = given.map(target).unzip();
 
+        if wanted.len() < values.len()
+            && (0..values.len()).any(|at| part_at(&insert.cols, at).is_some())
+        {
+            return Err(Error::unsupported(
+                "DEFAULT beside a part of a column and a set-returning function",
+            ));
+        }
         let select = protobuf::SelectStmt {
             target_list,
             op: SetOperation::SetopNone.into(),
@@ -339,10 +341,7 @@ impl Binder<'_> {
                 defaults = Some(self.default_row(table, &wanted[..bound.len()])?);
             }
             let mut row = defaults.clone().expect("the defaults are bound");
-            for (value, attnum) in bound.into_iter().zip(wanted) {
-                let bound = self.inserted(value, table, *attnum, insert)?;
-                *row.get_mut(usize::from(*attnum) - 1).expect("the column is in the table") = bound;
-            }
+            fill_row(self, &mut row, bound, wanted, table, insert)?;
             rows.push(row);
         }
         Ok(rows)
@@ -434,4 +433,36 @@ pub(in crate::bind) fn queries_of(rows: Vec<Vec<Expr>>) -> Rows {
     let query = |row: Vec<Expr>| Query::select(Vec::new(), row.into_iter().map(target).collect());
     let of = rows.into_iter().map(query).collect();
     Rows::Set { operation: Operation::Union, all: true, of }
+}
+
+/// The target at a position of INSERT's column list, if it names a part of a column.
+fn part_at(targets: &[protobuf::Node], at: usize) -> Option<&protobuf::ResTarget> {
+    match inner(targets.get(at))? {
+        Node::ResTarget(target) if !target.indirection.is_empty() => Some(target),
+        _ => None,
+    }
+}
+
+/// Puts the values of INSERT into the `wanted` columns of a row, or into their parts. `None` stands for DEFAULT.
+fn fill_row(
+    binder: &mut Binder<'_>,
+    row: &mut [Expr],
+    values: Vec<Option<(Expr, i32)>>,
+    wanted: &[u16],
+    table: &Table,
+    insert: &protobuf::InsertStmt,
+) -> Result<()> {
+    for (at, (mut value, attnum)) in values.into_iter().zip(wanted).enumerate() {
+        let index = usize::from(*attnum) - 1;
+        if let Some(target) = part_at(&insert.cols, at) {
+            let part = value.ok_or_else(|| part_has_no_default(binder, target))?;
+            let old = Expr { typmod: table.columns[index].typmod, ..row[index].clone() };
+            let clause = binder.level.no_aggregates_in.replace("INSERT");
+            let new = with_part(binder, old, target, part);
+            binder.level.no_aggregates_in = clause;
+            value = Some((new?, target.location));
+        }
+        row[index] = binder.inserted(value, table, *attnum, insert)?;
+    }
+    Ok(())
 }

@@ -14,6 +14,7 @@ use super::collation::is_collatable;
 use crate::bind::access::{check_literal, check_usage};
 use crate::bind::names::qualified;
 use crate::bind::stored::constants;
+use crate::bind::stored::nested_domains::checked_fields;
 use crate::bind::user_types::is_kept;
 use crate::bind::view::{self, row_labels};
 use crate::bind::{Binder, inner, strings_of, unsupported};
@@ -139,6 +140,7 @@ impl Binder<'_> {
             let (ty, typmod) = (of.ty, of.typmod);
             return Ok(Expr { kind: ExprKind::Collate(collate, Box::new(of)), ty, typmod });
         }
+        let makes_rows = ty.has_rows() && value.ty != ty;
         let typed = match (&value.kind, value.ty) {
             (_, from) if from == ty || ty == TypeId::ANY => value,
             (ExprKind::Const(_), TypeId::UNKNOWN) => {
@@ -171,6 +173,9 @@ impl Binder<'_> {
                 Expr { kind, ty, typmod: NO_TYPMOD }
             }
         };
+        if makes_rows {
+            return checked_fields(self, typed);
+        }
         if typed.typmod == typmod || (typmod == NO_TYPMOD && context != Context::Explicit) {
             return Ok(typed);
         }
@@ -325,12 +330,11 @@ impl Binder<'_> {
             .filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo() && !ty.is_of_extension());
         let mut found = found.or_else(|| self.type_of_user(schema, word, name.location));
         if let Some(domain) = found.filter(|ty| ty.is_domain()) {
-            let what =
-                format!("domain {} outside a column, cast or routine", self.type_name(domain));
-            let hint =
-                "Columns, casts and routines can use a domain. Elsewhere, use its base type.";
-            return Err(self.unsupported(name.location, what).with_hint(hint));
+            let suffix = if name.array_bounds.is_empty() { "" } else { "[]" };
+            let what = format!("this use of domain {}{suffix}", self.type_name(domain));
+            return Err(self.unsupported(name.location, what).with_hint("Use its base type."));
         }
+
         // A user's type named `vector` may be older than the built-in one, so it comes first.
         if found.is_none() && (in_catalog || schema == Some("public")) {
             found = TypeId::of_extension(word)

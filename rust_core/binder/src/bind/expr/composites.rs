@@ -31,7 +31,7 @@ fn names_list<'n>(names: impl Iterator<Item = &'n str>) -> Expr {
 }
 
 /// A row value of type `ty`. `names` is NULL unless it is an anonymous record with named fields.
-fn made_row(ty: TypeId, names: Expr, fields: Vec<Expr>) -> Expr {
+pub(super) fn made_row(ty: TypeId, names: Expr, fields: Vec<Expr>) -> Expr {
     let types: Vec<Datum> = fields.iter().map(|field| Datum::Oid(field.ty.0)).collect();
     let arguments = [list(TypeId::OID_ARRAY, &types), names].into_iter().chain(fields).collect();
     Expr { kind: ExprKind::Call(MAKE_ROW, arguments), ty, typmod: NO_TYPMOD }

@@ -2,27 +2,20 @@
 //!
 //! Such an array has the type of an array of the base type here, so an ordinary coercion would do nothing.
 
-use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_query::bound::{Expr, ExprKind, Pure, PureOp};
-use phantom_query::catalog::{CatalogSnapshot, Column, Term, UserType, Volatility};
-use phantom_types::catalog::DOMAIN_CAST;
+use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::catalog::{CatalogSnapshot, Column, Term, UserType};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::coerce::Context;
 use super::domains::{
-    LOST, domain_of, given_domain, is_known, is_same_family, rounds, takes_domain,
+    ARRAY_BIT, domain_of, given_domain, is_plain, is_same_family, rounds, takes_domain,
 };
-use super::is_null_test;
 use crate::bind::Binder;
 use crate::bind::stored::constants::is_stored;
-use crate::bind::stored::{checks, domain_rules, generation};
+use crate::bind::stored::domain_rules;
+use crate::bind::stored::nested_domains;
 use crate::simplify::fold::fold;
-
-/// The variables of the loop that checks an array.
-const ELEMENT: u16 = 0;
-const ARRAY: u16 = 1;
-const POSITION: u16 = 2;
 
 /// Whether a declared type is an array that takes the domain of a call's arguments.
 pub(in crate::bind) fn is_polymorphic_array(declared: TypeId) -> bool {
@@ -44,7 +37,7 @@ fn check_not_inlined(binder: &Binder<'_>) -> Result<()> {
     Err(Error::unsupported("inlining a conversion to an array of a domain"))
 }
 
-/// An array of a domain that rounds or refuses some values.
+/// An array of a domain.
 #[derive(Clone, Copy)]
 pub struct DomainArray<'c> {
     domain: &'c UserType,
@@ -56,38 +49,24 @@ pub struct DomainArray<'c> {
 impl<'c> DomainArray<'c> {
     /// The array that a result of `domain_of` stands for, if it stands for one.
     pub fn of(catalog: &'c CatalogSnapshot, tracked: Option<u32>) -> Option<Self> {
-        let domain = catalog.user_type_by_oid(tracked.filter(|it| !is_known(*it))? & !LOST)?;
+        let domain = catalog.user_type_by_oid(tracked.filter(|it| !is_plain(*it))? & !ARRAY_BIT)?;
         let base = domain.base().filter(|it| !it.ty.is_array())?;
-        let has_rules = base.not_null || base.typmod != NO_TYPMOD || !domain.checks.is_empty();
-        has_rules.then_some(Self { domain, base, ty: base.ty.array()? })
+        Some(Self { domain, base, ty: base.ty.array()? })
     }
 
-    /// Like `of`, where the binder may add conversions. The text of a definition cannot express them, and the entries
-    /// of an index must not change with the domain.
+    /// Like `of`, where the binder may add conversions.
     pub fn in_statement(binder: &Binder<'c>, tracked: Option<u32>) -> Option<Self> {
-        let array = Self::of(binder.context.catalog, tracked)?;
-        let is_written = is_stored(binder)
-            && matches!(binder.level.no_aggregates_in, Some(checks::WHERE | generation::CLAUSE));
-        (!binder.routines.is_printed && (is_written || !binder.is_kept())).then_some(array)
+        Self::of(binder.context.catalog, tracked).filter(|_| nested_domains::may_add_checks(binder))
     }
 
     /// The result of `domain_of` for such an array.
     pub fn tracked(self) -> u32 {
-        self.domain.oid | LOST
+        self.domain.oid | ARRAY_BIT
     }
 
     /// Gives an array the domain without checking it.
     pub fn marked(self, binder: &Binder<'_>, value: Expr) -> Expr {
-        let text = |text: &str| Expr::constant(Datum::text(text), TypeId::TEXT);
-        let arguments = vec![
-            value,
-            Expr::constant(Datum::Oid(self.tracked()), TypeId::OID),
-            text(&format!("{}[]", binder.type_name(self.domain.ty()))),
-            text(&self.domain.schema),
-            text(&self.domain.name),
-            Expr::truth(false),
-        ];
-        Expr { kind: ExprKind::Call(DOMAIN_CAST, arguments), ty: self.ty, typmod: NO_TYPMOD }
+        domain_rules::marked(binder, value, self.tracked())
     }
 
     /// Rounds and checks the elements of an array. Its NULLs pass unless it `checks_nulls`.
@@ -102,12 +81,9 @@ impl<'c> DomainArray<'c> {
         }
 
         binder.rest_on(self.domain.ty());
-        let mut value = binder.coerce(value, self.ty, self.base.typmod, Context::Assignment, -1)?;
-        if self.base.not_null || !self.domain.checks.is_empty() {
-            let kind =
-                ExprKind::Pure(Arc::new(self.checking_loop(binder, checks_nulls)?), vec![value]);
-            value = Expr { kind, ty: self.ty, typmod: NO_TYPMOD };
-        }
+        let value = binder.coerce(value, self.ty, self.base.typmod, Context::Assignment, -1)?;
+        let value =
+            nested_domains::checked_elements(binder, value, Some(self.domain.oid), checks_nulls)?;
         Ok(self.marked(binder, value))
     }
 
@@ -130,53 +106,6 @@ impl<'c> DomainArray<'c> {
         binder.rest_on(self.domain.ty());
         domain_rules::as_domain(binder, Some(literal), self.domain.oid)
     }
-
-    /// A body that returns its argument once each element has passed the domain's constraints.
-    fn checking_loop(self, binder: &mut Binder<'_>, checks_nulls: bool) -> Result<Pure> {
-        const NEXT: u32 = 2;
-        const END: u32 = 7;
-        let variable = |slot, ty| Expr { kind: ExprKind::Param(slot), ty, typmod: NO_TYPMOD };
-        let number = |value| Expr::constant(Datum::Int8(value), TypeId::INT8);
-        let following =
-            binder.binary_operator("+", variable(POSITION, TypeId::INT8), number(1), -1)?;
-        let is_skipped = if checks_nulls {
-            Expr::truth(false)
-        } else {
-            is_null_test(variable(ELEMENT, self.base.ty))
-        };
-
-        // The argument arrives in the first variable, which the domain's cast reads too.
-        let code = vec![
-            PureOp::Set { slot: ARRAY, value: variable(ELEMENT, self.ty) },
-            PureOp::Set { slot: POSITION, value: number(0) },
-            PureOp::Element { array: ARRAY, index: POSITION, slot: ELEMENT, to: END },
-            PureOp::Set { slot: POSITION, value: following },
-            PureOp::Branch { condition: is_skipped, when: true, to: NEXT },
-            PureOp::Set {
-                slot: ELEMENT,
-                value: domain_rules::parameter_as_domain(binder, self.domain.oid)?,
-            },
-            PureOp::Branch { condition: Expr::truth(true), when: true, to: NEXT },
-            PureOp::Return(variable(ARRAY, self.ty)),
-        ];
-        Ok(Pure {
-            routine: 0,
-            is_variadic: false,
-            volatility: Volatility::Immutable,
-            is_strict: true,
-            ignores_session: false,
-            zone: None,
-            slots: POSITION + 1,
-            code,
-        })
-    }
-
-    /// The error for a table's column of this type, whose later writes nothing would check.
-    pub fn column_error(self, column: &str) -> Error {
-        let what =
-            format!("an array of domain {} as the type of column \"{column}\"", self.domain.name);
-        Error::unsupported(what).with_hint("Cast the value to an array of the base type.")
-    }
 }
 
 /// Converts the literals of a call with a polymorphic array to the domain of its other arguments. Each argument
@@ -194,7 +123,7 @@ pub(in crate::bind) fn convert_literals<'e>(
         let mut family = typed.iter().filter(|(ty, _)| is_same_family(*ty, declared));
         let mut given = family.clone().map(|(ty, value)| given_domain(binder, *ty, value));
         let domain = given.next().flatten().filter(|first| given.all(|it| it == Some(*first)));
-        let Some(array) = DomainArray::of(binder.context.catalog, domain.map(|it| it | LOST))
+        let Some(array) = DomainArray::of(binder.context.catalog, domain.map(|it| it | ARRAY_BIT))
         else {
             continue;
         };

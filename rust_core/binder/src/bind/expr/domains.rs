@@ -10,7 +10,7 @@ use phantom_query::catalog::{
     CatalogSnapshot, Declared, Mode, Routine, Table, Term, may_ask_for_type,
 };
 use phantom_types::catalog::{
-    DOMAIN_CAST, DOMAIN_TEST, is_polymorphic, procedures_named, signature,
+    DOMAIN_CAST, DOMAIN_TEST, ROW_FIELD, is_polymorphic, procedures_named, signature,
 };
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
@@ -22,26 +22,24 @@ use crate::bind::stored::{checks, domain_rules, generation};
 use crate::routine::{Callee, Environment, Shape, Source};
 use crate::schema::StepKind;
 
-/// Whether a statement may call `pg_typeof`, or meet a domain that decides a call or a conversion. Its subqueries are
-/// bound before that, and must track domains already.
-pub(in crate::bind) fn is_type_observed(text: &str, catalog: &CatalogSnapshot) -> bool {
-    may_ask_for_type(text)
-        || may_make_array(text, catalog)
-        || catalog.find(Term::TakesDomains).next().is_some()
-}
-
 /// Whether a parameter takes the type of its argument even if that is a domain.
 pub(super) fn takes_domain(declared: TypeId) -> bool {
     matches!(declared, TypeId::ANYELEMENT | TypeId::ANYNONARRAY | TypeId::ANYCOMPATIBLE)
 }
 
-/// Marks a type that PostgreSQL would give a value, and that cannot be named here. Beside a domain's OID, this bit
-/// means an array of the domain. Alone, it means that the value may have a domain, or be an array of one.
-pub(in crate::bind) const LOST: u32 = 1 << 31;
+/// Stands for the domain of a value that may have one, or may be an array of one.
+pub(in crate::bind) const LOST: u32 = u32::MAX;
+/// Set in the OID of a domain's array type, and in `LOST`.
+pub(super) const ARRAY_BIT: u32 = 1;
 
-/// Whether a result of `domain_of` is the OID of a domain.
+/// Whether a result of `domain_of` is the OID of a domain or of its array type.
 pub(in crate::bind) fn is_known(domain: u32) -> bool {
-    domain & LOST == 0
+    domain != LOST
+}
+
+/// Whether a result of `domain_of` is the OID of a domain itself.
+pub(super) fn is_plain(domain: u32) -> bool {
+    domain & ARRAY_BIT == 0
 }
 
 /// The domain that an argument gives to the family of its polymorphic parameter.
@@ -50,7 +48,7 @@ pub(super) fn given_domain(binder: &Binder<'_>, declared: TypeId, value: &Expr) 
     if takes_domain(declared) || domain == LOST {
         return Some(domain);
     }
-    (!is_known(domain)).then_some(domain & !LOST)
+    binder.context.catalog.element_domain(domain)
 }
 
 /// The domain that the arguments of a call give to a result of a declared type.
@@ -66,7 +64,7 @@ fn carried_domain(
     if given.any(|it| it != first) {
         return Some(LOST);
     }
-    first.map(|it| if takes_domain(result) { it } else { it | LOST })
+    first.map(|it| if takes_domain(result) { it } else { it | ARRAY_BIT })
 }
 
 /// Like `carried_domain`, for the result of a routine.
@@ -143,9 +141,9 @@ pub(in crate::bind) fn of_aggregate(
 ) -> Option<u32> {
     let domain = domain_of(binder, arguments.first()?)?;
     match name {
-        "array_agg" if is_known(domain) && arguments[0].ty.is_array() => Some(LOST),
-        "array_agg" => Some(domain | LOST),
-        "min" | "max" if !is_known(domain) && arguments[0].ty.is_array() => Some(domain),
+        "array_agg" if is_plain(domain) && arguments[0].ty.is_array() => Some(LOST),
+        "array_agg" => Some(domain | ARRAY_BIT),
+        "min" | "max" if !is_plain(domain) && arguments[0].ty.is_array() => Some(domain),
         // The third argument is the default, and the second an offset.
         "lag" | "lead" => common_domain(binder, arguments.iter().step_by(2)),
         "first_value" | "last_value" | "nth_value" => Some(domain),
@@ -158,9 +156,7 @@ pub(in crate::bind) fn check_type_is_known(binder: &Binder<'_>, value: &Expr) ->
     if domain_of(binder, value).is_none_or(is_known) {
         return Ok(());
     }
-    let error = Error::unsupported(
-        "pg_typeof of an array, a populated field or a polymorphic result over a domain",
-    );
+    let error = Error::unsupported("pg_typeof of a value that mixes a domain with other types");
     Err(error.with_hint("Cast the value to its base type first."))
 }
 
@@ -254,7 +250,8 @@ pub(in crate::bind) fn parameter_domains(
     let converts = reaches_conversion(catalog, routine);
     let has_array = (has_polymorphic_array(routine) || may_make_array(&routine.source, catalog))
         && polymorphic.clone().any(|it| {
-            DomainArray::of(catalog, given_domain(binder, it.1, it.2).map(|it| it | LOST)).is_some()
+            DomainArray::of(catalog, given_domain(binder, it.1, it.2).map(|it| it | ARRAY_BIT))
+                .is_some()
         });
     if !is_asked
         && !converts
@@ -274,7 +271,7 @@ pub(in crate::bind) fn parameter_domains(
         let domain = of_family
             .next()
             .flatten()
-            .filter(|first| is_known(*first) && of_family.all(|it| it == Some(*first)));
+            .filter(|first| is_plain(*first) && of_family.all(|it| it == Some(*first)));
         let is_array = routine.parameters[place].mode == Mode::Variadic;
         if domain.is_some() && is_array && is_asked {
             return Err(Error::unsupported("pg_typeof of a variadic array over a domain"));
@@ -323,7 +320,7 @@ pub(in crate::bind) fn resolved_array<'c>(
 ) -> Option<DomainArray<'c>> {
     let domain =
         family_domain(callee, declared).filter(|_| is_polymorphic_array(TypeId(declared.oid())));
-    DomainArray::of(catalog, domain.map(|it| it | LOST))
+    DomainArray::of(catalog, domain.map(|it| it | ARRAY_BIT))
 }
 
 /// The domain that a call gives to the family of a polymorphic type.
@@ -372,11 +369,16 @@ pub(in crate::bind) fn domain_of(binder: &Binder<'_>, value: &Expr) -> Option<u3
             ExprKind::Const(Datum::Oid(oid)) => Some(oid),
             _ => None,
         },
+        ExprKind::Call(ROW_FIELD, of) => {
+            let ExprKind::Const(Datum::Int4(at)) = of[1].kind else { return None };
+            let composite = binder.context.catalog.user_type_by_oid(of[0].ty.0)?;
+            composite.columns.get(usize::try_from(at).ok()?)?.domain
+        }
         ExprKind::Call(super::array::OF_ELEMENTS, of) => {
-            common_domain(binder, of.iter()).map(|it| it | LOST)
+            common_domain(binder, of.iter()).map(|it| it | ARRAY_BIT)
         }
         ExprKind::Call(super::array::OF_ARRAYS, of) => {
-            common_domain(binder, of.iter()).filter(|it| !is_known(*it))
+            common_domain(binder, of.iter()).filter(|it| !is_plain(*it))
         }
         ExprKind::Call(number, arguments) => {
             if let Some(callee) = binder.routines.callee(*number) {
@@ -425,10 +427,10 @@ pub(in crate::bind) fn common_domain<'e>(
     let first = domain_of(binder, values.next()?)?;
     let is_empty =
         |it: &Expr| matches!(&it.kind, ExprKind::Const(Datum::Array(array)) if array.is_empty());
-    let mut others = values.filter(|it| is_known(first) || !is_empty(it));
+    let mut others = values.filter(|it| is_plain(first) || !is_empty(it));
     let common =
         others.try_fold(first, |common, it| shared_domain(Some(common), domain_of(binder, it)));
-    common.or((!is_known(first)).then_some(LOST))
+    common.or((!is_plain(first)).then_some(LOST))
 }
 
 /// The domain of a value that is one of two others.
@@ -473,7 +475,8 @@ pub(in crate::bind) fn trust_domain_values(binder: &Binder<'_>, table: &Table, w
             Command::Insert(insert) if insert.update.is_none() && !write.from.is_empty() => {
                 let values = insert.rows.iter().map(|row| &row[usize::from(attnum) - 1]);
                 // Routines do not check the fields of the rows that they return, nor polymorphic inputs.
-                !binder.routines.is_used
+                column.domain.is_some()
+                    && !binder.routines.is_used
                     && binder.routines.parameter_domains.iter().all(Option::is_none)
                     && common_domain(binder, values) == column.domain
             }

@@ -137,8 +137,6 @@ fn scalar_call(
             binder.field_named(row.clone(), name, call.location)
         }
         ("pg_typeof", [argument], []) => {
-            // The call may stand in the stored text of a constraint or a policy.
-            binder.tracks_domains = true;
             super::domains::check_type_is_known(binder, argument)?;
             let oid =
                 super::domains::domain_of(binder, argument).unwrap_or(argument.ty.shown_oid());

@@ -14,6 +14,7 @@ mod frame;
 mod function;
 mod hypothetical;
 pub(super) mod operator;
+pub(in crate::bind) mod parts;
 pub(super) mod percentile;
 pub mod polymorphic;
 mod records;

@@ -13,7 +13,7 @@ use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::aggregate::choose_aggregate;
 use super::collation::{self, clauses};
-use super::domains::{domain_of, is_known, of_aggregate};
+use super::domains::{domain_of, is_plain, of_aggregate};
 use super::frame::{self, option};
 use super::location_of;
 use crate::bind::calls::CallSite;
@@ -42,8 +42,7 @@ impl Binder<'_> {
         if let ("lag" | "lead", [value, _, default]) = (name, &mut arguments[..])
             && default.ty == TypeId::UNKNOWN
         {
-            self.tracks_domains = true;
-            if let Some(domain) = domain_of(self, value).filter(|it| is_known(*it)) {
+            if let Some(domain) = domain_of(self, value).filter(|it| is_plain(*it)) {
                 *default = as_domain(self, Some(default.clone()), domain)?;
             }
             super::domain_arrays::convert_alternatives(self, value.ty, [value, default])?;
@@ -52,7 +51,7 @@ impl Binder<'_> {
         let mut window = self.window(over)?;
         clauses::adapt_window(self, &mut window)?;
         let is_key = clauses::adapt_extreme(self, procedure, &mut arguments)?;
-        let domain = of_aggregate(self, name, &arguments).filter(|it| is_known(*it));
+        let domain = of_aggregate(self, name, &arguments).filter(|it| is_plain(*it));
         let typmod = domain.map_or(NO_TYPMOD, |_| arguments[0].typmod);
         let call_of = WindowCall { procedure, arguments: arguments.clone(), filter, ty };
         let (relation, attnum) = self.add_window_call(window, call_of, name).ok_or_else(|| {

@@ -59,6 +59,6 @@ pub(super) fn executable_call(
     }
     let Some(clause) = clause.filter(|_| found.is_none()) else { return Ok(found) };
     Err(Error::unsupported(format!("a call of function {} in {clause}", routine.name)).with_detail(
-        "Such a function can only compute its result from its arguments, with built-in functions.",
+        "Such a function can only compute its result from its arguments, with built-in functions and others of its kind.",
     ))
 }

@@ -9,7 +9,6 @@ use phantom_query::catalog::{Declared, Language, Mode, Routine, Table};
 use phantom_types::TypeId;
 
 use crate::bind::access::check_usage;
-use crate::bind::expr::domain_arrays::may_make_array;
 use crate::bind::expr::domains;
 use crate::bind::names::qualified;
 use crate::bind::stored::{domain_rules, parsed};
@@ -88,8 +87,6 @@ impl Binder<'_> {
         if let Some(routine) = routine {
             super::bound_names::check(routine, self.context.catalog)?;
         }
-        self.tracks_domains |=
-            routine.is_some_and(|it| may_make_array(&it.source, self.context.catalog));
         let is_sql = routine.is_some_and(|it| it.language == Language::Sql);
         let (program, name) = match (&callee.code, routine) {
             (_, Some(it)) if is_sql => (program_of_sql(it, callee)?, it.name.clone()),
@@ -126,9 +123,19 @@ impl Binder<'_> {
         let mut results: Vec<Declared> =
             routine.into_iter().flat_map(|it| it.outputs()).map(|it| it.declared).collect();
         results.extend(routine.filter(|_| results.is_empty()).map(|it| it.result));
+        let mut result_domains = self.domain_casts(callee, results.iter().copied())?;
+        for (at, result) in results.into_iter().enumerate() {
+            if let Declared::Scalar(ty) = result
+                && ty.is_composite()
+            {
+                result_domains
+                    .extend(domain_rules::parameter_check(self, ty, None)?.map(|it| (at, it)));
+            }
+        }
         Ok(Loaded {
             domains,
-            result_domains: self.domain_casts(callee, results.into_iter())?,
+            result_domains,
+            field_checks: field_checks(self, &declared)?,
             callee: Arc::clone(callee),
             inputs: slots(Mode::is_input),
             outputs: slots(Mode::is_output).into_iter().filter(|_| !is_sql).collect(),
@@ -170,7 +177,7 @@ impl Binder<'_> {
         let oid = match &variable.kind {
             Kind::Type { text } => type_name_of(text)
                 .ok()
-                .and_then(|name| Some(domain_rules::domain_named(self, &name)?.oid)),
+                .and_then(|name| domain_rules::domain_named(self, &name)?.domain),
             Kind::ColumnType { names } => names.split_last().and_then(|(name, table)| {
                 let table = self.declared_table(table).ok()?;
                 table.column(table.attnum(name)?)?.domain
@@ -289,4 +296,31 @@ fn type_name_of(text: &str) -> Result<TypeName> {
         _ => None,
     };
     name.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, format!("invalid type name \"{text}\"")))
+}
+
+/// The value of `Loaded::field_checks` for variables of these types.
+fn field_checks(
+    binder: &mut Binder<'_>,
+    declared: &[Option<Shape>],
+) -> Result<Map<(usize, usize), Expr>> {
+    let mut checks = Map::new();
+    for (slot, shape) in declared.iter().enumerate() {
+        let fields: Vec<_> = match shape {
+            Some(Shape::Row(fields)) => fields.iter().map(|it| (it.ty, it.domain)).collect(),
+            Some(Shape::Scalar(ty, _)) if ty.is_composite() => {
+                let composite = binder.context.catalog.user_type_by_oid(ty.0);
+                composite.iter().flat_map(|it| &it.columns).map(|it| (it.ty, it.domain)).collect()
+            }
+            _ => continue,
+        };
+        for (at, (ty, domain)) in fields.into_iter().enumerate() {
+            let check = domain_rules::parameter_check(
+                binder,
+                ty,
+                domain.filter(|it| domains::is_known(*it)),
+            )?;
+            checks.extend(check.map(|it| ((slot, at), it)));
+        }
+    }
+    Ok(checks)
 }

@@ -68,6 +68,10 @@ pub struct Routines {
     callees: Vec<Arc<Callee>>,
     /// The OIDs of all routines that the statement calls, inlined ones too.
     pub called: Set<u32>,
+    /// The routines that the bodies of pure routines call.
+    pub indirect: Set<u32>,
+    /// While an index's stored text is bound: the only routines that names in bodies can mean.
+    pub pinned: Option<Set<u32>>,
     /// See `Prepared::absent_routines`.
     pub absent: Set<crate::schema::TableName>,
     /// The calls in the statement's own text, by location: the number of words in the name, and the routine's OID.

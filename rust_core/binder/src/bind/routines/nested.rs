@@ -18,6 +18,7 @@ use super::variables::{VariableValue, Variables};
 use crate::bind::expr::coerce::{self, can_coerce};
 use crate::bind::expr::collation;
 use crate::bind::expr::domains::{domain_of, track_variables};
+use crate::bind::expr::parts::with_part;
 use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::column;
 use crate::bind::scope::RangeColumn;
@@ -319,7 +320,7 @@ impl Binder<'_> {
         {
             value = self.assigned_value(value, element, old.typmod)?;
         }
-        self.with_part(old, target, (value, -1))
+        with_part(self, old, target, (value, -1))
     }
 
     /// Converts a value as PL/pgSQL does: by an assignment cast, or else through its text.

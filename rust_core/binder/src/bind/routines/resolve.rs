@@ -250,6 +250,9 @@ impl Binder<'_> {
             // In an index, a time zone may follow it.
             words.pop();
         }
+        let is_allowed = |it: &&Arc<Routine>| {
+            self.routines.pinned.as_ref().is_none_or(|of| of.contains(&it.oid))
+        };
         Ok(match self.at(call.location, qualified(&words, self.database()))? {
             (Some(KEPT_ROUTINES), oid) => {
                 let found = oid.parse().ok().and_then(|oid| catalog.routine(oid));
@@ -257,8 +260,11 @@ impl Binder<'_> {
                 found.into_iter().cloned().collect()
             }
             (Some(schema), name) => {
-                let found: Vec<_> =
-                    catalog.routines(self.schema_meant(schema), name).cloned().collect();
+                let found: Vec<_> = catalog
+                    .routines(self.schema_meant(schema), name)
+                    .filter(is_allowed)
+                    .cloned()
+                    .collect();
                 if !found.is_empty() {
                     self.at(call.location, check_usage(self, schema))?;
                 }
@@ -274,7 +280,8 @@ impl Binder<'_> {
             }
             (None, name) => {
                 let schemas = self.context.settings.path().iter().filter(|it| !is_temporary(it));
-                let found = schemas.flat_map(|schema| catalog.routines(schema, name));
+                let found =
+                    schemas.flat_map(|schema| catalog.routines(schema, name)).filter(is_allowed);
                 found
                     .filter(|it| it.aggregate.is_some() || !is_special(call, name))
                     .filter(|it| may_use(self, &it.schema))

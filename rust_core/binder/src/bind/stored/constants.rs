@@ -15,7 +15,6 @@ use phantom_types::{Datum, EvalContext, KEPT_ROUTINES, NO_TYPMOD, SessionFormat,
 use super::defaults::{SELECT, text_of};
 use super::parsed;
 use crate::bind::access::is_step;
-use crate::bind::expr::domain_arrays::may_make_array;
 use crate::bind::expr::location_of;
 use crate::bind::routines::bound_names;
 use crate::bind::{Binder, inner, literals};
@@ -51,7 +50,6 @@ pub(in crate::bind) fn bind_stored<'a, T>(
     bind: impl FnOnce(&mut Binder<'a>, &Node) -> Result<T>,
 ) -> Result<T> {
     let node = parsed(text)?;
-    binder.tracks_domains |= may_make_array(text, binder.context.catalog);
     let around = std::mem::replace(&mut binder.origin, Origin::Stored);
     let bound = bind(binder, &node);
     binder.origin = around;

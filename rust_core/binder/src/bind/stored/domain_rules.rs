@@ -1,6 +1,7 @@
 //! The defaults and constraints of domains, as columns, casts and parameters apply them.
 
 use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_query::bound::{Checked, Expr, ExprKind};
@@ -9,10 +10,11 @@ use phantom_query::catalog::{Check, Column, Table, UserType};
 use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, quoted};
 
-use super::row_scope;
+use super::{nested_domains, row_scope};
 use crate::bind::access::check_usage;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::collation;
+use crate::bind::inner;
 use crate::bind::names::qualified;
 use crate::bind::query::rows::rewrite;
 use crate::bind::scope::Range;
@@ -29,20 +31,24 @@ pub fn table_of(base: &Column, name: &str) -> Arc<Table> {
     Arc::new(Table { columns, ..Table::default() })
 }
 
-/// The domain that a type name means, if it means one.
-pub fn domain_named(binder: &mut Binder<'_>, name: &protobuf::TypeName) -> Option<Arc<UserType>> {
+/// A column of the domain, or the array of a domain, that a type name means.
+pub fn domain_named(binder: &mut Binder<'_>, name: &protobuf::TypeName) -> Option<Column> {
     let words = strings_of(&name.names);
     let (schema, word) = qualified(&words, binder.database()).ok()?;
     let is_built_in =
         schema.is_none_or(|it| it == "pg_catalog") && TypeId::from_name(word).is_some();
-    if is_built_in || name.setof || !name.array_bounds.is_empty() || !name.typmods.is_empty() {
+    if is_built_in || name.setof || !name.typmods.is_empty() {
         return None;
     }
     // The caller then resolves the name as another type's, and reports the missing privilege.
     schema.map_or(Ok(()), |it| check_usage(binder, it)).ok()?;
     let ty = binder.type_of_user(schema, word, name.location).filter(|ty| ty.is_domain())?;
     binder.rest_on(ty);
-    binder.context.catalog.user_type_by_oid(ty.0).cloned()
+    let ty = if name.array_bounds.is_empty() { ty } else { ty.array()? };
+    if ty.is_array() {
+        binder.dependencies.additions |= phantom_types::Addition::Level(1).bit();
+    }
+    binder.context.catalog.domain_column(ty.0)
 }
 
 /// A column with its domain's default, if it has none of its own.
@@ -113,71 +119,147 @@ fn domain_arguments(binder: &mut Binder<'_>, value: Expr, domain: &UserType) -> 
     Ok(arguments)
 }
 
-/// Binds a cast if its type is a domain.
+/// The arguments of those procedures for a type that has no constraints of its own.
+fn bare_arguments(binder: &Binder<'_>, value: Expr, oid: u32) -> Vec<Expr> {
+    let text = |text: &str| Expr::constant(Datum::text(text), TypeId::TEXT);
+    let name = text(&binder.type_name(TypeId(oid)));
+    vec![
+        value,
+        Expr::constant(Datum::Oid(oid), TypeId::OID),
+        name,
+        text(""),
+        text(""),
+        Expr::truth(false),
+    ]
+}
+
+/// Gives a value a domain, or a domain's array type, without checking it.
+pub(in crate::bind) fn marked(binder: &Binder<'_>, value: Expr, oid: u32) -> Expr {
+    Expr {
+        ty: value.ty,
+        typmod: value.typmod,
+        kind: ExprKind::Call(DOMAIN_CAST, bare_arguments(binder, value, oid)),
+    }
+}
+
+/// Checks a value that has the base type of a domain, or of a domain's array type.
+pub(super) fn checked(
+    binder: &mut Binder<'_>,
+    value: Expr,
+    oid: u32,
+    checks_parts: bool,
+) -> Result<Expr> {
+    let domain = binder.context.catalog.user_type_by_oid(oid);
+    if checks_parts && value.draws() && domain.is_some() {
+        let value = nested_domains::checked_once(binder, value, oid)?;
+        return Ok(marked(binder, value, oid));
+    }
+
+    let mut whole = value.clone();
+    if checks_parts {
+        whole = nested_domains::checked_parts(binder, whole, Some(oid))?;
+    }
+    let Some(domain) = domain else { return Ok(marked(binder, whole, oid)) };
+    let mut arguments = domain_arguments(binder, value, domain)?;
+    let (ty, typmod) = (whole.ty, whole.typmod);
+    arguments[0] = whole;
+    Ok(Expr { kind: ExprKind::Call(DOMAIN_CAST, arguments), ty, typmod })
+}
+
+/// Binds a cast if its type is a domain or an array of one.
 pub(in crate::bind) fn domain_cast(
     binder: &mut Binder<'_>,
     cast: &protobuf::TypeCast,
 ) -> Result<Option<Expr>> {
-    let domain = cast.type_name.as_ref().and_then(|name| domain_named(binder, name));
-    let Some((domain, base)) = domain.as_ref().and_then(|it| Some((it, it.base()?))) else {
-        return Ok(None);
+    let named = cast.type_name.as_ref().and_then(|name| domain_named(binder, name));
+    let Some(Column { domain: Some(oid), ty, typmod, .. }) = named else { return Ok(None) };
+    let value = match inner(cast.arg.as_deref()) {
+        Some(Node::AArrayExpr(array)) if ty.is_array() => {
+            binder.array(array, Some((ty, typmod)))?
+        }
+        _ => binder.child(cast.arg.as_deref())?,
     };
-    let (value, ty, typmod) = (binder.child(cast.arg.as_deref())?, base.ty, base.typmod);
-    let value = binder.coerce(value, ty, typmod, Context::Explicit, cast.location)?;
-    if value.draws()
-        && lineage(binder.context.catalog, domain).iter().any(|it| !it.checks.is_empty())
-    {
-        let what = "a cast of a volatile value to a domain with a CHECK constraint";
-        return Err(binder.unsupported(cast.location, what).with_hint("Cast to the base type."));
-    }
-    let kind = ExprKind::Call(DOMAIN_CAST, domain_arguments(binder, value, domain)?);
-    Ok(Some(Expr { kind, ty, typmod }))
+
+    // The elements of a literal are read by the domain's input function, which does not truncate.
+    let is_input =
+        value.ty == TypeId::UNKNOWN && binder.context.catalog.element_domain(oid).is_some();
+    let context = if is_input { Context::Assignment } else { Context::Explicit };
+    let value = binder.coerce(value, ty, typmod, context, cast.location)?;
+    checked(binder, value, oid, nested_domains::may_add_checks(binder)).map(Some)
 }
 
-/// Converts a literal to a domain, or without one, the first parameter of its base type.
+/// Converts a value to a domain or an array of one. Without a value, converts the first parameter, of the base type.
 pub(in crate::bind) fn as_domain(
     binder: &mut Binder<'_>,
-    literal: Option<Expr>,
+    value: Option<Expr>,
     oid: u32,
 ) -> Result<Expr> {
-    let found = binder.context.catalog.user_type_by_oid(oid).and_then(|it| Some((it, it.base()?)));
-    let (domain, &Column { ty, typmod, .. }) =
+    let found = binder.context.catalog.domain_column(oid);
+    let Column { ty, typmod, .. } =
         found.ok_or_else(|| Error::internal(format!("domain {oid} does not exist")))?;
-    let value = literal.unwrap_or(Expr { kind: ExprKind::Param(0), ty, typmod: NO_TYPMOD });
+    binder.rest_on(TypeId(oid));
+    let value = value.unwrap_or(Expr { kind: ExprKind::Param(0), ty, typmod: NO_TYPMOD });
     let value = binder.coerce(value, ty, typmod, Context::Assignment, -1)?;
-    Ok(Expr {
-        kind: ExprKind::Call(DOMAIN_CAST, domain_arguments(binder, value, domain)?),
-        ty,
-        typmod,
-    })
+    checked(binder, value, oid, nested_domains::may_add_checks(binder))
+}
+
+/// Checks a value that was read from JSON or text as a type, which may be a domain or contain some.
+pub(in crate::bind) fn checked_input(
+    binder: &mut Binder<'_>,
+    value: Expr,
+    domain: Option<u32>,
+) -> Result<Expr> {
+    match domain {
+        Some(oid) => as_domain(binder, Some(value), oid),
+        None => nested_domains::checked_fields(binder, value),
+    }
 }
 
 /// The cast of the first parameter from a domain's base type to the domain, ready to run.
 pub(in crate::bind) fn parameter_as_domain(binder: &mut Binder<'_>, oid: u32) -> Result<Expr> {
-    let mut cast = as_domain(binder, None, oid)?;
-    binder.assign_each([&mut cast])?;
-    collation::strip_from(&mut cast);
-    phantom_query::bound::depth::bound_alone(&mut cast)?;
-    Ok(cast)
+    let cast = as_domain(binder, None, oid)?;
+    nested_domains::ready(binder, cast)
 }
 
-/// The conditions that check a table's columns against their domains.
+/// The check of the first parameter against the domains in a type, ready to run; `None` if they have no constraints.
+pub(in crate::bind) fn parameter_check(
+    binder: &mut Binder<'_>,
+    ty: TypeId,
+    domain: Option<u32>,
+) -> Result<Option<Expr>> {
+    if !nested_domains::is_constrained(binder, ty, domain) {
+        return Ok(None);
+    }
+    let check =
+        checked_input(binder, Expr { kind: ExprKind::Param(0), ty, typmod: NO_TYPMOD }, domain)?;
+    nested_domains::ready(binder, check).map(Some)
+}
+
+/// The conditions that check a table's columns against their domains, and those inside them.
 pub(in crate::bind) fn domain_checks(
     binder: &mut Binder<'_>,
     table: &Arc<Table>,
 ) -> Result<Vec<Checked>> {
     let mut checks = Vec::new();
     for (attnum, column) in (1..).zip(&table.columns).filter(|(_, it)| !it.is_dropped) {
-        let domain = column.domain.and_then(|oid| binder.context.catalog.user_type_by_oid(oid));
-        let Some(domain) = domain else { continue };
-        binder.rest_on(domain.ty());
-        if !domain.checks.is_empty()
-            || domain.base().is_some_and(|it| it.not_null || it.domain.is_some())
-        {
-            let value = Range::of_table("", Arc::clone(table)).column(0, attnum);
-            let kind = ExprKind::Call(DOMAIN_TEST, domain_arguments(binder, value, domain)?);
-            checks.push(Checked { name: domain.name.clone(), condition: Expr::condition(kind) });
+        if !nested_domains::is_constrained(binder, column.ty, column.domain) {
+            continue;
         }
+        let value = Range::of_table("", Arc::clone(table)).column(0, attnum);
+        let parts = nested_domains::checked_parts(binder, value.clone(), column.domain)?;
+        let has_parts = parts != value;
+        let ty = column.declared_type();
+        let mut arguments =
+            match column.domain.and_then(|it| binder.context.catalog.user_type_by_oid(it)) {
+                Some(domain) => domain_arguments(binder, value, domain)?,
+                None => bare_arguments(binder, value, ty.0),
+            };
+        if has_parts {
+            // This stands for one more constraint. It is never false, but raises its own errors.
+            arguments.extend([Expr::null(TypeId::TEXT), parts]);
+        }
+        let condition = Expr::condition(ExprKind::Call(DOMAIN_TEST, arguments));
+        checks.push(Checked { name: binder.type_name(ty), condition });
     }
     Ok(checks)
 }

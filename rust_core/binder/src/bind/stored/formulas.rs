@@ -47,10 +47,13 @@ pub fn bound_formula(
     clause: &'static str,
 ) -> Result<Expr> {
     let text = formula.text(table, false);
+    // A later overload must not change the entries of the index.
+    let around = binder.routines.pinned.replace(formula.indirect_calls().collect());
     let bound = row_scope::over_table(binder, table, |binder| {
         let bound = bind_stored(binder, &text, |binder, node| over_row(binder, node, clause))?;
         settled(binder, bound)
     });
+    binder.routines.pinned = around;
     // Positions in the stored text mean nothing in this statement.
     bound.map(|(expr, _)| expr).map_err(|error| error.with_position(0))
 }

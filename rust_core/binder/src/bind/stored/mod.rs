@@ -6,6 +6,7 @@ pub mod defaults;
 pub mod domain_rules;
 pub mod formulas;
 pub mod generation;
+pub(in crate::bind) mod nested_domains;
 pub mod row_scope;
 
 use phantom_base::sync::Arc;

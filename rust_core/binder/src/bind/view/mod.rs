@@ -178,8 +178,6 @@ pub fn expand(
         is_named: true,
         extent: Extent::Whole,
     });
-    binder.tracks_domains |=
-        super::expr::domains::is_type_observed(&view.text, binder.context.catalog);
     let mut statements = parse::parse(&view.text)?.into_iter();
     let query = statements.next().expect("CREATE VIEW has written a query");
     let common = std::mem::take(&mut binder.common);

@@ -1,17 +1,25 @@
-//! Finds the stored expressions that need release level 1. An older node would ignore the time zone of a call, and
-//! take the enum positions in a composite constant for labels.
+//! Finds the stored expressions and columns that need release level 1. An older node would ignore the time zone of a
+//! call, take the enum positions in a composite constant for labels, and not check domains inside other types.
 
 use phantom_base::release::ReleaseLevel;
-use phantom_query::catalog::{CatalogSnapshot, Object};
+use phantom_query::catalog::{CatalogSnapshot, Column, Object};
 use phantom_txn::catalog::OwnObjects;
-use phantom_types::{KEPT_SCHEMA, KEPT_ZONE, TypeId};
+use phantom_types::{KEPT_SCHEMA, KEPT_ZONE, TypeId, kept_calls};
 
 /// That level, if an expression of the objects needs it.
 pub(super) fn needs(catalog: &CatalogSnapshot, objects: &OwnObjects) -> u64 {
     let is_new = |text: &str| text.contains(KEPT_ZONE) || has_row_with_labels(catalog, text);
+    let has_domain_array = |columns: &[Column]| {
+        columns.iter().filter_map(|it| it.domain).any(|it| TypeId(it).is_array())
+    };
     let is_needed = objects.iter().any(|(_, object)| match object {
-        Some(Object::Table(table)) => table.stored_expressions().any(is_new),
-        Some(Object::UserType(domain)) => domain.stored_expressions().any(is_new),
+        Some(Object::Table(table)) => {
+            table.stored_expressions().any(is_new) || has_domain_array(&table.columns)
+        }
+        Some(Object::UserType(ty)) => {
+            ty.stored_expressions().any(|it| is_new(it) || !kept_calls(it).is_empty())
+                || ty.columns.iter().any(|it| it.domain.is_some())
+        }
         Some(Object::Routine(routine)) => {
             routine.parameters.iter().filter_map(|it| it.default.as_deref()).any(is_new)
         }

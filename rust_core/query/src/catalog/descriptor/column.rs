@@ -29,7 +29,7 @@ pub struct Column {
     pub is_dropped: bool,
     /// The expression of a stored generated column.
     pub generated: Option<Formula>,
-    /// The OID of its domain, if it has one. `ty` and `typmod` are then those of the base type.
+    /// The OID of its domain, or of a domain's array type. `ty` and `typmod` then follow the base type.
     pub domain: Option<u32>,
 }
 
@@ -54,6 +54,11 @@ pub enum Identity {
 }
 
 impl Column {
+    /// Its type as it was declared, which may be a domain or an array of one.
+    pub fn declared_type(&self) -> TypeId {
+        self.domain.map_or(self.ty, TypeId)
+    }
+
     /// A nullable column without a default or a type modifier.
     pub fn new(name: &str, ty: TypeId) -> Self {
         Self {

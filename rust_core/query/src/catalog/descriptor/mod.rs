@@ -190,8 +190,9 @@ impl Table {
     /// The user-defined types that it depends on through its columns, its stored expressions or its view.
     pub fn user_types(&self) -> Set<u32> {
         let columns = self.columns.iter().filter(|column| !column.is_dropped);
-        let of_columns =
-            columns.flat_map(|it| it.ty.user_type().map(|ty| ty.0).into_iter().chain(it.domain));
+        let of_columns = columns
+            .flat_map(|it| [it.ty, it.declared_type()])
+            .filter_map(|ty| Some(ty.user_type()?.0));
         let of_view = self.stored_queries().flat_map(|view| &view.types).map(|ty| ty.oid);
         of_columns.chain(self.stored_expressions().flat_map(types_in)).chain(of_view).collect()
     }

@@ -131,8 +131,8 @@ pub(super) fn declared_type(
         return Ok(pseudo);
     }
     let name = &TypeName { setof: false, ..name.clone() };
-    if let Some(domain) = domain_rules::domain_named(binder, name) {
-        return Ok(Declared::Domain(domain.oid));
+    if let Some(domain) = domain_rules::domain_named(binder, name).and_then(|it| it.domain) {
+        return Ok(Declared::Domain(domain));
     }
     let error = match binder.resolve_type(name) {
         Ok((ty, _)) => return Ok(Declared::Scalar(ty)),

@@ -23,7 +23,6 @@ use crate::schema::{CreateView, SchemaChange};
 use crate::statement::Body;
 
 pub(crate) fn create_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Body> {
-    binder.tracks_domains = true;
     Ok(Body::Schema(SchemaChange::CreateView(Box::new(new_view(binder, create)?))))
 }
 

@@ -2,7 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Set};
-use phantom_query::catalog::{CatalogSnapshot, Object, PartitionBound, Routine, Table};
+use phantom_query::catalog::{CatalogSnapshot, Object, PartitionBound, Routine, Table, Term};
 use serde::Serialize;
 
 use super::lookup::encode_statement;
@@ -92,8 +92,13 @@ pub fn encode_request(
     let mut related: Map<u32, &Table> =
         connected(catalog, all, &foreign_keys).into_iter().map(|it| (it.oid, &**it)).collect();
     related.extend(contents.iter().map(|table| (table.oid, *table)));
-    let routines = reached_routines(change, catalog, &mut related).into_iter().map(|it| {
-        ReachedRoutine { routine: Bytes::descriptor(&**it), signature: it.signature(catalog) }
+    let routines = reached_routines(change, catalog, &mut related);
+    let mut types = catalog.find_any(routines.iter().map(|it| Term::DependsOn(it.oid)));
+    types.extend(change.types_concerned(catalog).iter().map(|it| it.oid));
+    let types = types.into_iter().filter_map(|oid| catalog.user_type_by_oid(oid));
+    let routines = routines.into_iter().map(|it| ReachedRoutine {
+        routine: Bytes::descriptor(&**it),
+        signature: it.signature(catalog),
     });
 
     // Only steps may change the inherited parts of a partition.
@@ -102,7 +107,7 @@ pub fn encode_request(
         change: message,
         existing: names.iter().map(|name| descriptor_named(catalog, name)).collect(),
         related: related.values().map(|table| Bytes(table.encode())).collect(),
-        types: change.types_concerned(catalog).into_iter().map(Bytes::descriptor).collect(),
+        types: types.map(|it| Bytes::descriptor(&**it)).collect(),
         foreign_keys,
         new_schema: change.new_schema(catalog),
         routines: routines.collect(),

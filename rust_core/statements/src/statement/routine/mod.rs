@@ -182,6 +182,8 @@ pub struct Loaded {
     pub domains: Map<usize, Expr>,
     /// Like `domains`, for the columns of its result by position.
     pub result_domains: Map<usize, Expr>,
+    /// Like `domains`, for the fields of row variables by slot and position.
+    pub field_checks: Map<(usize, usize), Expr>,
     /// The slots of the input parameters, in the order of a call's arguments.
     pub inputs: Vec<usize>,
     /// The slots of the output parameters.

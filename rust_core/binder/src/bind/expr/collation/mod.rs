@@ -390,8 +390,7 @@ fn of_domain_cast(binder: &Binder<'_>, expr: &Expr) -> Option<Collation> {
     let ExprKind::Const(phantom_types::Datum::Oid(domain)) = arguments.get(1)?.kind else {
         return None;
     };
-    Some(binder.context.catalog.user_type_by_oid(domain)?.base()?.collation)
-        .filter(|it| !it.is_default())
+    Some(binder.context.catalog.domain_column(domain)?.collation).filter(|it| !it.is_default())
 }
 
 /// The name of the operation for errors, if the expression needs a collation. LIKE, `||` and most

@@ -122,16 +122,29 @@ fn in_own_binder<T>(
         (binder.routines.inlining.clone(), binder.routines.inlined + 1);
     inner.literals.is_in_storable_call =
         binder.literals.is_in_storable_call || zone.is_some() || binder.is_kept();
+    inner.routines.pinned.clone_from(&binder.routines.pinned);
     let call = bind(&mut inner);
     binder.routines.inlined = inner.routines.inlined;
     let call = call
         .ok()
         .filter(|_| !inner.dependencies.asks_session && !inner.dependencies.is_single_use)?;
-    // No dependency is recorded on the routines and types that a stored call names in its body.
-    let is_closed = inner.routines.called.is_empty() && inner.dependencies.named.is_empty();
-    if is_stored && !is_closed {
-        return None;
+    let mut called = inner.routines.called;
+    called.append(&mut inner.routines.indirect);
+    if is_stored {
+        // No dependency is recorded on the relations that a body names.
+        let mut routines = called.iter().filter_map(|it| binder.context.catalog.routine(*it));
+        if !inner.dependencies.named.is_empty()
+            || routines.any(|it| it.volatility != Volatility::Immutable)
+        {
+            return None;
+        }
+        if !called.is_empty() {
+            binder.dependencies.additions |= phantom_types::Addition::Level(1).bit();
+        }
+        // Indexes are bound for readers too, who need no right to run them.
+        inner.seen.routines.clear();
     }
+    binder.routines.indirect.append(&mut called);
     binder.dependencies.follows_formats |= inner.dependencies.follows_formats;
     binder.literals.has_inlined |= inner.literals.has_inlined && !is_stored;
     binder.seen.routines.append(&mut inner.seen.routines);
