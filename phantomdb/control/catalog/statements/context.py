@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 from phantomdb.base.oids import FIRST_USER_OID
 from phantomdb.control.catalog.decisions import UndefinedObject
-from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
+from phantomdb.control.catalog.descriptors import Descriptor, KeyExpression, Namespace, Table
 from phantomdb.control.catalog.messages import convert
 from phantomdb.control.catalog.namespaces import UndefinedSchema
 from phantomdb.control.catalog.roles.access import Access
@@ -86,6 +86,10 @@ class Context:
     collations: tuple[str | None, ...] | None = None
     #: The schema of the object that it creates.
     new_schema: str | None = None
+    #: For a statement on statistics objects, the schemas of the search path that the role may use.
+    search_path: tuple[str, ...] = ()
+    #: The keys of CREATE STATISTICS. Only a column has a name.
+    keys: tuple[KeyExpression, ...] = ()
     results: tuple[Any, ...] = field(default=(), repr=False)
     _lookups: list[Variant] = field(default_factory=list, init=False)
 

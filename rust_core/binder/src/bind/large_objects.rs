@@ -85,10 +85,12 @@ pub(super) fn set_owner(
     Ok(block_statement(&source, Verb::AlterLargeObject))
 }
 
-/// The steps with which REASSIGN OWNED moves this database's large objects, and DROP ROLE looks for them.
+/// The steps with which REASSIGN OWNED moves this database's large objects, DROP OWNED drops them, and DROP ROLE
+/// looks for them.
 pub fn steps_for_owners(binder: &mut Binder<'_>, node: &Node) -> Vec<Step> {
     let (roles, new) = match node {
         Node::DropRoleStmt(it) => (&it.roles, None),
+        Node::DropOwnedStmt(it) => (&it.roles, None),
         Node::ReassignOwnedStmt(it) => (&it.roles, it.newrole.as_ref()),
         _ => return Vec::new(),
     };
@@ -104,6 +106,11 @@ pub fn steps_for_owners(binder: &mut Binder<'_>, node: &Node) -> Vec<Step> {
         let condition = format!("WHERE owner OPERATOR(pg_catalog.=) '{}'", old.oid);
         let step = if let Some(new) = new {
             Step::of(format!("UPDATE {SCHEMA}.objects SET owner = '{}' {condition}", new.oid))
+        } else if matches!(node, Node::DropOwnedStmt(_)) {
+            Step::of(format!(
+                "WITH dropped AS (DELETE FROM {SCHEMA}.objects {condition} RETURNING oid) \
+                DELETE FROM {SCHEMA}.pg_largeobject USING dropped WHERE loid OPERATOR(pg_catalog.=) dropped.oid"
+            ))
         } else {
             let message = format!(
                 "role \"{}\" cannot be dropped because some objects depend on it",

@@ -1,5 +1,5 @@
-//! Fills new storage from a table's rows: a new index, the table under another distribution, or the children of a
-//! split shard.
+//! Fills new storage from a table's rows: a new index, the table under another distribution, the children of a
+//! split shard, or the table's copy in a new database.
 //!
 //! Nobody else can see that storage yet, so it is written without reading or locking it. The first
 //! fill yields *runs*, each with sorted rows of one relation in one shard.
@@ -69,6 +69,20 @@ impl Fill {
         [(old.clone(), new.clone())].into_iter().chain(relations).map(fill).collect()
     }
 
+    /// The fills of a table's copy, which has other OIDs. Rows and entries keep their bytes, so no expression runs.
+    pub fn of_copy(original: &Table, copy: &Table) -> Vec<Self> {
+        let indexes =
+            original.indexes.iter().zip(&copy.indexes).filter(|(it, _)| it.method.has_entries());
+        let relations = indexes.map(|(old, new)| (old.relation(original), new.relation(copy)));
+        let fill = |(source, target): (Table, Table)| Self {
+            source: Arc::new(source),
+            target: Arc::new(target),
+            indexes: Vec::new(),
+            formulas: Vec::new(),
+        };
+        [(original.clone(), copy.clone())].into_iter().chain(relations).map(fill).collect()
+    }
+
     /// Whether the rows move to new storage, or to new shards.
     pub fn moves_rows(&self) -> bool {
         !self.source.shares_storage_with(&self.target)
@@ -76,7 +90,9 @@ impl Fill {
 
     /// Whether rows get other keys. Only a hidden row id can change, because it ends with hash bits.
     fn changes_keys(&self) -> bool {
-        self.target.primary_key.is_empty() && self.source.storage_id != self.target.storage_id
+        self.target.primary_key.is_empty()
+            && self.source.storage_id != self.target.storage_id
+            && self.source.oid == self.target.oid
     }
 
     /// The indexes to fill.

@@ -35,7 +35,7 @@ pub use check::REGCLASS_CAST;
 pub use codec::never_omitted;
 pub use collation::{Collation, Locale, UserCollation};
 pub use descriptor::{Column, ColumnDefault, Hint, Hnsw, Identity, KeyPrefixes, Table, layout_of};
-pub use descriptor::{Inverted, InvertedKind, Method, NamedClass, class_refuses};
+pub use descriptor::{Inverted, InvertedKind, Method, NamedClass, StatisticsObject, class_refuses};
 pub use distribution::{
     Distribution, FIRST_SHARD_SET, SHARD_COUNT_MAX, SHARD_ID_FACTOR, Sets, Shard, ShardMap,
     Sharding, Split, only_home,

@@ -146,7 +146,8 @@ impl Object {
             Self::Table(table) => {
                 let indexes = table.indexes.iter().map(|index| &index.name);
                 let names = [&table.name].into_iter().chain(indexes);
-                names.map(|name| (table.schema.clone(), name.clone())).collect()
+                let statistics = table.statistics.iter().map(|it| it.stored_name(table));
+                names.map(|name| (table.schema.clone(), name.clone())).chain(statistics).collect()
             }
             Self::Namespace(namespace) => vec![(String::new(), namespace.name.clone())],
             Self::Role(role) => vec![(Role::SCHEMA.to_owned(), role.name.clone())],
@@ -154,6 +155,38 @@ impl Object {
             Self::Database(database) => vec![(Database::SCHEMA.to_owned(), database.name.clone())],
             Self::Routine(it) => vec![(Routine::names_of(&it.schema), it.unique_name())],
         }
+    }
+
+    /// The roles that it names as owners, as grantees or in policies.
+    pub fn roles(&self) -> phantom_base::Set<u32> {
+        let accesses: Vec<&super::Access> = match self {
+            Self::Table(it) => vec![&it.access],
+            Self::UserType(it) => vec![&it.access],
+            Self::Routine(it) => vec![&it.access],
+            Self::Namespace(it) => it.access.iter().collect(),
+            Self::Database(database) => database
+                .default_access
+                .iter()
+                .map(|it| &it.access)
+                .chain([&database.access])
+                .collect(),
+            Self::Role(_) => Vec::new(),
+        };
+
+        let mut roles = phantom_base::Set::new();
+        for access in accesses {
+            roles.insert(access.owner);
+            roles.extend(access.all_grants().map(|grant| grant.grantee));
+        }
+        if let Self::Table(table) = self {
+            roles.extend(table.security.policies.iter().flat_map(|policy| &policy.roles).copied());
+            roles.extend(table.statistics.iter().map(|it| it.owner));
+        }
+        if let Self::Database(database) = self {
+            roles.extend(database.publications.iter().map(|it| it.owner));
+            roles.extend(database.collations.iter().map(|it| it.owner));
+        }
+        roles
     }
 
     /// Its CBOR form.

@@ -45,6 +45,7 @@ fn parts_of(object: &Object) -> Vec<u32> {
     let mut parts: Vec<u32> = inverted.map(|index| index.storage_id).collect();
     parts.extend(table.indexes.iter().map(|index| index.oid));
     parts.extend(table.foreign_keys.iter().map(|key| key.branch.unwrap_or(key.oid)));
+    parts.extend(table.statistics.iter().map(|it| it.oid));
     parts.extend(table.checks.iter().map(|check| check.oid));
     parts.extend(table.triggers.iter().map(|trigger| trigger.oid));
     parts.extend(table.security.policies.iter().map(|policy| policy.oid));

@@ -20,9 +20,11 @@ pub enum Term {
     },
     /// The object is in this schema.
     Schema(String),
+    /// The table has a statistics object in this schema.
+    StatisticsIn(String),
     /// The object depends on the relation, type or routine with this OID.
     DependsOn(u32),
-    /// The role with this OID owns the object.
+    /// The role with this OID owns the object, or one of its statistics objects.
     Owner(u32),
     /// The OIDs of the table's column defaults are counted from this number.
     DefaultsFrom(u32),
@@ -121,6 +123,9 @@ fn terms_of(object: &Object) -> Vec<Term> {
     );
     if let Some(table) = object.table() {
         terms.push(Term::DefaultsFrom(default_of(table.oid, 0)));
+        for it in &table.statistics {
+            terms.extend([Term::StatisticsIn(it.schema.clone()), Term::Owner(it.owner)]);
+        }
         if !table.is_local() {
             terms.push(if table.sequence.is_some() { Term::HomeSequence } else { Term::NotLocal });
         }

@@ -295,7 +295,13 @@ impl Table {
             _ => None,
         });
         let generated = columns.filter_map(|column| column.generated.as_ref());
-        let keys = self.partitioning.iter().flat_map(|it| &it.keys).map(|it| &it.formula);
+        let of_statistics = self.statistics.iter().flat_map(|it| &it.expressions);
+        let keys = self
+            .partitioning
+            .iter()
+            .flat_map(|it| &it.keys)
+            .chain(of_statistics)
+            .map(|it| &it.formula);
         let conditions = self.triggers.iter().filter_map(|trigger| trigger.when.as_ref());
         let formulas = self.indexes.iter().flat_map(Index::formulas).chain(generated);
         let formulas = formulas.chain(conditions).chain(keys).map(|formula| &*formula.text);

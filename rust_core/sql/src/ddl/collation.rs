@@ -51,7 +51,7 @@ pub(super) fn resolve(binder: &mut Binder<'_>, node: &Node, bound: &mut Delegate
     Ok(true)
 }
 
-fn words(name: Option<&pg_query::protobuf::Node>) -> Vec<&str> {
+pub(super) fn words(name: Option<&pg_query::protobuf::Node>) -> Vec<&str> {
     match inner(name) {
         Some(Node::List(list)) => strings_of(&list.items),
         Some(Node::TypeName(name)) => strings_of(&name.names),

@@ -4,13 +4,14 @@
 //! values that depend on settings, and removes passwords.
 
 use pg_query::protobuf::{self, GrantTargetType, ObjectType, VariableSetKind};
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::Routine;
+use phantom_query::catalog::{FIRST_USER_OID, Routine, Table};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
 use super::like::is_composite_type;
 use super::routine::{Consulted, RoutineKind, lookup};
-use crate::bind::access::check_usage;
+use crate::bind::access::{check_owner, check_usage};
 use crate::bind::utility::setting_words;
 use crate::bind::{Binder, Node, inner, objects, string_of, strings_of, words};
 use crate::schema::{Delegated, Password, SchemaChange, Scope, SessionNames, TableName, message};
@@ -32,9 +33,10 @@ fn describe(node: &Node) -> Option<(&'static str, Scope)> {
         Node::GrantStmt(_) => ("REVOKE", Database),
         Node::AlterDefaultPrivilegesStmt(_) => ("ALTER DEFAULT PRIVILEGES", Database),
         Node::ReassignOwnedStmt(_) => ("REASSIGN OWNED", Database),
+        Node::DropOwnedStmt(_) => ("DROP OWNED", Database),
 
         Node::CreatedbStmt(_) => ("CREATE DATABASE", ClusterOutsideTransaction),
-        Node::AlterDatabaseSetStmt(_) => ("ALTER DATABASE", Cluster),
+        Node::AlterDatabaseStmt(_) | Node::AlterDatabaseSetStmt(_) => ("ALTER DATABASE", Cluster),
         Node::RenameStmt(it) if it.rename_type() == O::ObjectDatabase => {
             ("ALTER DATABASE", Cluster)
         }
@@ -71,26 +73,34 @@ fn describe(node: &Node) -> Option<(&'static str, Scope)> {
         }
 
         Node::ReindexStmt(_) => ("REINDEX", Database),
+        Node::ClusterStmt(it) if it.relation.is_none() => ("CLUSTER", ClusterOutsideTransaction),
+        Node::ClusterStmt(_) => ("CLUSTER", Database),
         Node::CreateExtensionStmt(_) => ("CREATE EXTENSION", Database),
         Node::DropStmt(it) if it.remove_type() == O::ObjectExtension => {
             ("DROP EXTENSION", Database)
         }
-        Node::CommentStmt(it) => match it.objtype() {
-            O::ObjectRole | O::ObjectDatabase => ("COMMENT", Cluster),
-            O::ObjectSchema
-            | O::ObjectExtension
-            | O::ObjectCollation
-            | O::ObjectTable
-            | O::ObjectSequence
-            | O::ObjectIndex
-            | O::ObjectView
-            | O::ObjectMatview
-            | O::ObjectColumn
-            | O::ObjectTabconstraint => ("COMMENT", Database),
-            _ => return None,
-        },
-        _ => return None,
+        Node::CommentStmt(it) => ("COMMENT", scope_of_comment(it.objtype())?),
+        _ => (super::statistics::tag_of(node)?, Database),
     })
+}
+
+fn scope_of_comment(on: ObjectType) -> Option<Scope> {
+    use ObjectType as O;
+    match on {
+        O::ObjectRole | O::ObjectDatabase => Some(Scope::Cluster),
+        O::ObjectSchema
+        | O::ObjectExtension
+        | O::ObjectCollation
+        | O::ObjectStatisticExt
+        | O::ObjectTable
+        | O::ObjectSequence
+        | O::ObjectIndex
+        | O::ObjectView
+        | O::ObjectMatview
+        | O::ObjectColumn
+        | O::ObjectTabconstraint => Some(Scope::Database),
+        _ => None,
+    }
 }
 
 /// Binds a statement if it is delegated.
@@ -111,7 +121,8 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
     let unless_current = |name: &str| (name != database).then(|| name.to_owned());
     let mut tree = node.clone();
     match &mut tree {
-        _ if super::collation::resolve(binder, node, &mut bound)? => {}
+        _ if super::collation::resolve(binder, node, &mut bound)?
+            || super::statistics::resolve(binder, node, &mut bound)? => {}
         Node::CreateRoleStmt(it) => role_values(binder, &mut it.options, &mut bound)?,
         Node::AlterRoleStmt(it) => role_values(binder, &mut it.options, &mut bound)?,
         Node::AlterRoleSetStmt(it) => {
@@ -144,6 +155,11 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
                 }
             }
         }
+        Node::DropOwnedStmt(it) => bound.dropped_owners = represented(binder, &it.roles)?,
+        Node::ClusterStmt(protobuf::ClusterStmt { relation: Some(range), .. }) => {
+            let table = relation_of(binder, range)?;
+            bound.names.push((table.schema.clone(), table.name.clone()));
+        }
         // FORCE is the only option.
         Node::DropdbStmt(it) if it.options.is_empty() => {
             bound.unused_database = unless_current(&it.dbname);
@@ -153,8 +169,32 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
         }
         _ => {}
     }
+    // The handler gets the bound keys. Their syntax may be nested deeply.
+    if let Node::CreateStatsStmt(create) = &mut tree {
+        create.exprs.clear();
+    }
     bound.tree = message::encode(&tree);
     Ok(Some(Body::Schema(SchemaChange::Delegated(Box::new(bound)))))
+}
+
+/// The relation that a statement names, which may be of any kind.
+pub(super) fn relation_of(binder: &Binder<'_>, range: &protobuf::RangeVar) -> Result<Arc<Table>> {
+    let mut parts = vec![&*range.catalogname, &range.schemaname, &range.relname];
+    parts.retain(|it| !it.is_empty());
+    objects::existing_relation(binder, &parts)
+}
+
+/// Those of some roles that are not built in, and whose privileges the current role has. The handler refuses the others.
+fn represented(binder: &Binder<'_>, roles: &[protobuf::Node]) -> Result<Vec<u32>> {
+    let mut oids = Vec::new();
+    for role in roles {
+        let Some(Node::RoleSpec(role)) = &role.node else { continue };
+        let role = objects::existing_role(binder, role)?;
+        if role.oid >= FIRST_USER_OID && check_owner(binder, role.oid, "role", &role.name).is_ok() {
+            oids.push(role.oid);
+        }
+    }
+    Ok(oids)
 }
 
 /// Reads VALID UNTIL, and moves the password out of the syntax tree.
@@ -271,9 +311,7 @@ fn take_published(
             return Err(Error::unsupported("a column list in a publication"));
         }
         let range = published.relation.expect("a published table has a name");
-        let mut parts = vec![&*range.catalogname, &range.schemaname, &range.relname];
-        parts.retain(|it| !it.is_empty());
-        let table = objects::existing_relation(binder, &parts)?;
+        let table = relation_of(binder, &range)?;
         let has_children = range.inh && table.partitioning.is_none();
         let family =
             if has_children { binder.context.catalog.family(&table) } else { vec![&table] };

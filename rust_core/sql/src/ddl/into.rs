@@ -114,6 +114,7 @@ fn table_of_query(
         is_invalid: false,
         partitioning: None,
         inheritance: Inheritance::default(),
+        statistics: Vec::new(),
         name,
         columns: made,
         primary_key: Vec::new(),

@@ -6,7 +6,7 @@ use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS};
 use phantom_query::catalog::{
     Column, ColumnDefault, Comment, Hint, Identity, Index, KeyExpression, REGCLASS_CAST, Sequence,
-    Table,
+    StatisticsObject, Table,
 };
 
 use super::column::{Constraints, Key};
@@ -25,6 +25,7 @@ enum Including {
     Generated = 1 << 4,
     Identity = 1 << 5,
     Indexes = 1 << 6,
+    Statistics = 1 << 7,
     Storage = 1 << 8,
 }
 
@@ -93,6 +94,14 @@ pub(crate) fn like(
         table.comments.extend(like.comment((CLASSES, like.source.oid, attnum), 0));
     }
     table.hints.extend(like.column_hints());
+    for original in like.source.statistics.iter().filter(|_| like.has(Including::Statistics)) {
+        binder.dependencies.is_single_use = true;
+        let copy = super::statistics::copied(binder, original, table, &|it| like.numbers[&it]);
+        table.statistics.push(copy);
+        table.comments.extend(
+            like.comment((StatisticsObject::CLASS, original.oid, 0), table.statistics.len()),
+        );
+    }
 
     if like.has(Including::Indexes) && !like.source.primary_key.is_empty() {
         let columns = like.source.primary_key.iter().map(|at| like.name(*at)).collect();

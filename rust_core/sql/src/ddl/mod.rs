@@ -31,6 +31,7 @@ mod retype;
 mod rewrite;
 mod routine;
 mod sequence;
+mod statistics;
 mod table;
 mod table_options;
 mod trigger;

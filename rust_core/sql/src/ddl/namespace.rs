@@ -3,15 +3,18 @@
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DropBehavior, ObjectType};
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_query::catalog::PLACE_MARK;
 use phantom_types::is_temporary;
 
 use super::alter::{self, altered_kind};
 use super::user_type;
+use crate::bind::cursor::text_of;
 use crate::bind::temporary::refuse_moves;
 use crate::bind::{Binder, inner, objects, string_of, words};
-use crate::schema::{Action, AlterTable, NamespaceChange, SchemaChange, UserTypeAction};
+use crate::schema::{
+    Action, AlterTable, NamespaceChange, NewSchema, SchemaChange, Step, UserTypeAction,
+};
 use crate::statement::Body;
 
 /// The system schemas.
@@ -26,17 +29,51 @@ pub(super) fn create_schema(
         .as_ref()
         .map(|role| objects::existing_role(binder, role).map(|it| it.name.clone()))
         .transpose()?;
-    if !create.schema_elts.is_empty() {
-        return Err(Error::unsupported("CREATE SCHEMA with schema elements")
-            .with_hint("Create the schema first, then its tables."));
-    }
     let name = owner.as_ref().filter(|_| create.schemaname.is_empty());
     let name = name.unwrap_or(&create.schemaname).clone();
     if !crate::bind::large_objects::may_create_schema(binder, &name) {
         check_name(&name)?;
     }
     let if_not_exists = create.if_not_exists;
-    Ok(change(NamespaceChange::Create { name, if_not_exists, owner }))
+    let schema = NewSchema { name: name.clone(), owner: owner.clone() };
+    let elements = element_steps(&create.schema_elts, &schema)?;
+    Ok(change(NamespaceChange::Create { name, if_not_exists, owner, elements }))
+}
+
+/// The elements of CREATE SCHEMA, ordered by kind, so that a view may be written before its table.
+fn element_steps(elements: &[protobuf::Node], schema: &NewSchema) -> Result<Vec<Step>> {
+    let mut ranked = Vec::new();
+    for mut element in elements.iter().filter_map(|it| it.node.clone()) {
+        let (rank, range) = match &mut element {
+            Node::CreateSeqStmt(it) => (0, it.sequence.as_mut()),
+            Node::CreateStmt(it) => (1, it.relation.as_mut()),
+            Node::ViewStmt(it) => (2, it.view.as_mut()),
+            Node::IndexStmt(it) if it.concurrent => {
+                let message = "CREATE INDEX CONCURRENTLY cannot be executed from a function";
+                return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
+            }
+            Node::IndexStmt(it) => (3, it.relation.as_mut()),
+            Node::CreateTrigStmt(it) => (4, it.relation.as_mut()),
+            _ => (5, None),
+        };
+        if let Some(range) = range {
+            if !range.schemaname.is_empty() && range.schemaname != schema.name {
+                let message = format!(
+                    "CREATE specifies a schema ({}) different from the one being created ({})",
+                    range.schemaname, schema.name
+                );
+                return Err(Error::new(
+                    SqlState::parse("42P15").expect("the code is valid"),
+                    message,
+                ));
+            }
+            range.schemaname.clone_from(&schema.name);
+        }
+        let element_of = Some(schema.clone());
+        ranked.push((rank, Step { is_ordinary: true, element_of, ..Step::of(text_of(&element)?) }));
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    Ok(ranked.into_iter().map(|(_, step)| step).collect())
 }
 
 pub(super) fn rename_schema(rename: &protobuf::RenameStmt) -> Result<Body> {

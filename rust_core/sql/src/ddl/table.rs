@@ -51,6 +51,7 @@ pub(crate) fn create_table(binder: &mut Binder<'_>, create: &protobuf::CreateStm
         is_invalid: false,
         partitioning: None,
         inheritance: Inheritance::default(),
+        statistics: Vec::new(),
         like: Vec::new(),
         comments: Vec::new(),
         position: parse::position_of(binder.text, range.location),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use phantom_base::Map;
 use phantom_query::bound::IndexFormulas;
-use phantom_query::catalog::{CatalogSnapshot, Table};
+use phantom_query::catalog::{CatalogSnapshot, KeyExpression, Object, Table, Term};
 use serde::Serialize;
 
 use super::{CreateIndex, SchemaChange, TableName};
@@ -38,6 +38,14 @@ pub struct Delegated {
     pub collations: Option<Vec<Option<&'static str>>>,
     /// The schema of the object that it creates.
     pub new_schema: Option<String>,
+    /// For a statement on statistics objects, the schemas of the search path that the role may use.
+    pub search_path: Vec<String>,
+    /// The columns and expressions of CREATE STATISTICS.
+    pub keys: Vec<KeyExpression>,
+    /// The table that they are bound to.
+    pub keyed_table: Option<Arc<Table>>,
+    /// The roles of DROP OWNED whose privileges the current role has.
+    pub dropped_owners: Vec<u32>,
     /// The statements that follow it.
     pub steps: Vec<super::Step>,
     /// The targets of REINDEX.
@@ -132,8 +140,18 @@ impl fmt::Debug for Password {
 }
 
 impl Delegated {
+    /// The schemas, types and routines that DROP OWNED drops. Nothing may start to depend on them meanwhile.
+    pub(super) fn locked(&self, catalog: &CatalogSnapshot) -> Vec<Object> {
+        let owned = catalog.find_any(self.dropped_owners.iter().copied().map(Term::Owner));
+        let objects = owned.into_iter().filter_map(|oid| catalog.object_by_oid(oid));
+        objects.filter(|it| !matches!(it, Object::Table(_) | Object::Database(_))).collect()
+    }
+
     /// Whether the relations and routines that it names still exist.
     pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
+        if let Some(table) = &self.keyed_table {
+            return catalog.holds(table);
+        }
         if let Some(reindex) = &self.reindex {
             return reindex.tables.iter().all(|it| catalog.table(&it.schema, &it.name) == Some(it));
         }

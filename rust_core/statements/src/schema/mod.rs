@@ -24,7 +24,7 @@ use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::Exclusion;
 use phantom_query::catalog::{
     CatalogSnapshot, Check, Column, Comment, DeferrableKey, Formula, Hint, Identity, Inheritance,
-    KeyExpression, KeyPrefixes, Sequence, Table, Term, View,
+    KeyExpression, KeyPrefixes, Sequence, StatisticsObject, Table, Term, View,
 };
 use phantom_types::is_temporary;
 use serde::Serialize;
@@ -39,7 +39,7 @@ pub use extension::{CITUS_SCHEMA, EXTENSIONS, Extension, PLPGSQL};
 pub use namespace::NamespaceChange;
 pub use rights::Privilege;
 pub use routine::{RoutineAction, RoutineChange, RoutineOption, callers, index_calls, indexed_by};
-pub use step::{Exemptions, Skip, Step, StepKind, emptied_table_error};
+pub use step::{Exemptions, NewSchema, Skip, Step, StepKind, emptied_table_error};
 pub use trigger::{TriggerAction, TriggerChange};
 pub use user_type::{UserTypeAction, UserTypeChange};
 
@@ -262,6 +262,8 @@ pub struct CreateTable {
     pub partitioning: Option<phantom_query::catalog::Partitioning>,
     /// INHERITS.
     pub inheritance: Inheritance,
+    /// The statistics objects that LIKE copies, without their OIDs.
+    pub statistics: Vec<StatisticsObject>,
     /// The position of its name in the text, for errors; 0 means none.
     pub position: u32,
 }
@@ -412,6 +414,7 @@ impl SchemaChange {
         match self {
             Self::AlterTable(alter) => &alter.steps,
             Self::Delegated(statement) => &statement.steps,
+            Self::Namespace(NamespaceChange::Create { elements, .. }) => elements,
             Self::CreateView(create) => create.filling.as_deref().unwrap_or_default(),
             Self::Distribution(change) => change.steps(),
             Self::Routine(change) => change.steps(),

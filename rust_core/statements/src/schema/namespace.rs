@@ -2,7 +2,7 @@
 
 use phantom_query::catalog::{CatalogSnapshot, Table, Term};
 
-use super::TableName;
+use super::{Step, TableName};
 
 /// A change of SQL schemas, or namespaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +15,8 @@ pub enum NamespaceChange {
         if_not_exists: bool,
         /// The role of AUTHORIZATION.
         owner: Option<String>,
+        /// The statements that create its objects.
+        elements: Vec<Step>,
     },
     /// ALTER SCHEMA .. RENAME TO: its name, and the new one.
     Rename([String; 2]),
@@ -65,7 +67,7 @@ impl NamespaceChange {
         }
     }
 
-    /// The tables and sequences in the schemas that are renamed, dropped or emptied.
+    /// The tables and sequences in the schemas that are renamed, dropped or emptied, and the tables of their statistics objects.
     pub(super) fn contents<'c>(
         &'c self,
         catalog: &'c CatalogSnapshot,
@@ -74,7 +76,10 @@ impl NamespaceChange {
             Self::Clear(name) => std::slice::from_ref(name),
             _ => self.moved(),
         };
-        let inside = catalog.find_any(schemas.iter().cloned().map(Term::Schema));
+        let terms = schemas
+            .iter()
+            .flat_map(|it| [Term::Schema(it.clone()), Term::StatisticsIn(it.clone())]);
+        let inside = catalog.find_any(terms);
         inside.into_iter().filter_map(|oid| catalog.table_by_oid(oid)).map(|table| &**table)
     }
 }

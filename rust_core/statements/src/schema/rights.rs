@@ -41,6 +41,8 @@ pub enum Privilege {
     CreatesDatabases(String),
     /// CREATE on the current database.
     CreatesSchemas,
+    /// CREATE on this schema.
+    CreatesIn(String),
     /// The right to give an object to a new owner.
     Gives {
         /// The object's schema.
@@ -66,6 +68,7 @@ impl Privilege {
             Self::MemberOf(other) => asked.may_become(other),
             Self::Configures(other) => asked.may_configure(other),
             Self::CreatesDatabases(action) => asked.may_create_databases(action),
+            Self::CreatesIn(schema) => asked.may_create(schema),
             Self::CreatesSchemas => asked.may_make_schemas(),
             Self::Gives { schema, owner } => asked.may_give(schema, owner),
         }

@@ -29,6 +29,17 @@ pub struct Step {
     pub is_ordinary: bool,
     /// Set if its statement goes on without it when its table is missing.
     pub skip: Option<Skip>,
+    /// Set if it is an element of CREATE SCHEMA.
+    pub element_of: Option<NewSchema>,
+}
+
+/// The schema whose element a step creates.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewSchema {
+    /// Its name, which leads the step's search path.
+    pub name: String,
+    /// The role of AUTHORIZATION, as whom the step runs.
+    pub owner: Option<String>,
 }
 
 /// How VACUUM and ANALYZE pass over a table that is dropped or locked.
@@ -68,6 +79,7 @@ impl Step {
             commits: false,
             is_ordinary: false,
             skip: None,
+            element_of: None,
         }
     }
 

@@ -142,10 +142,12 @@ impl SchemaChange {
         let routines = routines.map(|it| (**it).clone().into());
         let roles = self.dropped_roles().iter().filter_map(|name| catalog.role(name));
         let roles = roles.filter(|it| it.oid >= FIRST_USER_OID).map(|it| (**it).clone().into());
+        let owned = if let Self::Delegated(it) = self { it.locked(catalog) } else { Vec::new() };
         schemas
             .chain(types.into_iter().map(|it| it.clone().into()))
             .chain(routines)
             .chain(roles)
+            .chain(owned)
             .collect()
     }
 
@@ -164,6 +166,7 @@ impl SchemaChange {
             || has_routines
             || !self.moved_schemas().is_empty()
             || !self.dropped_roles().is_empty()
+            || matches!(self, Self::Delegated(it) if !it.dropped_owners.is_empty())
     }
 
     /// The types in the schemas that it moves or drops.

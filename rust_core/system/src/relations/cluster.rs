@@ -85,6 +85,8 @@ pub fn pg_database(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("oid", database.oid.into()),
             ("datname", (&database.name).into()),
             ("datdba", database.access.owner.into()),
+            ("datistemplate", database.is_template.into()),
+            ("datallowconn", database.allows_connections.into()),
             ("datlocprovider", locale.map_or("c", |it| it.provider).into()),
             ("datcollate", locale.map_or("C", |it| it.collate).into()),
             ("datctype", locale.map_or("C.UTF-8", |it| it.ctype).into()),

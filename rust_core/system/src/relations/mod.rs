@@ -40,6 +40,7 @@ mod routines;
 mod selection;
 mod sequences;
 mod statistics;
+mod statistics_objects;
 #[cfg(test)]
 mod tests;
 mod text_search;
@@ -125,6 +126,7 @@ fn generate(
         "pg_sequences" => sequences::pg_sequences(catalog, rows),
         "pg_shdepend" => owners::pg_shdepend(catalog, rows),
         "pg_shdescription" => cluster::pg_shdescription(catalog, rows),
+        "pg_statistic_ext" => statistics_objects::pg_statistic_ext(catalog, rows),
         "pg_stats" => pg_stats(catalog, rows),
         "pg_tablespace" => cluster::pg_tablespace(catalog, rows),
         "pg_timezone_names" => time_zones::pg_timezone_names(eval, rows),
@@ -239,6 +241,14 @@ pub fn definition(
         }
         Definition::View(oid) => {
             phantom_sql::bind::view_definition(catalog, catalog.table_by_oid(oid)?)
+        }
+        Definition::Statistics(oid) => statistics_objects::definition(catalog, oid, names),
+        Definition::StatisticsKeys(oid) => statistics_objects::keys(catalog, oid, names),
+        Definition::StatisticsExpression(oid, at) => {
+            statistics_objects::expression(catalog, oid, at, names)
+        }
+        Definition::StatisticsVisibleName(oid) => {
+            statistics_objects::visible_name(catalog, oid, names)
         }
         Definition::PartitionKey(oid) => {
             partitions::key_definition(catalog.table_by_oid(oid)?).map(|it| names.named(&it))

@@ -5,7 +5,7 @@ use phantom_query::catalog::system::numbers::{
     AUTHIDS, CLASSES, POLICIES, ROUTINES, SCHEMAS, TYPES,
 };
 use phantom_query::catalog::system::rows::Rows;
-use phantom_query::catalog::{Access, CatalogSnapshot, FIRST_USER_OID};
+use phantom_query::catalog::{Access, CatalogSnapshot, FIRST_USER_OID, StatisticsObject};
 use phantom_sql::schema::EXTENSIONS;
 
 use super::extensions;
@@ -60,6 +60,9 @@ pub fn pg_shdepend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     }
     for table in catalog.tables() {
         add(CLASSES, table.oid, roles_of(&table.access))?;
+        for it in &table.statistics {
+            add(StatisticsObject::CLASS, it.oid, roles_of(&Access::of(it.owner)))?;
+        }
         for policy in &table.security.policies {
             add(POLICIES, policy.oid, policy.roles.iter().map(|role| (*role, "r")).collect())?;
         }

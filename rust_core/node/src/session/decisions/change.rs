@@ -22,10 +22,12 @@ pub struct Change {
     stage: ChangeStage,
     /// Notices to send to the client on success.
     notices: Vec<Error>,
+    /// Whether it has passed `LockingSchemas`.
+    pub(super) has_first_locks: bool,
 }
 
 enum ChangeStage {
-    /// Locks are requested on the schemas and types whose dependents it changes.
+    /// Locks are requested on the schemas and types whose dependents it changes, or on the tables that it copies.
     LockingSchemas,
     /// It holds those locks, and waits for the catalog that their previous holders have left.
     AwaitingCatalog,
@@ -78,15 +80,19 @@ pub(super) enum ChangeStep {
 
 impl Change {
     pub(super) fn locking_schemas() -> Self {
-        Self { stage: ChangeStage::LockingSchemas, notices: Vec::new() }
+        Self { stage: ChangeStage::LockingSchemas, notices: Vec::new(), has_first_locks: false }
     }
 
     pub(super) fn deciding(catalog: Arc<CatalogSnapshot>, database: u32) -> Self {
-        Self { stage: ChangeStage::Deciding { catalog, database }, notices: Vec::new() }
+        Self {
+            stage: ChangeStage::Deciding { catalog, database },
+            notices: Vec::new(),
+            has_first_locks: false,
+        }
     }
 
     pub fn committing() -> Self {
-        Self { stage: ChangeStage::Committing, notices: Vec::new() }
+        Self { stage: ChangeStage::Committing, notices: Vec::new(), has_first_locks: false }
     }
 
     /// The catalog and the database for which a decision is awaited.

@@ -8,6 +8,7 @@
 //! lookups catalog look-ups of delegated statements
 //! colocation  tables that join a colocation during its split
 //! cursors changes that open cursors forbid
+//! templates  the copy of a database
 //! replication  replication connections, and the positions of slots
 //! ```
 
@@ -29,6 +30,7 @@ pub mod routes;
 pub(super) mod rows;
 mod schema;
 mod stored_texts;
+mod templates;
 mod validation;
 
 use minicbor::{Decoder, Encoder};
@@ -68,6 +70,8 @@ pub struct Decision {
     notices: Vec<Error>,
     /// The statements that repeat the change on partitions.
     steps: Vec<String>,
+    /// Set if the objects are a new database and its copied contents.
+    template: Option<Box<templates::TemplateCopy>>,
 }
 
 /// A decision of the control plane.
@@ -90,7 +94,7 @@ pub enum Answer {
     Failed(Error),
 }
 
-/// Decodes an answer: [0, plan] | [1, [[oid, descriptor | null]..], [error..], [step..]?] | [2, error] |
+/// Decodes an answer: [0, plan] | [1, [[oid, descriptor | null]..], [error..], [step..]?, template?] | [2, error] |
 /// [7, [[text | null..]..], [error..]] | [8, program] | [9, look-ups] |
 /// [10, output, is streaming, snapshot | null] | [11, end | null, [[text | null..]..]]
 ///
@@ -107,8 +111,9 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
                 objects.push(decode_object(&mut input)?);
             }
             let notices = decode_notices(&mut input)?;
-            let steps = if fields == Some(4) { input.decode()? } else { Vec::new() };
-            Answer::Change(Decision { objects, notices, steps })
+            let steps = if fields >= Some(4) { input.decode()? } else { Vec::new() };
+            let template = if fields >= Some(5) { Some(Box::new(input.decode()?)) } else { None };
+            Answer::Change(Decision { objects, notices, steps, template })
         }
         7 => Answer::Called(input.decode()?, decode_notices(&mut input)?),
         8 => Answer::Compiled(input.str()?.to_owned()),

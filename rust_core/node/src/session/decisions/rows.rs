@@ -28,7 +28,16 @@ pub fn puts(
     set_owners(catalog, &mut objects, role);
     set_databases(catalog, &mut objects);
     let mut puts = held(catalog, &objects)?;
-    puts.extend(held_roles(catalog, &objects)?);
+    puts.extend(object_puts((catalog, database), objects)?);
+    Ok(puts)
+}
+
+/// Those writes for objects that have their owners already, and whose schemas and types need no locks.
+pub(super) fn object_puts(
+    (catalog, database): (&CatalogSnapshot, u32),
+    objects: OwnObjects,
+) -> Result<Vec<RowPut>> {
+    let mut puts = held_roles(catalog, &objects)?;
     for (oid, object) in objects {
         let old = catalog.object_by_oid(oid);
         let version = old.as_ref().map_or(0, Object::version);
@@ -268,6 +277,8 @@ fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> 
         if old.as_ref().and_then(Object::schema) != object.schema() {
             held.extend(object.schema().and_then(of_schema));
         }
+        let statistics = object.table().into_iter().flat_map(|it| &it.statistics);
+        held.extend(statistics.filter_map(|it| of_schema(&it.schema)));
         let before = old.as_ref().map(dependencies).unwrap_or_default();
         for new in dependencies(object).difference(&before) {
             let Some(found) = catalog.object_by_oid(*new) else {
@@ -297,8 +308,9 @@ fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> 
 fn held_roles(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> {
     let mut held: Set<u32> = Set::new();
     for object in objects.iter().filter_map(|(_, object)| object.as_ref()) {
-        let before = catalog.object_by_oid(object.oid()).as_ref().map(roles_of).unwrap_or_default();
-        held.extend(roles_of(object).difference(&before));
+        let before =
+            catalog.object_by_oid(object.oid()).as_ref().map(Object::roles).unwrap_or_default();
+        held.extend(object.roles().difference(&before));
     }
 
     let lock = |oid: u32| {
@@ -312,31 +324,6 @@ fn held_roles(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<Row
         Ok(put(RelationId::NAMES, key, None, Expected::Held(name_value(oid))))
     };
     held.into_iter().filter(|oid| *oid >= FIRST_USER_OID).map(lock).collect()
-}
-
-/// The roles that an object names as its owner, as grantees or in policies.
-fn roles_of(object: &Object) -> Set<u32> {
-    let accesses: Vec<&Access> = match object {
-        Object::Table(it) => vec![&it.access],
-        Object::UserType(it) => vec![&it.access],
-        Object::Routine(it) => vec![&it.access],
-        Object::Namespace(it) => it.access.iter().collect(),
-        Object::Database(database) => {
-            database.default_access.iter().map(|it| &it.access).chain([&database.access]).collect()
-        }
-        Object::Role(_) => Vec::new(),
-    };
-    let grants = accesses.iter().flat_map(|access| access.grants.iter().flatten());
-    let policies = object.table().into_iter().flat_map(|table| &table.security.policies);
-
-    let mut roles: Set<u32> = accesses.iter().map(|access| access.owner).collect();
-    roles.extend(grants.map(|grant| grant.grantee));
-    roles.extend(policies.flat_map(|policy| &policy.roles));
-    if let Object::Database(database) = object {
-        roles.extend(database.publications.iter().map(|it| it.owner));
-        roles.extend(database.collations.iter().map(|it| it.owner));
-    }
-    roles
 }
 
 /// The OIDs of the types, row types and routines that an object uses.

@@ -46,6 +46,7 @@ use super::change::{Change, ChangeStep, Enforcement};
 use super::colocation::{ColocationGuard, first_lock};
 use super::cursors::check_unused;
 use super::rows::{emptied, locking_puts, puts, shard_puts, table_locking};
+use super::templates::accept_copy;
 use super::validation::Validation;
 
 impl Sessions {
@@ -131,6 +132,7 @@ impl Sessions {
             session.pg.use_temporary();
         }
         let mut deciding = Change::deciding(catalog, database);
+        deciding.has_first_locks = running.procedure.change().is_some();
         if let SchemaChange::Distribution(call) = change {
             deciding.add_notices(&call.notices);
         }
@@ -144,9 +146,13 @@ impl Sessions {
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        decision: Decision,
+        mut decision: Decision,
     ) {
-        match self.live[id].accept_decision(services, &self.catalog, decision) {
+        let accepted = match decision.template.take() {
+            Some(template) => accept_copy(&mut self.live[id], services, &template, decision),
+            None => self.live[id].accept_decision(services, &self.catalog, decision),
+        };
+        match accepted {
             Ok(Some(step)) => self.run_change_step(services, id, step),
             Ok(None) => {}
             Err(error) => self.fail_running(services, id, error),
@@ -231,7 +237,7 @@ impl Session {
         applied: &Catalog,
         decision: Decision,
     ) -> Result<Option<ChangeStep>> {
-        let Decision { objects, notices, steps } = decision;
+        let Decision { objects, notices, steps, .. } = decision;
         let filling = Filling::of(applied, services, self);
         let Some(running) = self.running.as_mut() else { return Ok(None) };
         let body = running.statement.as_ref().map(|statement| &statement.body);
@@ -463,7 +469,7 @@ fn needs(objects: &OwnObjects) -> u64 {
             .iter()
             .filter_map(|it| it.ty.addition())
             .fold(phantom_replication::features::USER_TYPES, |bits, it| bits | it.bit()),
-        Object::Database(it) if !it.publications.is_empty() => {
+        Object::Database(it) if it.has_options() || !it.publications.is_empty() => {
             phantom_types::Addition::Level(1).bit()
         }
         Object::Database(it) if it.has_defaults() => {
@@ -493,7 +499,7 @@ fn needs_barrier(catalog: &CatalogSnapshot, objects: &OwnObjects) -> bool {
             || catalog.routine(*oid).is_some()
             || catalog.role_by_oid(*oid).is_some()
                 && catalog.find(Term::RowSecurity).next().is_some()
-            || matches!(object, Some(Object::Database(it)) if it.has_defaults() || it.has_collations() || !it.publications.is_empty())
+            || matches!(object, Some(Object::Database(it)) if it.has_defaults() || it.has_options() || it.has_collations() || !it.publications.is_empty())
             || matches!(object, Some(Object::Routine(_)))
     })
 }

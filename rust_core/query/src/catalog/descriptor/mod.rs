@@ -9,6 +9,7 @@ mod hints;
 mod hnsw;
 mod method;
 mod prefixes;
+mod statistics_object;
 
 use std::sync::Arc;
 
@@ -28,6 +29,7 @@ pub use hints::Hint;
 pub use hnsw::Hnsw;
 pub use method::{Inverted, Kind as InvertedKind, Method, NamedClass, class_refuses};
 pub use prefixes::KeyPrefixes;
+pub use statistics_object::StatisticsObject;
 
 /// The format number of a table without indexes or constraints.
 const FORMAT: u32 = 1;
@@ -57,6 +59,8 @@ const FORMAT_WITH_PARTITIONS: u32 = 11;
 const FORMAT_MATERIALIZED: u32 = 12;
 /// The format of a table with parents or children.
 const FORMAT_WITH_INHERITANCE: u32 = 13;
+/// The format of a table with statistics objects.
+const FORMAT_WITH_STATISTICS: u32 = 14;
 
 /// The kind tag of a table's descriptor.
 const TABLE: u8 = 0;
@@ -131,6 +135,8 @@ pub struct Table {
     pub is_populated: Option<bool>,
     /// Its parents and children.
     pub inheritance: Inheritance,
+    /// Its statistics objects.
+    pub statistics: Vec<StatisticsObject>,
 }
 
 impl Table {
@@ -167,6 +173,7 @@ impl Table {
     /// Its format and the number of fields after the triggers, if it has any such field.
     fn later_format(&self) -> Option<(u32, u64)> {
         match () {
+            () if !self.statistics.is_empty() => Some((FORMAT_WITH_STATISTICS, 6)),
             () if self.inheritance != Inheritance::default() => Some((FORMAT_WITH_INHERITANCE, 5)),
             () if self.is_materialized() => Some((FORMAT_MATERIALIZED, 4)),
             () if self.is_in_partition_tree() => Some((FORMAT_WITH_PARTITIONS, 3)),
@@ -321,6 +328,9 @@ impl Table {
         if format >= FORMAT_WITH_INHERITANCE {
             out.encode(&self.inheritance)?;
         }
+        if format >= FORMAT_WITH_STATISTICS {
+            out.encode(&self.statistics)?;
+        }
         Ok(())
     }
 
@@ -420,9 +430,9 @@ impl Table {
         // A newer format is reported as unsupported, not as damage.
         let fields = counted(input)?;
         let format = input.u32()?;
-        if format > FORMAT_WITH_INHERITANCE {
+        if format > FORMAT_WITH_STATISTICS {
             let what = format!(
-                "table descriptor of format {format} (this release reads {FORMAT_WITH_INHERITANCE})"
+                "table descriptor of format {format} (this release reads {FORMAT_WITH_STATISTICS})"
             );
             return Ok(Err(Error::unsupported(what)));
         }
@@ -517,6 +527,10 @@ impl Table {
         }
         if format >= FORMAT_WITH_INHERITANCE {
             self.inheritance = input.decode()?;
+            known += 1;
+        }
+        if format >= FORMAT_WITH_STATISTICS {
+            self.statistics = input.decode()?;
             known += 1;
         }
         skip(input, fields, known)

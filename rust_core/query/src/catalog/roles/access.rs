@@ -218,6 +218,12 @@ impl CatalogSnapshot {
 
         // Policies and default privileges that name the role.
         for table in self.tables() {
+            for it in table.statistics.iter().filter(|it| it.owner == role) {
+                all.push((
+                    it.oid,
+                    format!("owner of statistics object {}", qualified(&it.schema, &it.name)),
+                ));
+            }
             let policies = table.security.policies.iter().filter(|it| it.roles.contains(&role));
             all.extend(policies.map(|it| {
                 (it.oid, format!("target of policy {} on table {}", it.name, table.name))

@@ -52,6 +52,10 @@ pub struct Database {
     pub collation: Collation,
     /// The collations that were created in it.
     pub collations: Vec<UserCollation>,
+    /// Whether any role with CREATEDB may copy it. It then cannot be dropped.
+    pub is_template: bool,
+    /// Whether clients may log in to it.
+    pub allows_connections: bool,
 }
 
 /// The result of ALTER DEFAULT PRIVILEGES for one creating role, schema and kind of object.
@@ -125,6 +129,8 @@ impl Database {
                 publications: Vec::new(),
                 collation: Collation::Default,
                 collations: Vec::new(),
+                is_template: false,
+                allows_connections: true,
             })
         });
         &FIRST
@@ -144,6 +150,11 @@ impl Database {
     /// Whether it has a locale, or collations of its own.
     pub fn has_collations(&self) -> bool {
         self.collation != Collation::Default || !self.collations.is_empty()
+    }
+
+    /// Whether it is a template, or closed to clients.
+    pub fn has_options(&self) -> bool {
+        self.is_template || !self.allows_connections
     }
 
     /// The access of an object that a role creates, in a schema if it has one.
@@ -188,6 +199,7 @@ impl Database {
             !self.publications.is_empty(),
             self.first_home.is_some(),
             self.has_collations(),
+            self.has_options(),
         ];
         let appended = are_set.iter().rposition(|it| *it).map_or(0, |last| last as u64 + 1);
         let writes_defaults = self.has_defaults() || appended > 0;
@@ -213,6 +225,9 @@ impl Database {
         }
         if appended > 3 {
             out.encode((self.collation, &self.collations))?;
+        }
+        if appended > 4 {
+            out.encode((self.is_template, self.allows_connections))?;
         }
         Ok(())
     }
@@ -248,7 +263,9 @@ impl Database {
         let first_home = if appended > 2 { optional_home(input)? } else { None };
         let (collation, collations) =
             if appended > 3 { input.decode()? } else { (Collation::Default, Vec::new()) };
-        skip(input, fields, 14 + Self::OWN_FIELDS)?;
+        let (is_template, allows_connections) =
+            if appended > 4 { input.decode()? } else { (false, true) };
+        skip(input, fields, 15 + Self::OWN_FIELDS)?;
         Ok(Self {
             oid,
             version,
@@ -262,6 +279,8 @@ impl Database {
             publications,
             collation,
             collations,
+            is_template,
+            allows_connections,
         })
     }
 }

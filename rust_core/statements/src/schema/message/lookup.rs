@@ -6,11 +6,12 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Result, Set};
-use phantom_query::catalog::{CatalogSnapshot, Object, Role, Term};
+use phantom_query::catalog::{CatalogSnapshot, Object, Role, StatisticsObject, Term};
+use phantom_types::is_temporary;
 use serde::{Deserialize, Serialize};
 
 use super::objects::role_oid;
-use super::request::descriptor_named;
+use super::request::{connected, descriptor_named};
 use super::{Bytes, encode};
 use crate::schema::rights::Privilege;
 use crate::schema::{Delegated, EXTENSIONS, Extension, PLPGSQL, Password, SessionNames};
@@ -31,6 +32,16 @@ pub enum Lookup {
     Databases(Vec<String>),
     /// The OIDs of a database's objects. This visits all descriptors.
     DatabaseContents(u32),
+    /// The objects of a database but for temporary ones, for a statement of the cluster. This visits all descriptors.
+    DatabaseObjects(u32),
+    /// The objects that name these roles as owners, as grantees or in policies. This visits all descriptors.
+    Naming(Vec<u32>),
+    /// These objects, and all that dropping them may reach.
+    Reached(Vec<u32>),
+    /// The names and input types of these routines.
+    Signatures(Vec<u32>),
+    /// The tables of the statistics objects with these qualified names.
+    Statistics(Vec<(String, String)>),
     /// The schemas with these names. Unknown names are skipped.
     Schemas(Vec<String>),
     /// The objects in these schemas.
@@ -51,6 +62,7 @@ enum Found<'a> {
     Descriptors(Vec<Bytes>),
     Descriptions(Vec<Vec<String>>),
     Oids(Vec<u32>),
+    Texts(Vec<String>),
     Schemas(Vec<Schema<'a>>),
     Extensions(Vec<&'static Extension>),
     Name(Option<&'a str>),
@@ -85,6 +97,8 @@ struct StatementMessage<'a> {
     rebuilt_indexes: &'a [u32],
     collations: Option<&'a [Option<&'a str>]>,
     new_schema: Option<&'a str>,
+    search_path: &'a [String],
+    keys: Vec<Bytes>,
     results: Vec<Found<'a>>,
 }
 
@@ -136,6 +150,8 @@ fn encode_with(
         valid_until: statement.valid_until,
         collations: statement.collations.as_deref(),
         new_schema: statement.new_schema.as_deref(),
+        search_path: &statement.search_path,
+        keys: statement.keys.iter().map(Bytes::part).collect(),
         setting_value: statement.setting_value.as_deref(),
         rebuilt_indexes: statement.reindex.as_ref().map_or(&[], |it| &it.indexes),
         results,
@@ -176,6 +192,26 @@ impl Lookup {
                 };
                 Found::Oids(catalog.objects().filter(is_inside).map(|it| it.oid()).collect())
             }
+            Self::DatabaseObjects(database) => {
+                let inside =
+                    catalog.objects().filter(is_permanent).filter_map(|it| it.seen_from(*database));
+                Found::Descriptors(inside.map(|it| Bytes(it.encode())).collect())
+            }
+            Self::Naming(roles) => {
+                let names_one = |it: &Object| it.roles().iter().any(|oid| roles.contains(oid));
+                of_this_database(catalog, catalog.objects().filter(names_one))
+            }
+            Self::Reached(oids) => {
+                let all = reached(catalog, oids).into_iter();
+                of_this_database(catalog, all.filter_map(|oid| catalog.object_by_oid(oid)))
+            }
+            Self::Signatures(oids) => {
+                let routines = oids.iter().filter_map(|oid| catalog.routine(*oid));
+                Found::Texts(routines.map(|it| it.signature(catalog)).collect())
+            }
+            Self::Statistics(names) => descriptors(names.iter().filter_map(|(schema, name)| {
+                catalog.holder(&StatisticsObject::names_of(schema), name)
+            })),
             Self::Schemas(names) => {
                 Found::Schemas(names.iter().filter_map(|name| schema(catalog, name)).collect())
             }
@@ -208,6 +244,40 @@ fn descriptors<'a, T: Clone + Into<Object> + 'a>(
 
 fn with_terms(catalog: &CatalogSnapshot, terms: impl Iterator<Item = Term>) -> Found<'_> {
     let objects = catalog.find_any(terms).into_iter().filter_map(|oid| catalog.object_by_oid(oid));
+    of_this_database(catalog, objects)
+}
+
+/// Whether an object belongs to a database, and not to the cluster or to a session.
+fn is_permanent(object: &Object) -> bool {
+    match object {
+        Object::Namespace(it) => !is_temporary(&it.name),
+        other => other.schema().is_some_and(|it| !is_temporary(it)),
+    }
+}
+
+/// Some objects, their contents and dependents, and the tables that are connected with any of those.
+fn reached(catalog: &CatalogSnapshot, oids: &[u32]) -> Set<u32> {
+    let mut all: Set<u32> = oids.iter().copied().collect();
+    let mut next = oids.to_vec();
+    while let Some(oid) = next.pop() {
+        let mut terms = vec![Term::DependsOn(oid)];
+        if let Some(schema) = catalog.namespace_by_oid(oid) {
+            terms.extend([
+                Term::Schema(schema.name.clone()),
+                Term::StatisticsIn(schema.name.clone()),
+            ]);
+        }
+        next.extend(
+            terms.into_iter().flat_map(|term| catalog.find(term)).filter(|it| all.insert(*it)),
+        );
+    }
+    let tables = all.iter().copied().filter(|oid| catalog.table_by_oid(*oid).is_some());
+    let tables = connected(catalog, tables, &[]);
+    all.extend(tables.iter().map(|it| it.oid));
+    all
+}
+
+fn of_this_database(catalog: &CatalogSnapshot, objects: impl Iterator<Item = Object>) -> Found<'_> {
     // A catalog also has the temporary objects of other databases.
     let is_here = |object: &Object| {
         let database = object.schema().and_then(|name| catalog.namespace(name)?.database);

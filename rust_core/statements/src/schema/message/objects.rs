@@ -84,7 +84,7 @@ impl<'a> ObjectMessage<'a> {
     pub(super) fn of_schema(change: &'a NamespaceChange, catalog: &CatalogSnapshot) -> Self {
         let database = || Bytes::descriptor(&**catalog.database());
         match change {
-            NamespaceChange::Create { name, if_not_exists, owner } => Self::CreateSchema {
+            NamespaceChange::Create { name, if_not_exists, owner, .. } => Self::CreateSchema {
                 name,
                 if_not_exists: *if_not_exists,
                 owner: owner.as_ref().map(|it| role_oid(catalog, it)),

@@ -72,6 +72,7 @@ impl<'a> RelationMessage<'a> {
             hints: create.hints.clone(),
             partitioning: create.partitioning.clone(),
             inheritance: create.inheritance.clone(),
+            statistics: create.statistics.clone(),
             ..create.described()
         };
 

@@ -169,7 +169,7 @@ fn reached_routines<'c>(
 
 /// The tables to which foreign keys lead from some, now or after a change, all that lead to those, and the
 /// partitions, views and policies that depend on any of them.
-fn connected<'c>(
+pub(super) fn connected<'c>(
     catalog: &'c CatalogSnapshot,
     named: impl Iterator<Item = u32>,
     new: &[ResolvedKey],

@@ -84,6 +84,14 @@ pub enum Definition {
     View(u32),
     /// The rule that defines a view, by the rule's OID.
     Rule(u32),
+    /// A statistics object.
+    Statistics(u32),
+    /// Its columns and expressions.
+    StatisticsKeys(u32),
+    /// Its expression at a position.
+    StatisticsExpression(u32, usize),
+    /// Its name, which is empty unless the search path finds it.
+    StatisticsVisibleName(u32),
     /// The partition key of a table.
     PartitionKey(u32),
     /// The condition that the rows of a partition satisfy.

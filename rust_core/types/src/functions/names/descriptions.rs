@@ -1,11 +1,11 @@
 //! Functions with which tools describe types and the server.
 
 use super::oid_of;
-use super::system::NOTHING;
+use super::system::defined;
 use crate::Definition;
 use crate::functions::definition::{Function, function, sql_function};
 use crate::kernel::Kernel;
-use crate::{Addition, Datum};
+use crate::{Addition, Array, Datum, TypeId};
 use phantom_base::Error;
 
 /// `oidvectortypes(oidvector)`
@@ -37,6 +37,35 @@ const INDEX_COLUMN_PROPERTY: Kernel = Kernel::scalar(|arguments, cx| {
     })
 });
 
+/// `pg_get_statisticsobjdef(oid)`
+const STATISTICS: Kernel =
+    Kernel::scalar(|arguments, cx| Ok(defined(cx, Definition::Statistics(oid_of(&arguments[0])?))));
+/// `pg_get_statisticsobjdef_columns(oid)`
+const STATISTICS_KEYS: Kernel = Kernel::scalar(|arguments, cx| {
+    Ok(defined(cx, Definition::StatisticsKeys(oid_of(&arguments[0])?)))
+});
+/// `pg_get_statisticsobjdef_expressions(oid)`
+const STATISTICS_EXPRESSIONS: Kernel = Kernel::scalar(|arguments, cx| {
+    let oid = oid_of(&arguments[0])?;
+    let mut texts = Vec::new();
+    while let text @ Datum::Text(_) =
+        defined(cx, Definition::StatisticsExpression(oid, texts.len()))
+    {
+        texts.push(text);
+    }
+    Ok(if texts.is_empty() {
+        Datum::Null
+    } else {
+        Datum::Array(Array::of(TypeId::TEXT_ARRAY, &texts).into())
+    })
+});
+/// `pg_statistics_obj_is_visible(oid)`
+const STATISTICS_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
+    let name =
+        cx.format.names.definition(Definition::StatisticsVisibleName(oid_of(&arguments[0])?));
+    Ok(name.map_or(Datum::Null, |it| Datum::Bool(!it.is_empty())))
+});
+
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_index_column_has_property(regclass, int4, text)", INDEX_COLUMN_PROPERTY).reads_catalog().since(Addition::Level(1)),
@@ -45,8 +74,10 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     sql_function("pg_jit_available()", "false").since(Addition::Level(1)),
     sql_function("pg_current_logfile()", "NULL").since(Addition::Level(1)),
     sql_function("pg_notification_queue_usage()", "0").since(Addition::Level(1)),
-    function("pg_get_statisticsobjdef(oid)", NOTHING).since(Addition::Level(1)),
-    function("pg_get_statisticsobjdef_expressions(oid)", NOTHING).since(Addition::Level(1)),
+    function("pg_statistics_obj_is_visible(oid)", STATISTICS_IS_VISIBLE).reads_catalog(),
+    function("pg_get_statisticsobjdef_columns(oid)", STATISTICS_KEYS).reads_catalog(),
+    function("pg_get_statisticsobjdef(oid)", STATISTICS).reads_catalog().since(Addition::Level(1)),
+    function("pg_get_statisticsobjdef_expressions(oid)", STATISTICS_EXPRESSIONS).reads_catalog().since(Addition::Level(1)),
     sql_function("information_schema._pg_char_max_length(oid, int4) -> int4", "CASE WHEN $1 IN (1560, 1562) THEN nullif($2, -1) WHEN $1 IN (1042, 1043) THEN nullif($2, -1) - 4 END").oid(9380).since(Addition::Level(1)),
     sql_function("information_schema._pg_char_octet_length(oid, int4) -> int4", "CASE WHEN $1 IN (25, 1042, 1043) THEN coalesce(4 * (nullif($2, -1) - 4), 1 << 30) END").oid(9381).since(Addition::Level(1)),
     sql_function("information_schema._pg_numeric_precision(oid, int4) -> int4", "CASE $1 WHEN 1700 THEN (nullif($2, -1) - 4) / 65536 ELSE (ARRAY[16, 32, 64, 24, 53])[array_position(ARRAY[21, 23, 20, 700, 701], $1::int4)] END").oid(9382).since(Addition::Level(1)),

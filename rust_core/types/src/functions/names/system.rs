@@ -46,8 +46,6 @@ const IS_OTHERS_TEMPORARY_SCHEMA: Kernel = Kernel::scalar(|arguments, cx| {
     let is_others = |schema: &str| is_temporary(schema) && names.temporary() != Some(schema);
     Ok(Datum::Bool(schema.is_some_and(|schema| is_others(&schema))))
 });
-/// Returns NULL, for kinds of objects that never exist here.
-pub(crate) const NOTHING: Kernel = Kernel::scalar(|_, _| Ok(Datum::Null));
 
 /// The fallback for `current_setting`, `set_config` and similar calls that the session has not
 /// already evaluated.
@@ -75,7 +73,7 @@ const EXPRESSION: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(Datum::text(&show_stored(&names.named(brief.as_deref().unwrap_or(text)), &cx.format)))
 });
 
-fn defined(cx: &EvalContext, of: Definition) -> Datum {
+pub(super) fn defined(cx: &EvalContext, of: Definition) -> Datum {
     cx.format
         .names
         .definition(of)
@@ -393,7 +391,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_lsn_mi(pg_lsn, pg_lsn)", LSN_DISTANCE),
     function("current_setting(text, bool)", SETTING),
     function("pg_current_wal_flush_lsn()", SETTING),
-    function("pg_statistics_obj_is_visible(oid)", NOTHING).reads_catalog(),
     function("pg_ts_parser_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
     function("pg_ts_dict_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
     function("pg_ts_config_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
@@ -411,7 +408,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_relation_is_publishable(regclass)", IS_PUBLISHABLE).reads_catalog(),
     function("pg_relation_is_updatable(regclass, bool)", RELATION_IS_UPDATABLE).reads_catalog().since(Addition::Level(1)),
     function("pg_column_is_updatable(regclass, int2, bool)", COLUMN_IS_UPDATABLE).reads_catalog().since(Addition::Level(1)),
-    function("pg_get_statisticsobjdef_columns(oid)", NOTHING).reads_catalog(),
     function("(text) -> text stable", SETTING).oid(9063),
     // Released nodes call this overload, which lacks the parameter with a default.
     function("pg_terminate_backend(int4) -> bool volatile", END_SESSION).oid(9064),

@@ -16,7 +16,7 @@ use phantom_sql::routine::{Binding, Bound, NestedUse, Usage};
 use phantom_sql::schema::{SchemaChange, Step, emptied_table_error};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared};
-use phantom_types::{Batch, Datum, TypeId, is_temporary};
+use phantom_types::{Batch, Datum, TypeId, is_temporary, quoted};
 
 pub use self::due::note_retry;
 use super::activity::Activity;
@@ -84,6 +84,18 @@ impl Steps {
         if let Some(owner) = &next.owner {
             self.replaced = Some(Box::new(settings.clone()));
             settings.enter_restricted(owner);
+        } else if let Some(schema) = &next.element_of {
+            self.replaced = Some(Box::new(settings.clone()));
+            let path: Vec<String> = [&schema.name]
+                .into_iter()
+                .chain(settings.path().iter())
+                .map(String::as_str)
+                .map(quoted)
+                .collect();
+            let clauses = [("search_path".to_owned(), path.join(", "))];
+            settings
+                .enter_routine(schema.owner.as_deref(), &clauses)
+                .expect("quoted names are a valid path");
         }
         Some(self.binding(next))
     }
