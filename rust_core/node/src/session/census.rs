@@ -64,7 +64,7 @@ impl CountedSession {
     pub fn activity(&self, is_open: bool) -> system::Activity<'_> {
         let (address, port) = match self.from.rsplit_once(':') {
             Some((address, port)) => (Some(address), port.parse().ok()),
-            None => (None, None),
+            None => (None, (&*self.from == "local").then_some(-1)),
         };
         system::Activity {
             pid: self.pid,

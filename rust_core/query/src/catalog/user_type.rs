@@ -66,6 +66,13 @@ impl UserType {
         of_columns.chain(named).collect()
     }
 
+    /// Its effective access. Until the first GRANT or REVOKE, PUBLIC has USAGE.
+    pub fn granted_access(&self) -> Access {
+        let mut access = self.access.clone();
+        access.grants.get_or_insert_with(|| super::DefaultAccess::built_in("T", self.access.owner));
+        access
+    }
+
     /// The base type, default and NOT NULL, if it is a domain.
     pub fn base(&self) -> Option<&Column> {
         self.columns.first().filter(|_| self.ty().is_domain())

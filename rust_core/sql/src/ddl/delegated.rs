@@ -257,7 +257,7 @@ fn setting_value(
     Ok(value)
 }
 
-/// Resolves the relations or routines that a GRANT names, and removes them from its syntax tree.
+/// Resolves the relations, routines or types that a GRANT names, and removes them from its syntax tree.
 fn take_granted(
     binder: &mut Binder<'_>,
     grant: &mut protobuf::GrantStmt,
@@ -265,7 +265,10 @@ fn take_granted(
     let routine_kind = RoutineKind::of(grant.objtype());
     match grant.objtype() {
         ObjectType::ObjectSchema | ObjectType::ObjectDatabase => return Ok(Vec::new()),
-        ObjectType::ObjectTable | ObjectType::ObjectSequence => {}
+        ObjectType::ObjectTable
+        | ObjectType::ObjectSequence
+        | ObjectType::ObjectType
+        | ObjectType::ObjectDomain => {}
         _ if routine_kind.is_some() => {}
         other => {
             let verb = if grant.is_grant { "GRANT" } else { "REVOKE" };
@@ -281,6 +284,9 @@ fn take_granted(
         (Some(Node::ObjectWithArgs(name)), Some(kind)) => {
             let routine = lookup::existing_routine(binder, &name, kind, &mut Consulted::new())?;
             Ok((Routine::names_of(&routine.schema), routine.unique_name()))
+        }
+        (Some(Node::List(name)), _) => {
+            super::user_type::granted_type(binder, &strings_of(&name.items))
         }
         (Some(Node::RangeVar(range)), _) => {
             let table = binder.relation(&range.schemaname, &range.relname).ok_or_else(|| {

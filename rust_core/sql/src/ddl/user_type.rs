@@ -181,6 +181,30 @@ pub(super) fn changed_type(
     }
 }
 
+/// The name under which the type of a GRANT or REVOKE is stored.
+pub(super) fn granted_type(binder: &Binder<'_>, words: &[&str]) -> Result<TableName> {
+    match changed(binder, words)? {
+        Found::Named(((schema, name), shown)) => {
+            crate::bind::access::check_usage(binder, &schema)?;
+            if binder.context.catalog.user_type(&schema, &name).is_none() {
+                return Err(Error::new(
+                    sqlstate::UNDEFINED_OBJECT,
+                    format!("type \"{shown}\" does not exist"),
+                ));
+            }
+            Ok((phantom_query::catalog::UserType::names_of(&schema), name))
+        }
+        Found::Array(_) => {
+            let code = phantom_base::SqlState::parse("0LP01").expect("the code is valid");
+            Err(Error::new(code, "cannot set privileges of array types")
+                .with_hint("Name the element type."))
+        }
+        Found::Systems(_) | Found::Table(_) => {
+            Err(Error::unsupported("a privilege on a built-in type or on a table's row type"))
+        }
+    }
+}
+
 fn changed(binder: &Binder<'_>, words: &[&str]) -> Result<Found> {
     let (schema, name) = qualified(words, binder.database())?;
     let of_system = TypeId::from_name(name).filter(|_| schema.is_none_or(|it| it == "pg_catalog"));

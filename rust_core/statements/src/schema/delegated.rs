@@ -156,7 +156,9 @@ impl Delegated {
             return reindex.tables.iter().all(|it| catalog.table(&it.schema, &it.name) == Some(it));
         }
         self.names.iter().all(|(schema, name)| {
-            catalog.holder(schema, name).is_some() || catalog.routine_named(schema, name).is_some()
+            catalog.holder(schema, name).is_some()
+                || catalog.routine_named(schema, name).is_some()
+                || catalog.user_type_named(schema, name).is_some()
         })
     }
 }

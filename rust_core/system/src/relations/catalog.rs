@@ -114,6 +114,10 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
             Securable::Database(oid) => {
                 (self.0.database_by_oid(oid)?.granted_access(), Right::OF_DATABASES)
             }
+            Securable::Type(oid) => {
+                let element = phantom_types::TypeId(oid).user_type()?;
+                (self.0.user_type_by_oid(element.0)?.granted_access(), Right::Usage as u16)
+            }
             Securable::Routine(oid) => {
                 (self.0.routine(oid)?.granted_access(), Right::Execute as u16)
             }

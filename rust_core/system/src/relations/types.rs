@@ -1,7 +1,7 @@
 //! `pg_type` and the catalogs of collations, operator classes and casts.
 
 use phantom_base::{Map, Result};
-use phantom_query::catalog::system::rows::Rows;
+use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{CatalogSnapshot, Collation, POSTGRES};
 use phantom_types::catalog::{self, CASTS, CastContext, CastHow, FIRST_OF_OURS, Operator};
 use phantom_types::postgres::{self, TypeStorage};
@@ -48,6 +48,7 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             .map(|(ty, name)| (ty, name, schema, owner))
     });
     for (ty, name, schema, owner) in systems.chain(users) {
+        let rights = catalog.user_type_by_oid(ty.0).and_then(|of| of.access.shown(catalog));
         // A domain is shown like its base type, and its array type like an array of that.
         let domain = catalog.user_type_by_oid(ty.0).and_then(|of| Some((of, of.base()?)));
         let declared = ty;
@@ -76,6 +77,7 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("typname", (&name).into()),
             ("typnamespace", schema.into()),
             ("typowner", owner.into()),
+            ("typacl", rights.as_deref().map_or(Cell::Null, texts)),
             ("typlen", ty.length().into()),
             ("typbyval", facts.by_value.into()),
             ("typtype", kind.into()),

@@ -1,11 +1,13 @@
-//! Finds the privileges that need release level 1. An older node would ignore them, and drop them at its next change.
+//! The privileges that follow from decided descriptors: USAGE on types, and those that need release level 1. An older
+//! node would ignore the latter, and drop them at its next change.
 
 use phantom_base::release::ReleaseLevel;
-use phantom_query::catalog::Object;
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_query::catalog::{CatalogSnapshot, Column, Declared, Object};
 use phantom_txn::catalog::OwnObjects;
 use phantom_types::Right;
 
-/// That level, if an object has grants on columns, MAINTAIN or options of a membership.
+/// That level, if an object has grants on columns or on a type, MAINTAIN or options of a membership.
 pub(super) fn needs(objects: &OwnObjects) -> u64 {
     let is_needed = objects.iter().any(|(_, object)| match object {
         Some(Object::Table(table)) => {
@@ -15,7 +17,65 @@ pub(super) fn needs(objects: &OwnObjects) -> u64 {
         Some(Object::Role(role)) => {
             role.member_of.iter().any(|it| it.inherits.or(it.may_set).is_some())
         }
+        Some(Object::UserType(of)) => of.access.grants.is_some(),
+        Some(Object::Database(it)) => it.default_access.iter().any(|it| it.kind == "T"),
         _ => false,
     });
     if is_needed { ReleaseLevel(1).bits() } else { 0 }
+}
+
+/// Checks USAGE on the types that columns, attributes, domains and signatures start to have.
+pub(super) fn check_types(
+    catalog: &CatalogSnapshot,
+    objects: &OwnObjects,
+    role: u32,
+) -> Result<()> {
+    // The hidden table of a rewrite has a new OID, but names rows that exist.
+    let old_tables = objects.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid));
+    let stored: Set<u32> = old_tables.map(|it| it.storage_id).collect();
+
+    for object in objects.iter().filter_map(|(_, it)| it.as_ref()) {
+        let now = declared_types(object);
+        if now.is_empty() {
+            continue;
+        }
+        let before = match catalog.object_by_oid(object.oid()) {
+            Some(old) => declared_types(&old),
+            None if object.table().is_some_and(|it| stored.contains(&it.storage_id)) => continue,
+            None => Set::new(),
+        };
+        for used in now.difference(&before).filter_map(|(_, oid)| catalog.user_type_by_oid(*oid)) {
+            let usage = Right::Usage as u16;
+            if catalog.rights_of(role, &used.granted_access(), usage) & usage == 0 {
+                let message =
+                    format!("permission denied for type {}", catalog.type_name(used.ty()));
+                return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The users' types in an object's columns or signature, each after its position.
+fn declared_types(object: &Object) -> Set<(usize, u32)> {
+    let of_column =
+        |it: &Column| it.domain.or_else(|| Some(it.ty.user_type()?.0)).filter(|_| !it.is_dropped);
+    let of_declared = |declared| match declared {
+        Declared::Scalar(ty) => ty.user_type().map(|it| it.0),
+        Declared::Domain(oid) => Some(oid),
+        _ => None,
+    };
+    let types: Vec<Option<u32>> = match object {
+        Object::Table(it) => it.columns.iter().map(of_column).collect(),
+        Object::UserType(it) => it.columns.iter().map(of_column).collect(),
+        Object::Routine(routine) => routine
+            .parameters
+            .iter()
+            .map(|it| it.declared)
+            .chain([routine.result])
+            .map(of_declared)
+            .collect(),
+        _ => Vec::new(),
+    };
+    types.into_iter().enumerate().filter_map(|(at, oid)| Some((at, oid?))).collect()
 }

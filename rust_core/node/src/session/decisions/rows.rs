@@ -199,7 +199,7 @@ fn set_owners(catalog: &CatalogSnapshot, objects: &mut OwnObjects, role: u32) {
                     *own = access("n", own.owner);
                 }
             }
-            Object::UserType(it) => it.access.owner = owner,
+            Object::UserType(it) => it.access = access("T", owner),
             Object::Routine(it) => it.access = access("f", owner),
             Object::Namespace(_) | Object::Role(_) | Object::Database(_) => {}
         }

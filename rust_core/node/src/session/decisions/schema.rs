@@ -361,13 +361,13 @@ impl Session {
     }
 }
 
-/// Checks the index methods and the key prefixes of changed tables.
+/// Checks the index methods and the key prefixes of changed tables, and USAGE on the types of all objects.
 fn check_tables(catalog: &CatalogSnapshot, objects: &OwnObjects, role: u32) -> Result<()> {
     for table in objects.iter().filter_map(|(_, object)| object.as_ref()?.table()) {
         table.check_methods()?;
         catalog.check_prefixes(table, role, catalog.database().oid)?;
     }
-    Ok(())
+    super::privileges::check_types(catalog, objects, role)
 }
 
 /// Refuses a change that needs more than the `features` of all members.

@@ -258,8 +258,7 @@ fn refusal_of(
         let message = format!("role \"{}\" may not log in from {}", role.name, place_of(from));
         return Some(Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message));
     }
-    // The node's own sessions have no address. They still maintain and copy a closed database.
-    if !database.allows_connections && !from.is_empty() {
+    if !database.allows_connections {
         let message =
             format!("database \"{}\" is not currently accepting connections", database.name);
         return Some(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));

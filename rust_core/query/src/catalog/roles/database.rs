@@ -81,6 +81,7 @@ impl DefaultAccess {
         let grant = |grantee, rights| Grant { grantee, grantor: owner, rights, options: 0 };
         match kind {
             "f" => [PUBLIC_ROLE, owner].map(|it| grant(it, Right::Execute as u16)).into(),
+            "T" => [PUBLIC_ROLE, owner].map(|it| grant(it, Right::Usage as u16)).into(),
             "S" => vec![grant(owner, Right::OF_SEQUENCES)],
             "n" => vec![grant(owner, Right::OF_SCHEMAS)],
             _ => vec![grant(owner, Right::OF_TABLES)],
@@ -91,6 +92,7 @@ impl DefaultAccess {
     pub fn described(&self, catalog: &CatalogSnapshot) -> Option<String> {
         let kind = match &*self.kind {
             "f" => "functions",
+            "T" => "types",
             "S" => "sequences",
             "n" => "schemas",
             _ => "relations",

@@ -92,8 +92,8 @@ pub struct Activity<'a> {
     pub application: String,
     /// The client's address; `None` for a Unix socket.
     pub address: Option<&'a str>,
-    /// The client's port.
-    pub port: Option<u16>,
+    /// The client's port; -1 on a Unix socket, and `None` for the node's own sessions.
+    pub port: Option<i32>,
     /// When it was connected.
     pub began: Option<i64>,
     /// When its transaction began.
@@ -136,7 +136,7 @@ pub fn activity<'a>(
             ("usename", session.role.into()),
             ("application_name", (&session.application).into()),
             ("client_addr", session.address.into()),
-            ("client_port", session.port.map_or(-1, i32::from).into()),
+            ("client_port", session.port.into()),
             ("backend_start", session.began.into()),
             ("xact_start", session.transaction.into()),
             ("query_start", session.statement.into()),

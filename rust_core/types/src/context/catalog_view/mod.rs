@@ -133,6 +133,8 @@ pub enum Securable {
     Database(u32),
     /// A function or a procedure.
     Routine(u32),
+    /// A user's type, or its array type.
+    Type(u32),
 }
 
 /// The catalog look-ups that expressions need.

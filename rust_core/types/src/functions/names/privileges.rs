@@ -247,6 +247,10 @@ const HAS_TYPE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
         Datum::Text(name) => read_checked(TypeId::REGTYPE, name, &cx.format.names)?,
         oid => oid_of(oid)?,
     };
+    let (role, _, wanted) = asked(arguments, cx)?;
+    if let held @ Some(_) = cx.format.names.rights(role, Securable::Type(oid)) {
+        return has_one(&[Right::Usage], wanted, held);
+    }
     has_fixed(arguments, cx, Right::Usage, cx.format.names.any_type_name(oid).map(|_| true))
 });
 const HAS_LANGUAGE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {

@@ -59,8 +59,9 @@ impl Steps {
     /// The steps of a statement, if it is a schema change that may have some.
     fn of_change(statement: &Prepared, parameters: &[Datum]) -> Option<Box<Self>> {
         let Body::Schema(change) = &statement.body else { return None };
-        // The steps of a call are not known yet.
+        // The steps of a call and of DROP OWNED are not known yet.
         let has_some = matches!(change, SchemaChange::Distribution(_))
+            || matches!(change, SchemaChange::Delegated(it) if !it.dropped_owners.is_empty())
             || !change.steps().is_empty()
             || statement.partition_steps.is_some();
         has_some.then(|| {
