@@ -451,11 +451,14 @@ class Node:
         objects: Mapping[int, bytes | None],
         notices: Sequence[Notice],
         steps: Sequence[str] = (),
+        *,
+        template: Sequence[object] | None = None,
     ) -> None:
         """Answer a `SchemaWanted` with new descriptors by OID; `None` drops the object."""
         fields = [_fields(notice) for notice in notices]
         changed = [[oid, it] for oid, it in objects.items()]
-        self._core.resume(session, event, cbor2.dumps([1, changed, fields, steps]))
+        copied = [template] if template else []
+        self._core.resume(session, event, cbor2.dumps([1, changed, fields, steps, *copied]))
 
     def request_lookups(self, session: int, event: int, lookups: Sequence[object]) -> None:
         """Answer a `SchemaWanted` with look-ups. The core repeats it with their results."""

@@ -46,6 +46,9 @@ MIGRATION = [
     "GRANT SELECT ON ALL TABLES IN SCHEMA few TO PUBLIC",
     "ALTER TABLE step OWNER TO migrator",
     "REASSIGN OWNED BY migrator TO postgres",
+    "CREATE STATISTICS of_step ON n, boss FROM step",
+    "DROP STATISTICS of_step",
+    "CLUSTER step USING step_pkey",
     "TRUNCATE step RESTART IDENTITY",
     "DROP TABLE step CASCADE",
 ]

@@ -69,6 +69,8 @@ from phantomdb.control.catalog.routines.dependents import (
 from phantomdb.control.catalog.routines.descriptor import Routine
 from phantomdb.control.catalog.routines.triggers import ChangeTrigger
 from phantomdb.control.catalog.sequence_options import SequenceOptions
+from phantomdb.control.catalog.statistics_objects import PG_STATISTIC_EXT
+from phantomdb.control.catalog.templates.copy import CopyDatabase
 from phantomdb.control.catalog.temporary import ClearSchema, WithSchema
 from phantomdb.control.catalog.views import CreateView, dependent_views
 
@@ -85,6 +87,8 @@ def _with_object_oid(comment: Comment, table: Table) -> Comment:
     """Replace the object's position in a comment that LIKE has copied with the object's OID."""
     if comment.column:
         return replace(comment, oid=table.oid)
+    if comment.class_oid == PG_STATISTIC_EXT:
+        return replace(comment, oid=table.statistics[comment.oid - 1].oid)
     parts = table.indexes if comment.class_oid == PG_CLASS else table.checks
     return replace(comment, oid=parts[comment.oid - 1].oid)
 
@@ -119,7 +123,7 @@ class CreateTable:
     @property
     def oids_needed(self) -> int:
         """The OIDs needed: two for the table and for each index, and one for each other object."""
-        others = len(self.sequences) + len(self.table.checks)
+        others = len(self.sequences) + len(self.table.checks) + len(self.table.statistics)
         keys = NewForeignKey.OIDS_NEEDED * len(self.foreign_keys)
         return 2 + others + NewIndex.OIDS_NEEDED * len(self.indexes) + keys
 
@@ -151,6 +155,7 @@ class CreateTable:
             colocation=FIRST_SET,
             columns=tuple(columns),
             checks=checks,
+            statistics=tuple(replace(it, oid=next(unused)) for it in self.table.statistics),
         )
         check_documents(made)
         for index in self.indexes:
@@ -365,6 +370,8 @@ def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
         if isinstance(creation, namespaces.CreateSchema) and creation.existing:
             return creation
         home = call(distribution.ShardRequest, message["home"])
+        if isinstance(creation, CopyDatabase):
+            return WithHome(creation, home) if creation.template.home else creation
         return WithHome(creation, home, is_optional=message["is_optional"])
     if "tree" in message:
         return statements.interpret(message)

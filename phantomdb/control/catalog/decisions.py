@@ -6,7 +6,7 @@ which takes those OIDs and returns a `Decision`.
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from typing import ClassVar, Protocol
+from typing import ClassVar, NamedTuple, Protocol
 
 from phantomdb.base.errors import Notice, NotSupported, PhantomError
 from phantomdb.control.catalog.descriptors import Descriptor
@@ -57,6 +57,16 @@ class DependentObjectsExist(PhantomError, sqlstate="2BP01"):
     """Other objects depend on the one being dropped."""
 
 
+class TemplateCopy(NamedTuple):
+    """The data that the new database with this OID takes from its template."""
+
+    database: int
+    #: The OID of each table that stores rows, and that of its copy.
+    tables: Sequence[tuple[int, int]]
+    #: The OID of each new sequence, its `last_value` and its `is_called`.
+    sequences: Sequence[tuple[int, int, bool]]
+
+
 @dataclass(frozen=True, slots=True)
 class Decision:
     """New descriptors by OID (`None` for a dropped object), and notices for the client.
@@ -72,6 +82,7 @@ class Decision:
     steps: tuple[str, ...] = ()
     #: The OID and name of a database that must have no prepared transactions.
     unused_database: tuple[int, str] | None = None
+    template: TemplateCopy | None = None
 
     def decide(self, numbers: Sequence[int]) -> "Decision":
         """Return itself."""

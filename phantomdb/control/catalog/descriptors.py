@@ -4,13 +4,13 @@ The same bytes are read in `rust_core/query/src/catalog`: an array led by a form
 node may append fields. `object.rs` has the fields that all descriptors share.
 """
 
-import re
 from collections.abc import Sequence
 from dataclasses import astuple, dataclass, field, replace
 from typing import Any, NamedTuple
 
 import cbor2
 
+from phantomdb.control.catalog.formulas import Formula, KeyExpression, StatisticsObject, columns_in
 from phantomdb.control.catalog.keys import FIRST_SET, SHARD_ID_FACTOR
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
 from phantomdb.control.catalog.roles.descriptor import DATABASE, Database, Role
@@ -39,6 +39,8 @@ FORMAT_WITH_INVERTED = 9
 FORMAT_WITH_POLICIES, FORMAT_WITH_PARTITIONS, FORMAT_MATERIALIZED = 10, 11, 12
 #: The format of a table with parents or children.
 FORMAT_WITH_INHERITANCE = 13
+#: The format of a table with statistics objects.
+FORMAT_WITH_STATISTICS = 14
 #: The number of the first access method that builds an inverted index.
 FIRST_INVERTED_METHOD = 64
 #: The minimum number of fields in a descriptor that lists indexes and constraints.
@@ -64,9 +66,6 @@ _KINDS = {"table": TABLE, "sequence": SEQUENCE, "view": VIEW, "materialized view
 #: How a column uses its sequence: as a `serial`, or as an identity column.
 SERIAL, BY_DEFAULT, ALWAYS = 0, 1, 2
 
-#: Match quoted strings and names in a stored expression, and its column references.
-_QUOTED, _COLUMN = re.compile("'[^']*'" + '|"[^"]*"'), re.compile(r"\$(\d+)")
-
 #: Masks for a foreign key's flags: the deferral mode, MATCH FULL, and NOT VALID.
 DEFERRAL, MATCH_FULL, NOT_VALID = 3, 4, 8
 #: The flags that DISABLE TRIGGER ALL sets, of the referencing and of the referenced table.
@@ -74,24 +73,6 @@ CHILD_DISABLED, PARENT_DISABLED = 16, 32
 
 #: The referential actions of a foreign key.
 NO_ACTION, RESTRICT, CASCADE, SET_NULL, SET_DEFAULT = range(5)
-
-
-@dataclass(frozen=True, slots=True)
-class Formula:
-    """A stored expression over a table's columns, in the same two forms as in `Check`."""
-
-    text: str
-    shown: str
-
-    @classmethod
-    def read(cls, fields: Sequence[Any]) -> "Formula":
-        """Decode the stored form."""
-        return cls(*fields[:2])
-
-    @property
-    def indirect_calls(self) -> str:
-        """The comment at the end of `text`, which names the routines that its routines call."""
-        return self.text.rpartition(" /*")[2] if self.text.endswith("*/") else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,33 +117,6 @@ class Column:
                 break
             own.pop()
         return [self.name, self.type_oid, self.typmod, self.not_null, *own]
-
-
-def columns_in(text: str) -> frozenset[int]:
-    """Return the numbers of the columns that an expression references, ignoring quoted text."""
-    return frozenset(map(int, _COLUMN.findall(_QUOTED.sub("", text))))
-
-
-@dataclass(frozen=True, slots=True)
-class KeyExpression:
-    """An index key that is an expression instead of a column."""
-
-    name: str
-    type_oid: int
-    collation: str
-    formula: Formula
-    is_call: bool
-
-    @classmethod
-    def read(cls, fields: Sequence[Any]) -> "KeyExpression":
-        """Decode the stored form."""
-        name, type_oid, collation, formula, is_call = fields[:5]
-        return cls(name, type_oid, collation, Formula.read(formula), is_call)
-
-    def fields(self) -> list[Any]:
-        """Return the stored form."""
-        formula = [self.formula.text, self.formula.shown]
-        return [self.name, self.type_oid, self.collation, formula, self.is_call]
 
 
 @dataclass(frozen=True, slots=True)
@@ -444,6 +398,12 @@ class Table:
     #: Of a materialized view: whether it has been filled.
     is_populated: bool | None = None
     inheritance: Inheritance = field(default_factory=Inheritance)
+    statistics: tuple[StatisticsObject, ...] = ()
+
+    @property
+    def granted(self) -> Access:
+        """Its owner and grants, even if they are not stored."""
+        return self.access or Access(FIRST_ROLE)
 
     @property
     def partitions(self) -> tuple[int, ...]:
@@ -459,6 +419,7 @@ class Table:
     def routines(self) -> frozenset[int]:
         """The OIDs of the routines that its triggers, stored expressions or view call."""
         formulas = [it for index in self.indexes for it in index.formulas]
+        formulas += [key.formula for it in self.statistics for key in it.expressions]
         texts = [
             it.text for it in (*formulas, *(c.generated for c in self.columns), self.view) if it
         ]
@@ -536,6 +497,8 @@ class Table:
         """Return the fields after the triggers, and the format that they need."""
         partitioning = self.partitioning and self.partitioning.fields()
         fields = [self.security.fields(), partitioning, self.partition, self.is_populated]
+        if statistics := [it.fields() for it in self.statistics]:
+            return FORMAT_WITH_STATISTICS, [*fields, list(self.inheritance), statistics]
         if any(self.inheritance):
             return FORMAT_WITH_INHERITANCE, [*fields, list(self.inheritance)]
         if self.is_populated is not None:
@@ -610,7 +573,7 @@ class Table:
     def decode(cls, encoded: bytes) -> "Table":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
         values = cbor2.loads(encoded)
-        assert values[0] <= FORMAT_WITH_INHERITANCE, f"unknown descriptor format {values[0]}"
+        assert values[0] <= FORMAT_WITH_STATISTICS, f"unknown descriptor format {values[0]}"
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )
@@ -623,6 +586,7 @@ class Table:
         has_hints = values[0] >= FORMAT_WITH_GENERATED and len(values) > _HINTS
         has_partitions = values[0] >= FORMAT_WITH_PARTITIONS
         partitioning, partition = values[25:27] if has_partitions else (None, None)
+        statistics = values[29] if values[0] >= FORMAT_WITH_STATISTICS else ()
 
         return cls(
             oid,
@@ -656,6 +620,7 @@ class Table:
             Inheritance(
                 *map(tuple, values[28][:4] if values[0] >= FORMAT_WITH_INHERITANCE else ())
             ),
+            tuple(map(StatisticsObject.read, statistics)),
         )
 
 

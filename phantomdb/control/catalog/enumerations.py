@@ -39,6 +39,7 @@ from phantomdb.control.catalog.foreign_keys import (
 )
 from phantomdb.control.catalog.routines import triggers
 from phantomdb.control.catalog.routines.descriptor import named_in
+from phantomdb.control.catalog.statistics_objects import without_statistics
 from phantomdb.control.catalog.views import dependent_views, views_using_column
 
 #: Positions are below this.
@@ -366,7 +367,7 @@ def drop_column(
 def drop_expressions(
     draft: Draft, before: Table, stored_name: str, description: str
 ) -> Iterator[tuple[str, str]]:
-    """Drop the defaults, checks, indexes, triggers and policies that name a type or routine."""
+    """Drop the parts of a table, such as defaults and indexes, that name a type or routine."""
     yield from ((it, description) for it in draft.drop_policies(lambda it: it.names(stored_name)))
     table = draft.get(before.oid)
     if table is None:
@@ -388,6 +389,10 @@ def drop_expressions(
     others = tuple(index for index in table.indexes if index not in indexes)
     now = replace(table, columns=tuple(columns), checks=left, indexes=others)
     now = without_triggers(now, conditional)
+    for statistics in table.statistics:
+        if any(stored_name in it.formula.text for it in statistics.expressions):
+            yield statistics.description, description
+            now = without_statistics(now, [statistics])
     if now != table:
         draft.put(now)
 

@@ -22,16 +22,9 @@ from phantomdb.control.catalog.decisions import (
     WrongObjectType,
     skipped,
 )
-from phantomdb.control.catalog.descriptors import (
-    DeferrableKey,
-    ForeignKey,
-    Formula,
-    Hint,
-    Index,
-    KeyExpression,
-    Table,
-)
+from phantomdb.control.catalog.descriptors import DeferrableKey, ForeignKey, Hint, Index, Table
 from phantomdb.control.catalog.foreign_keys import Draft, drop_dependents, has_unique_key
+from phantomdb.control.catalog.formulas import Formula, KeyExpression
 from phantomdb.control.catalog.partitions import check_partitioned, with_unattached
 
 

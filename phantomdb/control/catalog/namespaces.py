@@ -4,7 +4,7 @@ A schema is a catalog row, and each of its tables stores the schema's name. `pub
 database without a row. It gets one only to record a change, including that it was dropped.
 """
 
-from collections.abc import Sequence
+from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
@@ -29,6 +29,7 @@ from phantomdb.control.catalog.foreign_keys import (
 )
 from phantomdb.control.catalog.roles.access import Access
 from phantomdb.control.catalog.roles.descriptor import Database
+from phantomdb.control.catalog.statistics_objects import with_renamed_schema, without_statistics
 from phantomdb.control.catalog.views import dependent_views
 
 #: The schema that every database has, and users may drop.
@@ -144,8 +145,8 @@ class RenameSchema:
         _check_exists(old, row)
         if _exists(new, taken):
             raise DuplicateSchema(f'schema "{new}" already exists')
-        contents: list[Table | UserType] = [*self.related, *self.types]
-        moved = [replace(it, schema=new) for it in contents if it.schema == old]
+        moved: list[Descriptor] = [replace(it, schema=new) for it in self.types if it.schema == old]
+        moved += [now for it in self.related if (now := with_renamed_schema(it, old, new)) != it]
         if any(it.collation.schema == old for it in self.database.collations):
             raise unsupported("renaming a schema that has collations")
         if row is not None and PUBLIC not in self.names:
@@ -203,11 +204,13 @@ class DropSchema:
     database: Database
     #: The types inside, and the types elsewhere that are made of them.
     types: tuple[UserType, ...] = ()
+    #: For DROP OWNED: the OIDs of the objects that it names, in any schema.
+    owned: frozenset[int] = frozenset()
 
     @property
     def types_inside(self) -> list[UserType]:
         """The types in the dropped schemas."""
-        return [it for it in self.types if it.schema in self.names]
+        return [it for it in self.types if it.schema in self.names or it.oid in self.owned]
 
     @property
     def oids_needed(self) -> int:
@@ -235,15 +238,37 @@ class DropSchema:
         if PUBLIC in gone:
             # The next schema of that name has the same OID.
             dropped |= _move_references(database, PUBLIC_OID, None)
-        inside = [table for table in self.related if table.schema in gone]
+        inside = [it for it in self.related if it.schema in gone or it.oid in self.owned]
         draft = Draft(self.related)
-        inside = list({it.oid: it for table in inside for it in draft.family(table)}.values())
+        found = {it.oid: it for table in inside for it in draft.family(table)}
+        for it in self.related:
+            if it.sequence and it.sequence.owner and it.sequence.owner[0] in found:
+                found[it.oid] = it
+        inside = list(found.values())
         notices += self._drop_dependents(draft, inside)
         for table in inside:
             draft.drop(table)
         decision = draft.decision(notices)
         dropped |= dict.fromkeys(it.oid for it in self.types_inside)
+        dropped |= dict.fromkeys(self.owned)
         return replace(decision, objects={**decision.objects, **dropped})
+
+    def _cause(self, draft: Draft, table: Table, dropped: Container[int]) -> str:
+        """Describe the dropped schema or parent that takes a table with it."""
+        parents = (draft.get(it) for it in table.inheritance.parents if it in dropped)
+        if table.schema not in self.names and (parent := next(parents, None)):
+            return f"table {shown(parent)}"
+        return f"schema {table.schema}"
+
+    def _drop_parts(self, draft: Draft, outside: Sequence[Table]) -> Iterator[tuple[str, str]]:
+        """Yield the contents that other descriptors store, with their schemas."""
+        for collation, *_ in self.database.collations:
+            if collation.schema in self.names:
+                yield f"collation {collation.schema}.{collation.name}", collation.schema
+        for table in outside:
+            if lost := [it for it in table.statistics if it.schema in self.names]:
+                draft.put(without_statistics(table, lost))
+                yield from ((it.description, it.schema) for it in lost)
 
     def _drop_dependents(self, draft: Draft, inside: Sequence[Table]) -> list[Notice]:
         """Drop dependents outside the schemas, and return the CASCADE notices."""
@@ -251,18 +276,19 @@ class DropSchema:
         gone, why = [], []
         outside = [table for table in self.related if table.oid not in oids]
 
-        for collation, *_ in self.database.collations:
-            if collation.schema in self.names:
-                gone.append(f"collation {collation.schema}.{collation.name}")
-                why.append(f"schema {collation.schema}")
+        for description, schema in self._drop_parts(draft, outside):
+            gone.append(description)
+            why.append(f"schema {schema}")
 
         # Collect the dependents of the tables, and then those of the types.
         for table in inside:
-            description = f"{table.kind} {table.schema}.{table.name}"
+            name = shown(table) if self.owned else f"{table.schema}.{table.name}"
+            description = f"{table.kind} {name}"
             # An owned sequence or a partition goes with its table, without a notice.
-            if not table.partition and (table.sequence is None or table.sequence.owner is None):
+            is_part = table.partition or (table.sequence and table.sequence.owner)
+            if not is_part and table.oid not in self.owned:
                 gone.append(description)
-                why.append(f"schema {table.schema}")
+                why.append(self._cause(draft, table, oids))
             for default, relation in drop_dependent_defaults(draft, outside, [table]):
                 gone.append(default)
                 why.append(relation)
@@ -278,8 +304,9 @@ class DropSchema:
             why.append(f"{read.kind} {shown(read)}")
             draft.drop(view)
         for of in self.types_inside:
-            gone.append(f"type {of.schema}.{of.name}")
-            why.append(f"schema {of.schema}")
+            if of.oid not in self.owned:
+                gone.append(f"type {of.schema}.{of.name}")
+                why.append(f"schema {of.schema}")
             for description, other in drop_type_dependents(
                 draft, outside, of, cascades=self.cascades
             ):

@@ -9,13 +9,8 @@ from dataclasses import replace
 
 from phantomdb.base.errors import NotSupported
 from phantomdb.control.catalog.decisions import InvalidDefinition, WrongObjectType
-from phantomdb.control.catalog.descriptors import (
-    PRIMARY_KEY,
-    Hint,
-    KeyExpression,
-    Table,
-    columns_in,
-)
+from phantomdb.control.catalog.descriptors import PRIMARY_KEY, Hint, Table
+from phantomdb.control.catalog.formulas import KeyExpression, columns_in
 from phantomdb.control.catalog.sharding import Reference
 
 

@@ -23,6 +23,17 @@ def without_policies(table: Table, gone: Collection[Policy]) -> Table:
     return with_security(replace(table, comments=comments), policies=policies)
 
 
+def without_roles(table: Table, roles: Collection[int]) -> Table:
+    """Remove some roles from a table's policies, and drop the policies that then have none."""
+    policies = []
+    for policy in table.security.policies:
+        command, is_permissive, targets, *conditions = policy.definition
+        left = [it for it in targets if it not in roles]
+        policies.append(replace(policy, definition=(command, is_permissive, left, *conditions)))
+    emptied = [it for it in policies if not it.definition[2]]
+    return without_policies(with_security(table, policies=tuple(policies)), emptied)
+
+
 def put_policy(table: Table, policy: Policy, oid: int = 0) -> tuple[Table, None]:
     """Add a policy under a new `oid`, or else replace one. Raises `DuplicateObject`."""
     policy = replace(policy, oid=oid or policy.oid)

@@ -81,6 +81,8 @@ class Migration:
             # The first publication may be created before this transaction commits.
             change = replace(change, leaves_hint=True)
         decision = self._rebuilder.substitute(change).decide(numbers)
+        if decision.template:
+            return decision  # Copied indexes are as current as their originals.
         built = [*numbers, *change.indexes] if isinstance(change, Reindex) else numbers
         if not self._has_feature(LEVEL_1):
             # A new index gets no mark, because an older leader may compute its entries.

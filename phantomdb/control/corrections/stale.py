@@ -7,7 +7,8 @@ which only costs a rebuild.
 import re
 from collections.abc import Iterable, Mapping
 
-from phantomdb.control.catalog.descriptors import Formula, Hint, Index, Table
+from phantomdb.control.catalog.descriptors import Hint, Index, Table
+from phantomdb.control.catalog.formulas import Formula
 from phantomdb.control.catalog.routines.descriptor import Routine, named_in
 
 _TSVECTOR_OID = 3614

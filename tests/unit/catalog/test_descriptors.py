@@ -13,12 +13,11 @@ from phantomdb.control.catalog.descriptors import (
     Check,
     Column,
     ForeignKey,
-    Formula,
     Index,
-    KeyExpression,
     Sharding,
     Table,
 )
+from phantomdb.control.catalog.formulas import Formula, KeyExpression
 from phantomdb.control.catalog.keys import number_value, value_number
 
 FLIGHTS = Table(

@@ -12,7 +12,6 @@ from phantomdb.control.catalog.decisions import DependentObjectsExist
 from phantomdb.control.catalog.descriptors import (
     Check,
     Column,
-    Formula,
     Index,
     Label,
     Table,
@@ -28,6 +27,7 @@ from phantomdb.control.catalog.enumerations import (
     TooManyLabels,
     first_positions,
 )
+from phantomdb.control.catalog.formulas import Formula
 from phantomdb.control.catalog.roles.access import Access
 from phantomdb.control.catalog.stored_queries import View, ViewTable, ViewType
 

@@ -4,7 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from phantomdb.control.catalog.descriptors import Formula, Index, Table
+from phantomdb.control.catalog.descriptors import Index, Table
+from phantomdb.control.catalog.formulas import Formula
 from phantomdb.control.catalog.routines.descriptor import Routine
 from phantomdb.control.corrections.stale import current_mark, stale_indexes
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from phantomdb.base.errors import Notice, NotSupported, PhantomError
-from phantomdb.control.catalog import partitions, policies
+from phantomdb.control.catalog import partitions, policies, statistics_objects
 from phantomdb.control.catalog.alter import hints, rules
 from phantomdb.control.catalog.alter.rules import (
     Altered,
@@ -526,6 +526,7 @@ def without_column(table: Table, at: int) -> Table:
         domain=None,
     )
     table = without_triggers(table, triggers.using_column(table, at))
+    table = statistics_objects.without_column(table, at + 1)
     # Indexes, constraints and comments that involve the column are dropped with it.
     indexes = (index for index in table.indexes if at + 1 not in (*index.columns, *index.included))
     checks = (check for check in table.checks if at + 1 not in check.columns)
@@ -549,6 +550,7 @@ def _set_type(
     at = column_index(table, name)
     partitions.check_not_in_key(table, at, "alter")
     distribution.check_new_type(table, at + 1, type_oid)
+    statistics_objects.check_new_type(table, at + 1, type_oid)
     for generated in table.generated_from(at):
         reader = table.columns[generated].name
         raise NotSupported(

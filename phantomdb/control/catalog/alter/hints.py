@@ -18,11 +18,11 @@ from phantomdb.control.catalog.parameters import (
 from phantomdb.control.catalog.publishing import CONVERTED
 
 #: The hint of CLUSTER ON, which at most one index has.
-_CLUSTER = "CLUSTER"
+CLUSTER = "CLUSTER"
 #: The hints that a column loses with its type.
 _OF_TYPES = ("STORAGE", "COMPRESSION")
 #: The largest statistics target. Larger ones are lowered to it.
-_TARGET_MAX = 10_000
+TARGET_MAX = 10_000
 #: The letters of `attstorage` and `attcompression`.
 _STORAGES = {"default": None, "plain": "p", "external": "e", "extended": "x", "main": "m"}
 _COMPRESSIONS = {"default": None, "pglz": "p", "lz4": "l"}
@@ -76,19 +76,21 @@ def set_column_hint(
             target = -1 if word == "default" else int(word)
             if target < -1:
                 raise UsageError(f"statistics target {target} is too low")
-            value = None if target == -1 else str(min(target, _TARGET_MAX))
+            value = None if target == -1 else str(min(target, TARGET_MAX))
     return set_hint(table, Hinted("column", column), name, value)
 
 
 def set_hint(table: Table, on: Hinted, name: str, value: str | None) -> Altered:
     """Set a hint, or remove it if there is no value."""
     of = _index_number(table, on.name) if on.kind == "index" else TABLE_ITSELF
+    if name == CLUSTER and table.partitioning:
+        raise NotSupported("cannot mark index clustered in partitioned table")
     if name == replica_identity.HINT and value:
         return replica_identity.with_identity(table, value, of), None
     attnum = column_index(table, on.name) + 1 if on.kind == "column" else 0
 
     def is_replaced(hint: Hint) -> bool:
-        return hint.name == name and (name == _CLUSTER or (hint.of, hint.column) == (of, attnum))
+        return hint.name == name and (name == CLUSTER or (hint.of, hint.column) == (of, attnum))
 
     kept = [hint for hint in table.hints if not is_replaced(hint)]
     added = [] if value is None else [Hint(of, attnum, name, value)]

@@ -7,6 +7,7 @@ from phantomdb.control.catalog.decisions import Change, Decision
 from phantomdb.control.catalog.descriptors import Namespace
 from phantomdb.control.catalog.distribution.tables import ShardRequest
 from phantomdb.control.catalog.roles.descriptor import Database
+from phantomdb.control.catalog.templates.copy import CopyDatabase
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +28,11 @@ class WithHome:
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptor."""
         assert self.first_set is not None, "a home is placed before the change is decided"
+        if isinstance(self.creation, CopyDatabase):
+            copied = replace(self.creation, home=self.first_set).decide(numbers)
+            subject = f'the home of "{self.creation.creation.name}"'
+            return replace(copied, notices=self.target.warnings(subject))
+
         decision = self.creation.decide(numbers)
         homed = {
             oid: _with_home(it, self.first_set)

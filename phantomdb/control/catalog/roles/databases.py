@@ -31,13 +31,26 @@ class CreateDatabase:
     name: str
     owner: int
     collation: str = "default"
+    is_template: bool = False
+    allows_connections: bool = True
+
+    def database(self, oid: int) -> Database:
+        """Return the descriptor of the empty database."""
+        return Database(
+            oid,
+            1,
+            self.name,
+            None,
+            Access(self.owner),
+            collation=self.collation,
+            is_template=self.is_template,
+            allows_connections=self.allows_connections,
+        )
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors."""
         [oid] = numbers
-        return Decision(
-            {oid: Database(oid, 1, self.name, None, Access(self.owner), collation=self.collation)}
-        )
+        return Decision({oid: self.database(oid)})
 
 
 @dataclass(frozen=True, slots=True)

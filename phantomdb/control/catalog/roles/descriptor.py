@@ -152,6 +152,8 @@ class Database:
     #: The stored form of its default collation.
     collation: str = "default"
     collations: tuple[UserCollation, ...] = ()
+    is_template: bool = False
+    allows_connections: bool = True
 
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
@@ -159,9 +161,12 @@ class Database:
         defaults = [[it.oid, it.schema, it.kind, it.access.write()] for it in self.default_access]
         publications = [astuple(it) for it in self.publications]
         later: list[object] = [self.home, publications, self.first_home]
-        if self.collations or self.collation != "default":
+        has_options = self.is_template or not self.allows_connections
+        if has_options or self.collations or self.collation != "default":
             created = [(it.collation.stored(), it.owner, it.comment) for it in self.collations]
             later.append([self.collation, created])
+        if has_options:
+            later.append([self.is_template, self.allows_connections])
         while later and not later[-1]:
             later.pop()
         more = [self.settings, defaults] if self.settings or defaults or later else []
@@ -170,7 +175,7 @@ class Database:
     @classmethod
     def decode(cls, encoded: bytes) -> "Database":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
-        _, oid, version, _, _, _, _, name, comment, access, *more = cbor2.loads(encoded)[:16]
+        _, oid, version, _, _, _, _, name, comment, access, *more = cbor2.loads(encoded)[:17]
         settings, stored, *later = more or [(), ()]
         collation, created = later[3] if later[3:] else ("default", ())
         defaults = tuple(DefaultAccess(it[0], it[1], it[2], Access.read(it[3])) for it in stored)
@@ -187,4 +192,5 @@ class Database:
             later[2] if later[2:] else None,
             collation,
             tuple(UserCollation(Collation.read(it[0]), *it[1:3]) for it in created),
+            *(later[4] if later[4:] else ()),
         )

@@ -1,4 +1,4 @@
-"""GRANT and REVOKE of privileges on tables, columns, sequences, schemas, databases and routines.
+"""GRANT and REVOKE of privileges on relations, columns, schemas, databases, routines and types.
 
 A role that acts for the owner grants as the owner. Other roles need the grant option.
 """
@@ -15,7 +15,7 @@ from phantomdb.control.catalog.decisions import (
     UndefinedTable,
     WrongObjectType,
 )
-from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
+from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table, UserType
 from phantomdb.control.catalog.roles.access import PUBLIC, Access, DependentGrants, Grant
 from phantomdb.control.catalog.roles.changes import Denied, InvalidGrant
 from phantomdb.control.catalog.roles.descriptor import Database
@@ -49,6 +49,7 @@ ALL_RIGHTS = {
     "sequence": Right.SELECT | Right.UPDATE | Right.USAGE,
     "column": Right.SELECT | Right.INSERT | Right.UPDATE | Right.REFERENCES,
     "function": Right.EXECUTE,
+    "type": Right.USAGE,
     "schema": Right.USAGE | Right.CREATE,
     "database": Right.CREATE | Right.TEMPORARY | Right.CONNECT,
 }
@@ -64,7 +65,11 @@ def valid_rights(kind: str) -> int:
 
 def initial_access(kind: str, owner: int) -> Access:
     """Return the privileges on a kind of object before any GRANT or REVOKE."""
-    of_public = {"function": Right.EXECUTE, "database": Right.TEMPORARY | Right.CONNECT}
+    of_public = {
+        "function": Right.EXECUTE,
+        "type": Right.USAGE,
+        "database": Right.TEMPORARY | Right.CONNECT,
+    }
     grants = [Grant(PUBLIC, owner, of_public[kind], 0)] if kind in of_public else []
     return Access(owner, (*grants, Grant(owner, owner, ALL_RIGHTS[kind], 0)))
 
@@ -87,7 +92,7 @@ class GrantRights:
     caller: int
     acts_for: tuple[int, ...]
     accesses: tuple[Access, ...]
-    existing: tuple[Table | Namespace | Database | Routine | None, ...]
+    existing: tuple[Table | Namespace | Database | Routine | UserType | None, ...]
     #: The names of columns, each with its privileges.
     columns: tuple[tuple[str, int], ...] = ()
 
@@ -109,6 +114,8 @@ class GrantRights:
             found = self.existing[at]
             if isinstance(found, Routine):
                 kind = "function"
+            elif isinstance(found, UserType):
+                kind = "type"
             elif isinstance(found, Database):
                 kind = "database"
             elif isinstance(found, Table) or self.kind != "schema":

@@ -131,7 +131,7 @@ class Routine:
         called = named_in(self.source, "pg_proc") if self.standard_body or self.aggregate else ()
         return frozenset((*types, self.result.oid)).union(*named, called) - {self.oid}
 
-    def _bound_names(self) -> list[list[str]]:
+    def bound_names(self) -> list[list[str]]:
         """Return the OID, the part and the marked hash of each name in a standard body."""
         lists = _BOUND_NAMES.findall(self.source) if self.standard_body else ()
         return [name.split(".") for names in lists for name in names.split()]
@@ -139,12 +139,12 @@ class Routine:
     @property
     def named_objects(self) -> frozenset[int]:
         """The OIDs of the objects that a standard body names, other than by calling them."""
-        return frozenset(int(oid) for oid, _, _ in self._bound_names())
+        return frozenset(int(oid) for oid, _, _ in self.bound_names())
 
     @property
     def used_columns(self) -> frozenset[tuple[int, int]]:
         """The relation and the number of each column that a standard body reads or assigns."""
-        names = self._bound_names()
+        names = self.bound_names()
         return frozenset((int(oid), int(part)) for oid, part, end in names if end.endswith("!"))
 
     def encode(self) -> bytes:

@@ -12,8 +12,9 @@ from phantomdb.control.catalog.decisions import (
     skipped,
     updated,
 )
-from phantomdb.control.catalog.descriptors import Comment, Table, columns_in
+from phantomdb.control.catalog.descriptors import Comment, Table
 from phantomdb.control.catalog.foreign_keys import shown, without_triggers
+from phantomdb.control.catalog.formulas import columns_in
 from phantomdb.control.catalog.routines.descriptor import Trigger
 
 #: The OID of `pg_trigger`.

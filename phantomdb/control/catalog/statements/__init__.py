@@ -13,15 +13,18 @@ import cbor2
 from phantomdb.control.catalog.decisions import Change
 from phantomdb.control.catalog.messages import call, call_with_node
 from phantomdb.control.catalog.statements import (
+    cluster,
     collations,
     comments,
     databases,
+    drop_owned,
     extensions,
     grants,
     ownership,
     publications,
     reindex,
     roles,
+    statistics,
 )
 from phantomdb.control.catalog.statements.context import Context
 from phantomdb.control.catalog.statements.syntax import ObjectType, RoleSpec, String
@@ -54,16 +57,19 @@ def _rename(
 #: The handler of each kind of syntax node.
 _HANDLERS: dict[str, Callable[..., Change]] = {
     "AlterDatabaseSetStmt": databases.alter_setting,
+    "AlterDatabaseStmt": databases.alter,
     "AlterDefaultPrivilegesStmt": grants.alter_defaults,
     "AlterOwnerStmt": _set_owner,
     "AlterPublicationStmt": publications.alter,
     "AlterRoleSetStmt": roles.alter_setting,
     "AlterRoleStmt": roles.alter,
+    "ClusterStmt": cluster.cluster,
     "CommentStmt": comments.comment_on,
     "CreateExtensionStmt": extensions.create,
     "CreatePublicationStmt": publications.create,
     "CreateRoleStmt": roles.create,
     "CreatedbStmt": databases.create,
+    "DropOwnedStmt": drop_owned.drop_owned,
     "DropRoleStmt": roles.drop,
     "DropStmt": _drop,
     "DropdbStmt": databases.drop,
@@ -80,4 +86,6 @@ def interpret(message: Mapping[str, Any]) -> Change:
     context = call(Context, message)
     [(kind, node)] = cbor2.loads(context.tree).items()
     handlers = _HANDLERS if context.collations is None else collations.HANDLERS
+    if statistics.is_subject(kind, node):
+        handlers = statistics.HANDLERS
     return call_with_node(handlers[kind], {**node, "node": node}, context=context)

@@ -13,7 +13,8 @@ from typing import Any, TypeVar
 
 from phantomdb.base.oids import FIRST_USER_OID
 from phantomdb.control.catalog.decisions import UndefinedObject
-from phantomdb.control.catalog.descriptors import Descriptor, KeyExpression, Namespace, Table
+from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table, UserType
+from phantomdb.control.catalog.formulas import KeyExpression
 from phantomdb.control.catalog.messages import convert
 from phantomdb.control.catalog.namespaces import UndefinedSchema
 from phantomdb.control.catalog.roles.access import Access
@@ -74,8 +75,8 @@ class Context:
     tree: bytes
     session: SessionNames
     caller: Caller
-    #: The relations or routines that it names. An index or a column is given by its table.
-    existing: tuple[Table | Routine, ...] = ()
+    #: The relations, routines or types that it names. An index or a column is given by its table.
+    existing: tuple[Table | Routine | UserType, ...] = ()
     #: The stored form of PASSWORD. The syntax tree never has the password.
     verifier: str | None = field(default=None, repr=False)
     valid_until: int | None = None
@@ -93,7 +94,7 @@ class Context:
     results: tuple[Any, ...] = field(default=(), repr=False)
     _lookups: list[Variant] = field(default_factory=list, init=False)
 
-    def targets(self) -> tuple[Table | Routine, ...]:
+    def targets(self) -> tuple[Table | Routine | UserType, ...]:
         """Return `existing`, in order to change them. Raises `Denied` for a system relation."""
         for it in self.existing:
             if it.oid < FIRST_USER_OID:

@@ -1,47 +1,60 @@
 """CREATE, ALTER, DROP and COMMENT ON DATABASE. The core has already looked for open sessions."""
 
+from collections.abc import Container
 from dataclasses import replace
 
-from phantomdb.base.errors import InUse, Notice, NotSupported, PhantomError
+from phantomdb.base.errors import InUse, Notice, NotSupported, PhantomError, UsageError
 from phantomdb.control.catalog.decisions import (
     WARNING,
     Change,
     Decision,
     InvalidSyntax,
+    WrongObjectType,
     skipped,
     unsupported,
     updated,
 )
 from phantomdb.control.catalog.locales import BYTE_ORDERS, Collation, InvalidLocale
 from phantomdb.control.catalog.roles.changes import LOGIN_FROM
-from phantomdb.control.catalog.roles.databases import CreateDatabase, DuplicateDatabase
+from phantomdb.control.catalog.roles.databases import (
+    CreateDatabase,
+    DuplicateDatabase,
+    UndefinedDatabase,
+)
 from phantomdb.control.catalog.roles.descriptor import Database, Role
 from phantomdb.control.catalog.statements.context import Context
 from phantomdb.control.catalog.statements.syntax import (
+    BOOLEANS,
     DefElem,
     RoleSpec,
     String,
     VariableSetKind,
     VariableSetStmt,
 )
+from phantomdb.control.catalog.templates.copy import CopyDatabase
+from phantomdb.control.catalog.templates.refusals import check_copyable
+from phantomdb.control.catalog.templates.renumbering import Content
 
 #: The database that every cluster has.
 _INITIAL = "postgres"
-#: PostgreSQL's template databases. Here every new database starts empty.
+#: PostgreSQL's template databases. Here they are only names for an empty one.
 _TEMPLATES = ("template0", "template1")
 #: Separates a stored schema name from the number of its database.
 _PLACE_MARK = "\x01"
 #: The supported values of the options of CREATE DATABASE, and the options that take any value.
 _SUPPORTED = {
-    "template": _TEMPLATES,
     "encoding": ("utf8", "utf-8", "unicode", "6"),
     "locale_provider": ("libc", "icu", "builtin"),
     "builtin_locale": BYTE_ORDERS,
     "connection_limit": ("-1",),
-    "is_template": ("false",),
-    "allow_connections": ("true",),
+    "collation_version": (),
+    "icu_rules": (),
+    "location": (),
 }
-_UNRESTRICTED = ("strategy", "tablespace", "oid", "locale", "lc_collate", "lc_ctype", "icu_locale")
+_LOCALES = ("locale", "lc_collate", "lc_ctype", "icu_locale")
+_UNRESTRICTED = ("owner", "template", "strategy", "tablespace", "oid", *_LOCALES)
+_FLAGS = ("is_template", "allow_connections")
+_CASELESS = ("encoding", "locale_provider", *_FLAGS)
 
 
 class InvalidName(PhantomError, sqlstate="42602"):
@@ -67,23 +80,106 @@ def _owned(context: Context, name: str) -> Database:
     return database
 
 
-def create(context: Context, *, dbname: str, options: tuple[DefElem, ...]) -> Change:
-    """CREATE DATABASE."""
-    owner_name = context.session.role
-    if len({it.defname for it in options}) < len(options):
-        raise InvalidSyntax("conflicting or redundant options")
+def _read_options(
+    context: Context, options: tuple[DefElem, ...], command: str, known: Container[str]
+) -> dict[str, str]:
+    """Check the options of CREATE or ALTER DATABASE, and return those that are not DEFAULT."""
+    words: dict[str, str] = {}
     for option in options:
         name = option.defname
-        word = option.word.lower() if name in {"encoding", "locale_provider"} else option.word
-        if name == "owner":
-            owner_name = word if option.arg else context.session.role
-        elif word and name not in _UNRESTRICTED and word not in _SUPPORTED.get(name, ()):
-            raise unsupported(f"CREATE DATABASE with {name.upper()} {option.word}")
+        if name in words or name not in known:
+            is_repeated = name in words
+            error = InvalidSyntax(
+                "conflicting or redundant options"
+                if is_repeated
+                else f'option "{name}" not recognized'
+            )
+            error.position = context.position(option.location)
+            raise error
+        word = option.word.lower() if name in _CASELESS else option.word
+        if word and name in _FLAGS and word not in BOOLEANS:
+            raise InvalidSyntax(f"{name} requires a Boolean value")
+        if word and word not in _SUPPORTED.get(name, [word]):
+            raise unsupported(f"{command} DATABASE with {name.upper()} {option.word}")
+        words[name] = word
+    return {it.defname: words[it.defname] for it in options if it.arg}
 
+
+def create(context: Context, *, dbname: str, options: tuple[DefElem, ...]) -> Change:
+    """CREATE DATABASE."""
+    words = _read_options(context, options, "CREATE", {*_SUPPORTED, *_UNRESTRICTED, *_FLAGS})
+    owner_name = words.get("owner", context.session.role)
     owner = context.roles([owner_name]).named(owner_name)
     context.require({"creates_databases": "create database"}, {"member_of": owner.name})
+    template = _template(context, words.get("template", "template1"))
+    creation = CreateDatabase(
+        dbname,
+        owner.oid,
+        _inherited_collation(words, template) if template else _collation(words),
+        is_template=BOOLEANS[words.get("is_template", "false")],
+        allows_connections=BOOLEANS[words.get("allow_connections", "true")],
+    )
     _check_new_name(context, dbname)
-    return CreateDatabase(dbname, owner.oid, _collation({it.defname: it.word for it in options}))
+    if template is None:
+        return creation
+
+    objects = context.look_up({"database_objects": template.oid}, tuple[Content, ...])
+    check_copyable(objects)
+    return CopyDatabase(creation, template, objects, template.name == context.session.database)
+
+
+def _template(context: Context, name: str) -> Database | None:
+    """Return a template that the current role may copy, or `None` for an empty one."""
+    if name in _TEMPLATES:
+        return None
+    template = context.databases(name).get(name)
+    if template is None:
+        raise UndefinedDatabase(f'template database "{name}" does not exist')
+    if not template.is_template:
+        refusal = f'permission denied to copy database "{name}"'
+        context.require({"acts_for": {"role": template.access.owner, "refusal": refusal}})
+    return template
+
+
+def _inherited_collation(options: dict[str, str], template: Database) -> str:
+    """Return the template's collation, by which its indexes are sorted. Refuse any other."""
+    old = Collation.read(template.collation)
+    if template.collation == "default":
+        old = Collation(collate="C", ctype="C.UTF-8")
+    locale = options.get("locale")
+    compared = {
+        "collation": (options.get("lc_collate", locale), old.collate),
+        "LC_CTYPE": (options.get("lc_ctype", locale), old.ctype),
+        "locale provider": (options.get("locale_provider"), "icu" if old.icu_locale else "libc"),
+        "ICU locale": (options.get("icu_locale"), old.icu_locale),
+    }
+    for what, (wanted, found) in compared.items():
+        if wanted and wanted != found and not (wanted in BYTE_ORDERS and found in BYTE_ORDERS):
+            raise UsageError(
+                f"new {what} ({wanted}) is incompatible with the {what} "
+                f"of the template database ({found})",
+                hint="Leave the option out, or use TEMPLATE template0.",
+            )
+    return template.collation
+
+
+def alter(context: Context, *, dbname: str, options: tuple[DefElem, ...]) -> Change:
+    """ALTER DATABASE with IS_TEMPLATE or ALLOW_CONNECTIONS."""
+    words = _read_options(context, options, "ALTER", {*_FLAGS, "connection_limit", "tablespace"})
+    if "tablespace" in words:
+        raise unsupported("ALTER DATABASE .. SET TABLESPACE")
+    _refuse_initial(dbname)
+    database = _owned(context, dbname)
+
+    named = {it.defname for it in options}
+    if "is_template" in named:
+        database = replace(database, is_template=BOOLEANS[words.get("is_template", "false")])
+    if "allow_connections" in named:
+        allows = BOOLEANS[words.get("allow_connections", "true")]
+        if not allows and dbname == context.session.database:
+            raise UsageError("cannot disallow connections for current database")
+        database = replace(database, allows_connections=allows)
+    return updated(database)
 
 
 def _collation(options: dict[str, str]) -> str:
@@ -170,6 +266,8 @@ def drop(context: Context, *, dbname: str, missing_ok: bool) -> Change:
         return Decision(notices=(skipped(f'database "{dbname}" does not exist'),))
 
     database = _owned(context, dbname)
+    if database.is_template:
+        raise WrongObjectType("cannot drop a template database")
     contents = context.look_up({"database_contents": database.oid}, tuple[int, ...])
     return Decision(
         dict.fromkeys([*contents, database.oid]), unused_database=(database.oid, dbname)

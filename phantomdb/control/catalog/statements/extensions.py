@@ -35,12 +35,13 @@ class Extension:
     is_in_public: bool
 
 
-def _available(context: Context) -> dict[str, Extension]:
+def available_extensions(context: Context) -> dict[str, Extension]:
+    """Return the extensions that can be created, by name."""
     return {it.name: it for it in context.look_up("extensions", tuple[Extension, ...])}
 
 
 def _known(context: Context, command: str, name: str) -> Extension:
-    available = _available(context)
+    available = available_extensions(context)
     if name not in available:
         names = ", ".join(it for it in available if it != _PLPGSQL)
         raise unsupported(f'{command} EXTENSION "{name}"', hint=f"The extensions are {names}.")
@@ -98,7 +99,7 @@ def drop(context: Context, *, objects: tuple[String, ...], missing_ok: bool) -> 
 
 def comment_on(context: Context, name: str, text: str | None) -> Change:
     """COMMENT ON EXTENSION, which dumps contain."""
-    extension = _available(context).get(name)
+    extension = available_extensions(context).get(name)
     if extension is None or (marker := _marker(context, extension)) is None:
         raise UndefinedObject(f'extension "{name}" does not exist')
     if name == _PLPGSQL:

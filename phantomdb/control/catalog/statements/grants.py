@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 
 from phantomdb.base.errors import NotSupported
-from phantomdb.control.catalog.decisions import Change, InvalidSyntax
-from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
+from phantomdb.control.catalog.decisions import Change, InvalidSyntax, WrongObjectType
+from phantomdb.control.catalog.descriptors import DOMAIN, Descriptor, Namespace, Table, UserType
 from phantomdb.control.catalog.foreign_keys import TEMPORARY
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, PUBLIC, Access
 from phantomdb.control.catalog.roles.changes import Denied, InvalidGrant
@@ -29,11 +29,13 @@ from phantomdb.control.catalog.statements.syntax import (
 )
 
 #: The letters of `pg_default_acl.defaclobjtype`.
-_DEFAULT_KINDS = {"table": "r", "sequence": "S", "function": "f", "schema": "n"}
+DEFAULT_KINDS = {"table": "r", "sequence": "S", "function": "f", "schema": "n", "type": "T"}
 
 
 def _kind(objtype: ObjectType) -> str:
     """Return the key in `ALL_RIGHTS`."""
+    if objtype is ObjectType.DOMAIN:
+        return "type"
     return "function" if objtype in (ObjectType.PROCEDURE, ObjectType.ROUTINE) else objtype.word
 
 
@@ -104,16 +106,18 @@ def grant(context: Context, node: GrantStmt) -> Change:
     grantees = _grantees(context, node)
 
     # Find the objects, and their current privileges.
-    existing: Sequence[Table | Namespace | Database | Routine | None]
+    existing: Sequence[Table | Namespace | Database | Routine | UserType | None]
     accesses: list[Access] = []
     if kind == "schema":
         existing = [it.row for it in schemas]
         accesses = [it.access for it in schemas]
     else:
-        found: Sequence[Table | Routine | Database] = databases or context.targets()
+        found: Sequence[Table | Routine | UserType | Database] = databases or context.targets()
         existing = found = _all_in(context, names, node.objtype) if is_all else found
         names = [it.name for it in found]
         for it in found:
+            if node.objtype is ObjectType.DOMAIN and isinstance(it, UserType) and it.kind != DOMAIN:
+                raise WrongObjectType(f'"{it.name}" is not a domain')
             access = it.access or Access(FIRST_ROLE)
             has_public_default = access.grants is None and not isinstance(it, Table)
             accesses.append(initial_access(kind, access.owner) if has_public_default else access)
@@ -158,7 +162,7 @@ def alter_defaults(context: Context, *, options: tuple[DefElem, ...], action: Gr
     return AlterDefaultPrivileges(
         database,
         built_in=[initial_access(kind, owner.oid) for owner in owners],
-        kind=_DEFAULT_KINDS[kind],
+        kind=DEFAULT_KINDS[kind],
         schemas=[schema.oid for schema in schemas] or [0],
         grantees=grantees,
         rights=rights or (ALL_RIGHTS[kind] if action.is_grant else valid_rights(kind)),

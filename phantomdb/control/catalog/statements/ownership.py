@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from phantomdb.base.oids import FIRST_USER_OID
 from phantomdb.control.catalog.decisions import Change, DependentObjectsExist, updated
-from phantomdb.control.catalog.descriptors import Descriptor, Namespace
+from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
 from phantomdb.control.catalog.roles.descriptor import Role
 from phantomdb.control.catalog.routines.descriptor import Routine
 from phantomdb.control.catalog.statements import publications
@@ -15,16 +15,17 @@ from phantomdb.control.catalog.statements.context import Context, Variant
 from phantomdb.control.catalog.statements.syntax import RoleSpec
 
 
-def _acts_for(role: Role) -> Variant:
-    return {"acts_for": {"role": role.oid, "refusal": "permission denied to reassign objects"}}
+def acts_for(role: Role, verb: str = "reassign") -> Variant:
+    """Return the privilege that is needed to reassign or to drop a role's objects."""
+    return {"acts_for": {"role": role.oid, "refusal": f"permission denied to {verb} objects"}}
 
 
 def reassign_owned(context: Context, *, roles: tuple[RoleSpec, ...], newrole: RoleSpec) -> Change:
     """REASSIGN OWNED BY `roles` TO `newrole`."""
     old = context.existing_roles(roles)
-    context.require(*map(_acts_for, old))
+    context.require(*map(acts_for, old))
     [new] = context.existing_roles([newrole])
-    context.require(_acts_for(new))
+    context.require(acts_for(new))
     for role in old:
         if role.oid < FIRST_USER_OID:
             raise DependentObjectsExist(
@@ -41,17 +42,21 @@ def reassign_owned(context: Context, *, roles: tuple[RoleSpec, ...], newrole: Ro
     others = sorted({it.schema for it in owned if isinstance(it, Routine)} - schemas)
     context.require(*({"gives": {"schema": name, "owner": new.name}} for name in others))
 
-    changed = {it.oid: _with_owner(it, new) for it in owned}
-    [current] = context.existing_databases(context.session.database)
     oids = {role.oid for role in old}
+    changed = {it.oid: _with_owner(it, oids, new) for it in owned}
+    [current] = context.existing_databases(context.session.database)
     given = (it._replace(owner=new.oid) if it.owner in oids else it for it in current.collations)
     database = replace(publications.reassigned(context, old, new) or current, collations=(*given,))
     if database != current:
-        changed[database.oid] = _with_owner(database, new) if database.oid in changed else database
+        changed[database.oid] = _with_owner(database, oids, new)
     return updated(*changed.values())
 
 
-def _with_owner(owned: Descriptor, owner: Role) -> Descriptor:
+def _with_owner(owned: Descriptor, old: set[int], owner: Role) -> Descriptor:
     assert not isinstance(owned, Role), "a role has no owner"
-    assert owned.access is not None, "only a built-in role owns objects implicitly"
+    if isinstance(owned, Table):
+        given = (replace(it, owner=owner.oid) if it.owner in old else it for it in owned.statistics)
+        owned = replace(owned, statistics=tuple(given))
+    if owned.access is None or owned.access.owner not in old:
+        return owned
     return replace(owned, access=owned.access.with_owner(owner.oid))

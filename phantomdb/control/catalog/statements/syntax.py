@@ -18,6 +18,7 @@ class ObjectType(Enum):
 
     COLUMN = 7
     DATABASE = 10
+    DOMAIN = 13
     EXTENSION = 16
     FUNCTION = 20
     INDEX = 21
@@ -28,8 +29,10 @@ class ObjectType(Enum):
     ROUTINE = 35
     SCHEMA = 37
     SEQUENCE = 38
+    STATISTIC_EXT = 40
     TABCONSTRAINT = 41
     TABLE = 42
+    TYPE = 50
     VIEW = 52
 
     @property

@@ -7,6 +7,7 @@ statement fails with that error.
 
 import logging
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from typing import Protocol
 
 import trio
@@ -14,9 +15,12 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.control.catalog import changes
 from phantomdb.control.catalog.decisions import Change, Decision
+from phantomdb.control.catalog.distribution.homes import WithHome
 from phantomdb.control.catalog.statements.context import LookupsNeeded
+from phantomdb.control.catalog.templates.copy import CopyDatabase
 from phantomdb.control.planning import messages, route
 from phantomdb.control.planning.plan import Query
+from phantomdb.control.planning.session import templates
 from phantomdb.control.planning.session.numbers import ObjectNumbers
 from phantomdb.control.planning.session.prefixes import PrefixBarrier
 from phantomdb.control.routines import INLINE, compile_body
@@ -133,9 +137,20 @@ class Decisions:
                 session, event, plan.encode(query.facts and _distribute(query.facts))
             )
 
+    async def _with_template(self, change: Change) -> Change:
+        """Check that a copied database is not in use, and read its sequences."""
+        if isinstance(change, WithHome):
+            return replace(change, creation=await self._with_template(change.creation))
+        if not isinstance(change, CopyDatabase):
+            return change
+        await self._prepared.check_unused(change.template.oid, change.template.name)
+        await templates.check_unused(self._node, change)
+        return replace(change, positions=await templates.positions(self._node, change))
+
     async def _change(self, session: int, event: int, encoded: bytes) -> None:
         try:
-            change = await self._place(changes.decode(encoded, check_syntax))
+            change = await self._with_template(changes.decode(encoded, check_syntax))
+            change = await self._place(change)
             if isinstance(change, Decision) and change.unused_database:
                 database, name = change.unused_database
                 await self._prepared.check_unused(database, name)
@@ -157,4 +172,6 @@ class Decisions:
             logger.exception("a schema change could not be decided")
             self._node.fail_session(session, event, Undecided("the schema change failed"))
             return
-        self._node.change_schema(session, event, objects, decision.notices, decision.steps)
+        self._node.change_schema(
+            session, event, objects, decision.notices, decision.steps, template=decision.template
+        )

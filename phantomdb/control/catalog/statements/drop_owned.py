@@ -1,0 +1,160 @@
+"""DROP OWNED, which drops the objects of some roles in this database, and revokes their grants.
+
+Databases stay. Steps drop the roles' large objects and extensions.
+"""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+
+from phantomdb.base.errors import Notice
+from phantomdb.base.oids import FIRST_USER_OID
+from phantomdb.base.quoting import quote_identifier
+from phantomdb.control.catalog.decisions import Change, Decision, DependentObjectsExist, updated
+from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table, UserType
+from phantomdb.control.catalog.foreign_keys import MANY
+from phantomdb.control.catalog.namespaces import DropSchema
+from phantomdb.control.catalog.policies import without_roles
+from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
+from phantomdb.control.catalog.roles.descriptor import Database, Role
+from phantomdb.control.catalog.roles.grants import GrantRights, initial_access
+from phantomdb.control.catalog.routines.dependents import Subject, WithRoutines
+from phantomdb.control.catalog.routines.descriptor import Routine
+from phantomdb.control.catalog.statements.context import Caller, Context
+from phantomdb.control.catalog.statements.extensions import available_extensions
+from phantomdb.control.catalog.statements.grants import DEFAULT_KINDS
+from phantomdb.control.catalog.statements.ownership import acts_for
+from phantomdb.control.catalog.statements.syntax import DropBehavior, RoleSpec
+from phantomdb.control.catalog.statistics_objects import without_statistics
+
+
+@dataclass(frozen=True, slots=True)
+class DropOwned:
+    """Adds a drop to the decision on the objects that stay. The drop starts from those objects."""
+
+    kept: Decision
+    drop: Change
+
+    @property
+    def oids_needed(self) -> int:
+        """The OIDs needed: those of the drop."""
+        return self.drop.oids_needed
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `DependentObjectsExist`."""
+        dropped = self.drop.decide(numbers)
+        objects = self.kept.objects | dropped.objects
+        return replace(self.kept, objects=objects, notices=self.kept.notices + dropped.notices)
+
+
+def drop_owned(context: Context, *, roles: tuple[RoleSpec, ...], behavior: DropBehavior) -> Change:
+    """DROP OWNED BY `roles`."""
+    named = context.existing_roles(roles)
+    context.require(*(acts_for(it, "drop") for it in named))
+    for role in named:
+        if role.oid < FIRST_USER_OID:
+            raise DependentObjectsExist(
+                f"cannot drop objects owned by role {role.name} "
+                "because they are required by the database system"
+            )
+
+    # Tell the roles' objects from those that only name them.
+    oids = sorted({it.oid for it in named})
+    extensions = {it.marker: it.name for it in available_extensions(context).values()}
+    owned: list[Descriptor] = []
+    kept: dict[int, Descriptor] = {}
+    notices: list[Notice] = []
+    steps = []
+    for it in context.descriptors({"naming": oids}):
+        if isinstance(it, Database) or _access(it).owner not in oids:
+            left = _without_parts(_revoked(context.caller, it, oids, notices), oids, context)
+            kept |= {it.oid: left} if left != it else {}
+        elif isinstance(it, Namespace) and it.name in extensions:
+            steps.append(f"DROP EXTENSION {quote_identifier(extensions[it.name])}")
+        else:
+            owned.append(it)
+
+    decision = replace(updated(*kept.values()), notices=tuple(notices), steps=tuple(steps))
+    cascades = behavior is DropBehavior.CASCADE
+    return DropOwned(decision, _dropping(context, owned, kept, cascades=cascades))
+
+
+def _access(of: Descriptor) -> Access:
+    assert not isinstance(of, Role), "a role has no owner"
+    return of.access or Access(FIRST_ROLE)
+
+
+def _revoked(
+    caller: Caller, of: Descriptor, roles: Collection[int], notices: list[Notice]
+) -> Descriptor:
+    """Apply REVOKE ALL .. CASCADE. As in PostgreSQL, the grants of other grantors stay."""
+    access = _access(of)
+    grants = [*(access.grants or ()), *(it for _, it in access.columns)]
+    grantees = {it.grantee for it in grants if it.grantee in roles} - {access.owner}
+    if not grantees or isinstance(of, Role):
+        return of
+    decision = GrantRights(
+        "schema" if isinstance(of, Namespace) else "table",
+        (of.name,),
+        0,
+        tuple(sorted(grantees)),
+        is_option=False,
+        revokes=True,
+        cascades=True,
+        caller=caller.oid,
+        acts_for=(access.owner,) if caller.is_superuser else caller.inherited,
+        accesses=(access,),
+        existing=(of,),
+    ).decide(())
+    notices += decision.notices
+    return replace(of, access=_access(decision.objects[of.oid] or of))
+
+
+def _without_parts(of: Descriptor, roles: Collection[int], context: Context) -> Descriptor:
+    """Remove the roles from the objects that a table or this database stores."""
+    if isinstance(of, Table):
+        statistics = [it for it in of.statistics if it.owner in roles]
+        return without_roles(without_statistics(of, statistics), roles)
+    if not isinstance(of, Database) or of.name != context.session.database:
+        return of
+
+    kinds = {letter: kind for kind, letter in DEFAULT_KINDS.items()}
+    defaults = []
+    for default in (it for it in of.default_access if it.access.owner not in roles):
+        grants = tuple(it for it in default.access.grants or () if it.grantee not in roles)
+        built_in = initial_access(kinds[default.kind], default.access.owner).grants
+        if grants != (() if default.schema else built_in):
+            defaults.append(replace(default, access=replace(default.access, grants=grants)))
+    return replace(
+        of,
+        default_access=tuple(defaults),
+        publications=tuple(it for it in of.publications if it.owner not in roles),
+        collations=tuple(it for it in of.collations if it.owner not in roles),
+    )
+
+
+def _dropping(
+    context: Context, owned: Sequence[Descriptor], kept: dict[int, Descriptor], *, cascades: bool
+) -> Change:
+    """Return the drop of `owned`. `kept` has the objects that have changed already."""
+    found = context.descriptors({"reached": [it.oid for it in owned]})
+    found += tuple(context.existing_databases(context.session.database))
+    *reached, database = (kept.get(it.oid, it) for it in found)
+    assert isinstance(database, Database), "an object keeps its kind"
+    routines = [it for it in reached if isinstance(it, Routine)]
+    signatures = context.look_up({"signatures": [it.oid for it in routines]}, tuple[str, ...])
+    signed = (replace(it, signature=text) for it, text in zip(routines, signatures, strict=True))
+
+    schemas = tuple(it for it in owned if isinstance(it, Namespace))
+    drop = DropSchema(
+        tuple(it.name for it in schemas),
+        if_exists=False,
+        cascades=cascades,
+        existing=schemas,
+        related=tuple(it for it in reached if isinstance(it, Table)),
+        database=database,
+        types=tuple(it for it in reached if isinstance(it, UserType)),
+        owned=frozenset(it.oid for it in owned if not isinstance(it, Namespace)),
+    )
+    forced = replace(drop, cascades=True)
+    subject = Subject(MANY, cascades)
+    return WithRoutines(drop, forced, subject, drop.related, (*signed,), drop.names, drop.types)

@@ -1,0 +1,39 @@
+"""Keeps a table's statistics objects in step with its columns, and with their schemas."""
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from phantomdb.control.catalog.decisions import unsupported
+from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.catalog.formulas import StatisticsObject
+
+#: The OID of `pg_statistic_ext`.
+PG_STATISTIC_EXT = 3381
+
+
+def without_statistics(table: Table, gone: Collection[StatisticsObject]) -> Table:
+    """Return `table` without some statistics objects and their comments."""
+    oids = {it.oid for it in gone}
+    kept = tuple(it for it in table.statistics if it.oid not in oids)
+    comments = tuple(it for it in table.comments if it.oid not in oids)
+    return replace(table, statistics=kept, comments=comments)
+
+
+def without_column(table: Table, column: int) -> Table:
+    """Return `table` without the statistics objects that use the column with this number."""
+    using = [it for it in table.statistics if column in it.columns or it.computes_from(column)]
+    return without_statistics(table, using)
+
+
+def check_new_type(table: Table, column: int, type_oid: int) -> None:
+    """Refuse another type for a column that an expression reads, whose text has the old casts."""
+    for it in table.statistics:
+        if it.computes_from(column) and type_oid != table.columns[column - 1].type_oid:
+            what = "changing the type of a column in a statistics expression"
+            raise unsupported(what, hint=f"Drop {it.description}, and create it again afterwards.")
+
+
+def with_renamed_schema(table: Table, old: str, new: str) -> Table:
+    """Return `table` after the schema `old` was renamed, which need not be its own."""
+    moved = tuple(replace(it, schema=new) if it.schema == old else it for it in table.statistics)
+    return replace(table, schema=new if table.schema == old else table.schema, statistics=moved)

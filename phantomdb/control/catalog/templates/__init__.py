@@ -1,0 +1,11 @@
+"""CREATE DATABASE .. TEMPLATE.
+
+OIDs are unique in the cluster, so each object's copy gets new ones. The core copies rows and index
+entries byte for byte (`rust_core/node/src/session/decisions/templates.rs`).
+
+```text
+copy         the change
+renumbering  descriptors under new OIDs
+refusals     the objects that hold OIDs where they cannot be replaced
+```
+"""

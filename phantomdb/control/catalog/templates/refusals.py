@@ -1,0 +1,89 @@
+"""Refuses a template whose copy would still point at the original's objects."""
+
+import re
+from collections.abc import Iterator, Sequence
+
+from phantomdb.base.errors import NotSupported
+from phantomdb.base.oids import FIRST_USER_OID
+from phantomdb.control.catalog.descriptors import COMPOSITE, Table, UserType
+from phantomdb.control.catalog.foreign_keys import shown
+from phantomdb.control.catalog.routines.descriptor import Routine
+from phantomdb.control.catalog.templates.renumbering import Content
+
+#: The types whose values name the objects of a database, by their OIDs and those of their arrays.
+_ALIASES = {
+    (24, 1008): "regproc",
+    (2202, 2207): "regprocedure",
+    (2205, 2210): "regclass",
+    (2206, 2211): "regtype",
+    (4089, 4090): "regnamespace",
+}
+#: Matches the constants of a stored query that are numbers or lists of them, and have no cast.
+_UNCAST = re.compile(r"""'([\d{},]+)'(?!::|')|'(?:[^']|'')*'|"[^"]*\"""")
+_NAMES_OID = re.compile(r"""pg_(proc|type)\."|::reg""")
+
+
+def check_copyable(objects: Sequence[Content]) -> None:
+    """Raise `NotSupported` for the first object that cannot be copied."""
+    for feature, holder in _Template(objects).obstacles():
+        raise NotSupported(
+            f"a template with {feature} is not supported",
+            detail=f"The template has {holder}.",
+            hint="Copy the database with pg_dump and pg_restore.",
+        )
+
+
+class _Template:
+    def __init__(self, objects: Sequence[Content]) -> None:
+        self._objects = {it.oid: it for it in objects}
+        #: The types whose stored values have OIDs, in words. A row lists the types of its fields.
+        self._with_oids = {oid: f"type {name}" for oids, name in _ALIASES.items() for oid in oids}
+        for of in objects:
+            if isinstance(of, UserType) and of.kind == COMPOSITE:
+                fields = (it.type_oid for it in of.columns)
+                if any(it >= FIRST_USER_OID or it in self._with_oids for it in fields):
+                    words = "a composite type over a user's type or an OID alias"
+                    self._with_oids |= dict.fromkeys((of.oid, of.oid + 1), words)
+
+    def obstacles(self) -> Iterator[tuple[str, str]]:
+        """Yield each feature that cannot be copied, and the object that has it."""
+        for it in self._objects.values():
+            if isinstance(it, Table):
+                yield from ((what, f"{it.kind} {shown(it)}") for what in self._in_table(it))
+            elif isinstance(it, Routine):
+                yield from ((what, f"{it.kind} {it.name}") for what in self._in_routine(it))
+
+    def _in_table(self, table: Table) -> Iterator[str]:
+        if any(table.prefixes):
+            yield "a key prefix"
+        if table.search_mapping:
+            yield "a search mapping"
+
+        bounded = [it.type_oid for it in table.partitioning.keys] if table.partitioning else []
+        stored = [it.type_oid for it in table.columns if not it.is_dropped and table.kind != "view"]
+        stored += [it.type_oid for index in table.indexes for it in index.expressions]
+        for type_oid in self._with_oids.keys() & {*stored, *bounded}:
+            yield f"stored values of {self._with_oids[type_oid]}"
+        if any(it >= FIRST_USER_OID and it % 2 for it in bounded):
+            yield "a partition key that is an array of a user's type"
+
+        # Nothing tells a constant of `regtype` from a text with the same digits.
+        queries = [query for policy in table.security.policies for query in policy.queries]
+        for query in filter(None, [table.view, *queries]):
+            numbers = map(int, re.findall(r"\b\d{5,10}\b", " ".join(_UNCAST.findall(query.text))))
+            if any(it in self._objects or self._is_type(it - 1) for it in numbers):
+                yield "an object's OID as a constant without a cast in a view or policy"
+
+    def _is_type(self, oid: int) -> bool:
+        return isinstance(self._objects.get(oid), UserType)
+
+    def _in_routine(self, routine: Routine) -> Iterator[str]:
+        # A standard body keeps hashes of these definitions, which have OIDs.
+        for oid, part, marked_hash in routine.bound_names():
+            named = self._objects.get(int(oid))
+            if int(oid) in self._with_oids and int(part):
+                yield f"a standard body that uses {self._with_oids[int(oid)]}"
+            if isinstance(named, Table) and marked_hash.endswith("i"):
+                formulas = (it.text for index in named.indexes for it in index.formulas)
+                if any(map(_NAMES_OID.search, formulas)):
+                    yield "a standard body that names an index over a user's function or type"

@@ -1,0 +1,70 @@
+"""Reads the state of a template that its descriptors lack: its sessions and its sequences."""
+
+import trio
+
+from phantomdb.base.errors import InUse
+from phantomdb.control.catalog import keys
+from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.catalog.templates.copy import CopyDatabase
+from phantomdb.core import Node
+from phantomdb.core.rows import RowSpan
+
+#: As in PostgreSQL, sessions get this long to end, since their clients may just have left.
+SESSIONS_WAIT_S = 5.0
+_POLL_S = 0.1
+_SESSIONS = """
+    SELECT pid FROM pg_catalog.citus_stat_activity
+    WHERE datid = $1::oid AND client_port IS NOT NULL"""
+#: The size of a stored position that is the last value. The next value has one more byte.
+_POSITION_BYTES = 8
+
+
+async def check_unused(node: Node, copy: CopyDatabase) -> None:
+    """Raise `InUse` if other clients of any reachable node stay connected to the template."""
+    deadline = trio.current_time() + SESSIONS_WAIT_S
+    with await node.connect() as session:
+        await session.execute("SET search_path = pg_catalog")
+        while True:
+            found = await session.execute(_SESSIONS, copy.template.oid)
+            others = len(found.rows) - copy.is_from_inside
+            if others <= 0:
+                return
+            if trio.current_time() >= deadline:
+                break
+            await trio.sleep(_POLL_S)
+
+    counted = "is 1 other session" if others == 1 else f"are {others} other sessions"
+    raise InUse(
+        f'source database "{copy.template.name}" is being accessed by other users',
+        detail=f"There {counted} using the database.",
+    )
+
+
+async def positions(node: Node, copy: CopyDatabase) -> dict[int, tuple[int, bool]]:
+    """Return `last_value` and `is_called` by OID, for the sequences that have left their start."""
+    sequences = [it for it in copy.objects if isinstance(it, Table) and it.sequence]
+    if not sequences:
+        return {}
+
+    # A superuser runs this, so it must use no name that the template's owner could give to a view.
+    texts = (f"SELECT pg_catalog.pg_sequence_last_value('{it.oid}')" for it in sequences)
+    with await node.connect(database=copy.template.name) as session:
+        results = await session.execute_many([(text, ()) for text in texts])
+
+    found = {}
+    uncalled: dict[int, list[Table]] = {}
+    for sequence, result in zip(sequences, results, strict=True):
+        [[last]] = result.rows
+        if last is None:
+            uncalled.setdefault(sequence.groups[0], []).append(sequence)
+        else:
+            found[sequence.oid] = (last, True)
+
+    # Only the stored row shows the value of `setval(.., false)`.
+    for group, inside in uncalled.items():
+        spans = [RowSpan(keys.sequences(group), [it.storage_id]) for it in inside]
+        for sequence, rows in zip(inside, await node.read_rows(group, spans), strict=True):
+            for row in rows:
+                value = int.from_bytes(row.value[:_POSITION_BYTES], "big", signed=True)
+                found[sequence.oid] = (value, len(row.value) == _POSITION_BYTES)
+    return found
