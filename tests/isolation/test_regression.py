@@ -1,7 +1,8 @@
 """PostgreSQL's regression statements run beside PostgreSQL, and no script's results get worse.
 
 `ci/isolation` downloads them. `regression.toml` has each script's counts, and `REWRITE=1` renews
-them. The statements that differ are written to `test-results/regression`.
+them. `explained.toml` lists the other values that cannot be mended, which are not counted as wrong.
+The statements that differ are written to `test-results/regression`.
 """
 
 import os
@@ -10,7 +11,7 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from kit.regression.comparison import ACCEPTED, EQUAL, INTERNAL, OTHER_VALUES, compare
+from kit.regression.comparison import ACCEPTED, EQUAL, EXPLAINED, INTERNAL, OTHER_VALUES, compare
 from kit.regression.scripts import scheduled, statements
 from kit.servers import postgres
 
@@ -18,6 +19,7 @@ ROOT = Path(__file__).parents[2]
 SCRIPTS = ROOT / ".venv" / "postgres-tests" / "regress"
 REPORTS = ROOT / "test-results" / "regression"
 COUNTS = Path(__file__).with_name("regression.toml")
+REASONS = tomllib.loads(Path(__file__).with_name("explained.toml").read_text())
 LEFT_OUT = {
     "psql": "tests the client",
     "psql_crosstab": "tests the client",
@@ -33,8 +35,17 @@ pytestmark = [
 ]
 
 
-def run_script(name, ports):
-    verdicts = list(compare(statements(SCRIPTS, name), ports))
+def explained_statements():
+    """Return the script and the line of each listed statement."""
+    scripts = (it for reason in REASONS.values() for it in reason["lines"].items())
+    return {(name, line) for name, lines in scripts for line in lines}
+
+
+def run_script(name, ports, unseen):
+    """Return a script's counts. Remove from `unseen` the statements that differ as listed."""
+    lines = {line for script, line in unseen if script == name}
+    verdicts = list(compare(statements(SCRIPTS, name), ports, lines))
+    unseen -= {(name, it.statement.line) for it in verdicts if it.kind == EXPLAINED}
     differing = (str(it) for it in verdicts if it.kind != EQUAL)
     (REPORTS / f"{name}.sql").write_text("\n\n".join(differing))
     kinds = Counter(it.kind for it in verdicts)
@@ -49,15 +60,17 @@ def test_no_script_has_fewer_equal_results_or_more_wrong_ones(quiet_node):
     REPORTS.mkdir(parents=True, exist_ok=True)
     # After a refusal, `publication` leaves one for all tables, which would fail later updates.
     names = sorted(scheduled(SCRIPTS), key=lambda name: name == "publication")
+    unseen = explained_statements()
     with (
         postgres(max_prepared_transactions="10") as reference,
         postgres(max_prepared_transactions="10") as shadow,
     ):
         ports = [quiet_node.pg.port, reference, shadow]
-        found = {name: run_script(name, ports) for name in names if name not in LEFT_OUT}
+        found = {name: run_script(name, ports, unseen) for name in names if name not in LEFT_OUT}
 
     if os.environ.get("REWRITE"):
         COUNTS.write_text(HEADING + "".join(f'"{it}" = {found[it]}\n' for it in sorted(found)))
     listed = tomllib.loads(COUNTS.read_text())
     assert found.keys() == listed.keys()
     assert {name: it for name, it in found.items() if is_worse(it, listed[name])} == {}
+    assert sorted(unseen) == [], "these give other values no more: remove them from explained.toml"

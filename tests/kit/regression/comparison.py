@@ -6,11 +6,12 @@ from the consequence of an earlier refusal.
 """
 
 import re
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from collections.abc import Container, Iterable, Iterator
+from dataclasses import dataclass
 
-from kit.frontend import Answer, Frontend, message, query
+from kit.regression.definitions import are_reworded
 from kit.regression.scripts import RECONNECT, Statement
+from kit.regression.sessions import Result, Session
 
 EQUAL = "equal"
 PLAN = "plan"
@@ -19,26 +20,13 @@ OTHER_ERROR = "other error"
 CONSEQUENCE = "consequence"
 ACCEPTED = "accepted"
 OTHER_VALUES = "other values"
+#: Other values that are only the wording of a definition, or that a list explains.
+REWORDED = "reworded"
+EXPLAINED = "explained"
 INTERNAL = "internal error"
 
 _PLAN = re.compile(r"\bexplain|_explain|check_estimated_rows", re.IGNORECASE)
 _ENDS_BLOCK = re.compile(r"(COMMIT|END|PREPARE TRANSACTION)\b", re.IGNORECASE)
-
-
-@dataclass(frozen=True)
-class Result:
-    sqlstate: str
-    tags: list[str]
-    #: Sorted, because the order of a scan counts as no difference.
-    rows: list[str]
-    error: str = field(default="", compare=False)
-
-    def beside(self, other: "Result") -> str:
-        """Describe the part that another result lacks."""
-        if self.sqlstate:
-            return f"{self.sqlstate} {self.error}"
-        own = sorted(set(self.rows) - set(other.rows))
-        return f"{' '.join(self.tags)} {' '.join(own)}"[:600]
 
 
 @dataclass(frozen=True)
@@ -56,41 +44,16 @@ class Verdict:
         )
 
 
-class _Session:
-    def __init__(self, port: int) -> None:
-        self._port = port
-        self._frontend: Frontend | None = None
+def compare(
+    statements: Iterable[Statement], ports: list[int], explained: Container[int] = ()
+) -> Iterator[Verdict]:
+    """Run one script. `ports` are those of PhantomDB, the reference and the shadow.
 
-    def close(self) -> None:
-        if self._frontend:
-            self._frontend.socket.close()
-        self._frontend = None
-
-    def run(self, sql: str, data: bytes = b"") -> Result:
-        if not self._frontend:
-            self._frontend = Frontend.connect(
-                self._port, TimeZone="America/Los_Angeles", statement_timeout="10s"
-            )
-        self._frontend.send(query(sql))
-        answer = Answer()
-        while not answer.status:
-            kind, body = self._frontend.receive()
-            answer.take(kind, body.decode(errors="replace").encode() if kind in "EN" else body)
-            if kind == "G":
-                self._frontend.send(message(b"d", data), message(b"c"))
-            elif kind == "d":
-                answer.rows.append((body,))
-            elif kind == "E" and answer.errors[-1]["S"] == "FATAL":
-                self.close()
-                break
-        if answer.errors:
-            return Result(answer.sqlstate, [], [], answer.errors[0]["M"])
-        return Result("", answer.tags, sorted(map(repr, answer.rows)))
-
-
-def compare(statements: Iterable[Statement], ports: list[int]) -> Iterator[Verdict]:
-    """Run one script. `ports` are those of PhantomDB, the reference and the shadow."""
-    sessions = phantom, reference, shadow = [_Session(port) for port in ports]
+    `explained` has the lines of the statements whose other values have a known reason.
+    """
+    sessions = phantom, reference, shadow = [Session(port) for port in ports]
+    # Whether a wrongly accepted statement has failed only the shadow's transaction.
+    has_diverged = False
     for it in [*statements, Statement(0, RECONNECT)]:
         if it.sql == RECONNECT:
             for session in sessions:
@@ -101,9 +64,18 @@ def compare(statements: Iterable[Statement], ports: list[int]) -> Iterator[Verdi
         theirs = reference.run(it.sql, it.data)
         failure = "ROLLBACK" if _ENDS_BLOCK.match(it.sql) else "SELECT 1 / 0"
         # A statement that fails everywhere may still have effects, such as on a sequence.
-        is_refused = ours.sqlstate and ours != theirs
+        # But two servers may refuse it for different features, and the shadow for none.
+        is_refused = ours.sqlstate and (ours != theirs or ours.sqlstate == "0A000")
         shadowed = shadow.run(failure if is_refused else it.sql, it.data)
         kind = _kind(it.sql, ours, theirs, shadowed)
+        if kind == OTHER_VALUES:
+            if has_diverged and (ours.tags, shadowed.tags) == (["COMMIT"], ["ROLLBACK"]):
+                kind = CONSEQUENCE
+            elif it.line in explained:
+                kind = EXPLAINED
+            elif are_reworded(shadow, ours, shadowed):
+                kind = REWORDED
+        has_diverged = shadow.status == "E" and (has_diverged or kind == ACCEPTED)
         yield Verdict(it, kind, ours, theirs if ours.sqlstate else shadowed)
 
 

@@ -1,0 +1,47 @@
+"""Has PostgreSQL judge whether two texts define the same view, routine or index.
+
+They do if PostgreSQL, given PhantomDB's text, prints its own text back.
+"""
+
+import re
+
+from kit.regression.sessions import Result, Session
+
+_QUERY = re.compile(rb"[\s(]*(SELECT|WITH|VALUES)\b.*;", re.DOTALL)
+_ROUTINE = re.compile(rb"CREATE OR REPLACE (?:FUNCTION|PROCEDURE) ([\w.]+)\(")
+_INDEX = re.compile(rb"CREATE (?:UNIQUE )?INDEX (\w+) ON (\w+)\.")
+
+
+def are_reworded(postgres: Session, ours: Result, theirs: Result) -> bool:
+    """Whether two results differ only in the wording of definitions."""
+    if ours.tags != theirs.tags:
+        return False
+    wanted = {cell for row in theirs.rows for cell in row}
+    reworded: dict[bytes | None, bytes | None] = {}
+    for cell in {cell for row in ours.rows for cell in row} - wanted:
+        found = wanted & _printed(postgres, cell or b"")
+        if not found:
+            return False
+        reworded[cell] = found.pop()
+    rows = (tuple(reworded.get(cell, cell) for cell in row) for row in ours.rows)
+    return sorted(rows, key=repr) == theirs.rows
+
+
+def _printed(postgres: Session, text: bytes) -> set[bytes]:
+    """Return the forms in which PostgreSQL prints a definition, if it accepts the text as one."""
+    if _QUERY.fullmatch(text):
+        define = b"CREATE TEMP VIEW reworded AS " + text
+        show = b"SELECT pg_get_viewdef('reworded', false), pg_get_viewdef('reworded', true)"
+    elif routine := _ROUTINE.match(text):
+        define = text
+        show = b"SELECT pg_get_functiondef('%s'::regproc)" % routine[1]
+    elif index := _INDEX.match(text):
+        name = index.expand(rb"\2.\1")
+        define = b"DROP INDEX %s; %s" % (name, text)
+        show = b"SELECT pg_get_indexdef('%s'::regclass)" % name
+    else:
+        return set()
+
+    with postgres.undone():
+        rows = postgres.run(f"{define.decode()}; {show.decode()}").rows
+    return {cell for row in rows for cell in row if cell}
