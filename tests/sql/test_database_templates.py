@@ -50,11 +50,12 @@ def copy_of(original, name="copied"):
     return fresh_database(original.port, name, options=f"TEMPLATE {original.name}")
 
 
-def differences(ports, database, texts):
+def assert_same_answers(ports, database, texts):
     with ExitStack() as stack:
         sessions = [stack.enter_context(Frontend.connect(it, database=database)) for it in ports]
         found = [(sql, compare(*(it.query(sql) for it in sessions), sql)) for sql in texts]
-    return [it for it in found if it[1]]
+    wrong = [line for sql, lines in found if lines for line in (sql, *lines)]
+    assert not wrong, "\n".join(wrong)
 
 
 @pytest.fixture
@@ -78,7 +79,7 @@ def test_a_copy_has_the_same_dump_and_works_without_its_template(ports, has_home
                 assert dump(copy) == dump(original)
                 assert any(it.startswith("CREATE STATISTICS") for it in dump(copy))
         uses = [it.sql for it in statements(FILES / "uses.sql")]
-        assert differences(ports, "copied", uses) == []
+        assert_same_answers(ports, "copied", uses)
 
 
 def test_options_and_rights_are_postgresqls(ports):
@@ -86,7 +87,7 @@ def test_options_and_rights_are_postgresqls(ports):
         originals = [stack.enter_context(fresh_database(port, "original")) for port in ports]
         for it in originals:
             run(it, "CREATE TABLE t (id serial)")
-        assert differences(ports, "postgres", OPTIONS.strip().splitlines()) == []
+        assert_same_answers(ports, "postgres", OPTIONS.strip().splitlines())
         for it in originals:
             with pytest.raises(psycopg.OperationalError, match="not currently accepting"):
                 it.connect()

@@ -53,6 +53,10 @@ class InvalidDefinition(PhantomError, sqlstate="42P16"):
     """The table definition is invalid."""
 
 
+class InvalidObjectDefinition(PhantomError, sqlstate="42P17"):
+    """The definition of an object other than a table is invalid."""
+
+
 class DependentObjectsExist(PhantomError, sqlstate="2BP01"):
     """Other objects depend on the one being dropped."""
 

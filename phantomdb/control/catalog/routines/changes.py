@@ -12,8 +12,8 @@ from phantomdb.base.errors import Notice, NotSupported, PhantomError
 from phantomdb.control.catalog.actions import SetComment, SetOwner
 from phantomdb.control.catalog.decisions import SUCCESS, Decision, updated
 from phantomdb.control.catalog.descriptors import Descriptor, Table
-from phantomdb.control.catalog.formulas import Formula
 from phantomdb.control.catalog.foreign_keys import shown
+from phantomdb.control.catalog.formulas import Formula
 from phantomdb.control.catalog.routines.bodies import SyntaxCheck, compiled
 from phantomdb.control.catalog.routines.definition import Option, check_replacement, with_options
 from phantomdb.control.catalog.routines.descriptor import Parameter, Routine, named_in

@@ -4,12 +4,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from phantomdb.base.errors import Notice, NotSupported, PhantomError
+from phantomdb.base.errors import Notice, NotSupported
 from phantomdb.control.catalog.decisions import (
     SUCCESS,
     Change,
     Decision,
     DuplicateObject,
+    InvalidObjectDefinition,
     InvalidSyntax,
     skipped,
     unsupported,
@@ -22,10 +23,6 @@ from phantomdb.control.catalog.statements.context import Context
 from phantomdb.control.catalog.statements.syntax import BOOLEANS, DefElem, List, RoleSpec, String
 
 _OPTIONS = ("from", "locale", "lc_collate", "lc_ctype", "provider", "deterministic", "version")
-
-
-class InvalidCollation(PhantomError, sqlstate="42P17"):
-    """The options define no collation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,12 +59,12 @@ def _defined(context: Context, definition: tuple[DefElem, ...]) -> Collation:
     if context.collations:
         copied = Collation.read(context.collations[0] or "")
         if copied.oid == DEFAULT_OID:
-            raise InvalidCollation('collation "default" cannot be copied')
+            raise InvalidObjectDefinition('collation "default" cannot be copied')
         return copied
 
     def required(name: str) -> str:
         if (value := options.get(name, options.get("locale"))) is None:
-            raise InvalidCollation(f'parameter "{name}" must be specified')
+            raise InvalidObjectDefinition(f'parameter "{name}" must be specified')
         return value
 
     is_deterministic = BOOLEANS.get(options.get("deterministic", "").lower() or "true")
@@ -77,7 +74,7 @@ def _defined(context: Context, definition: tuple[DefElem, ...]) -> Collation:
     if provider == "icu":
         return Collation.of_icu(required("locale"), is_deterministic=is_deterministic)
     if provider not in {"libc", "builtin"}:
-        raise InvalidCollation(f"unrecognized collation provider: {provider}")
+        raise InvalidObjectDefinition(f"unrecognized collation provider: {provider}")
     if not is_deterministic:
         raise NotSupported("nondeterministic collations not supported with this provider")
     return Collation.of_libc(required("lc_collate"), required("lc_ctype"))

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from itertools import count
 from typing import Any, ClassVar, NamedTuple
 
-from phantomdb.base.errors import Notice, NotSupported, PhantomError, UsageError
+from phantomdb.base.errors import Notice, NotSupported, UsageError
 from phantomdb.control.catalog.alter.hints import TARGET_MAX
 from phantomdb.control.catalog.alter.rules import with_comment
 from phantomdb.control.catalog.decisions import (
@@ -14,6 +14,7 @@ from phantomdb.control.catalog.decisions import (
     Decision,
     DuplicateColumn,
     DuplicateObject,
+    InvalidObjectDefinition,
     InvalidSyntax,
     UndefinedObject,
     skipped,
@@ -35,10 +36,6 @@ _KINDS = {"ndistinct": "d", "dependencies": "f", "mcv": "m"}
 _KIND_FIELDS = ("remove_type", "rename_type", "object_type", "objtype")
 #: PostgreSQL's limit on the length of a name.
 _NAME_BYTES = 63
-
-
-class InvalidObjectDefinition(PhantomError, sqlstate="42P17"):
-    """The object has too few keys."""
 
 
 class _Found(NamedTuple):
