@@ -13,6 +13,7 @@ import math
 import struct
 import tomllib
 from collections.abc import Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -124,3 +125,12 @@ def compare(wanted: Answer, found: Answer, sql: str) -> list[str]:
         for what in theirs
         if ours[what] != theirs[what] and not (what == "columns" and found.errors and wanted.errors)
     ]
+
+
+def assert_same_answers(ports, database, texts):
+    """Run statements in a database of PostgreSQL and of PhantomDB, whose `ports` these are."""
+    with ExitStack() as stack:
+        sessions = [stack.enter_context(Frontend.connect(it, database=database)) for it in ports]
+        found = [(sql, compare(*(it.query(sql) for it in sessions), sql)) for sql in texts]
+    wrong = [line for sql, lines in found if lines for line in (sql, *lines)]
+    assert not wrong, "\n".join(wrong)

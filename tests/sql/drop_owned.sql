@@ -13,7 +13,11 @@ CREATE SCHEMA do_own AUTHORIZATION do_owner
 
 CREATE TABLE do_kept (id int PRIMARY KEY, n int)
 
-GRANT SELECT, REFERENCES, UPDATE (n) ON do_kept TO do_owner WITH GRANT OPTION
+GRANT SELECT, REFERENCES ON do_kept TO do_owner WITH GRANT OPTION
+
+CREATE VIEW do_columns AS SELECT 1 AS n
+
+GRANT SELECT (n) ON do_columns TO do_owner
 
 CREATE POLICY alone ON do_kept TO do_owner USING (true)
 
@@ -130,5 +134,7 @@ SELECT relname, relacl::text FROM pg_class WHERE relname LIKE 'do\_%' AND relkin
 DROP OWNED BY do_owner, do_member
 
 DROP ROLE do_owner, do_other, do_member
+
+DROP VIEW do_columns
 
 DROP SCHEMA do_shared

@@ -7,9 +7,8 @@ from pathlib import Path
 import psycopg
 import pytest
 from kit.databases import Database, fresh_database
-from kit.frontend import Frontend
 from kit.pg_tools import dump
-from kit.sqlfile import compare, statements
+from kit.sqlfile import assert_same_answers, statements
 
 FILES = Path(__file__).with_name("template")
 CONTENTS = (FILES / "contents.sql").read_text().split(";\n")
@@ -48,14 +47,6 @@ def run(database, *texts):
 
 def copy_of(original, name="copied"):
     return fresh_database(original.port, name, options=f"TEMPLATE {original.name}")
-
-
-def assert_same_answers(ports, database, texts):
-    with ExitStack() as stack:
-        sessions = [stack.enter_context(Frontend.connect(it, database=database)) for it in ports]
-        found = [(sql, compare(*(it.query(sql) for it in sessions), sql)) for sql in texts]
-    wrong = [line for sql, lines in found if lines for line in (sql, *lines)]
-    assert not wrong, "\n".join(wrong)
 
 
 @pytest.fixture
@@ -114,7 +105,7 @@ def test_a_session_copies_its_own_database_with_its_locale_but_no_temporary_tabl
         ("CREATE TYPE c AS (e e); CREATE TABLE t (c c)", "stored values of a composite type"),
         ("CREATE TABLE t (e e[]) PARTITION BY LIST (e)", "a partition key that is an array"),
         ("CREATE VIEW v AS SELECT pg_typeof(1) IN ('e', 'text')", "an object's OID as a constant"),
-        ("CREATE TYPE c AS (e e); CREATE FUNCTION f(c c) RETURNS e RETURN (c).e", "a standard"),
+        ("CREATE TYPE c AS (e e); CREATE FUNCTION f() RETURNS c RETURN NULL::c", "a standard"),
     ],
 )
 def test_oids_that_cannot_be_replaced_are_refused(node, definition, feature):

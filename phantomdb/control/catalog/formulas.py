@@ -88,3 +88,7 @@ class StatisticsObject:
     def computes_from(self, column: int) -> bool:
         """Whether one of its expressions reads the column with this number."""
         return any(column in columns_in(it.formula.text) for it in self.expressions)
+
+    def uses(self, column: int) -> bool:
+        """Whether that column is one of its keys, or is read by one."""
+        return column in self.columns or self.computes_from(column)

@@ -14,6 +14,7 @@ from phantomdb.control.catalog import parameters
 from phantomdb.control.catalog.decisions import (
     Decision,
     DependentObjectsExist,
+    DuplicateObject,
     DuplicateTable,
     InvalidDefinition,
     UndefinedColumn,
@@ -72,6 +73,9 @@ class NewIndex:
         names = {table.name, *(index.name for index in table.indexes)}
         if self.name in names or (table.primary_key and self.name == table.primary_key_name):
             raise DuplicateTable(f'relation "{self.name}" already exists')
+        if self.is_constraint and table.has_constraint(self.name):
+            of = f'constraint "{self.name}" for relation "{table.name}"'
+            raise DuplicateObject(f"{of} already exists")
         keys = [(self._number(table, key.column), key.flags) for key in self.keys]
         collations = tuple(key.collation for key in self.keys)
         index = Index(

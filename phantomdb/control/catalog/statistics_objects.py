@@ -21,16 +21,21 @@ def without_statistics(table: Table, gone: Collection[StatisticsObject]) -> Tabl
 
 def without_column(table: Table, column: int) -> Table:
     """Return `table` without the statistics objects that use the column with this number."""
-    using = [it for it in table.statistics if column in it.columns or it.computes_from(column)]
+    using = [it for it in table.statistics if it.uses(column)]
     return without_statistics(table, using)
 
 
-def check_new_type(table: Table, column: int, type_oid: int) -> None:
-    """Refuse another type for a column that an expression reads, whose text has the old casts."""
+def with_new_type(table: Table, column: int, type_oid: int) -> Table:
+    """Reset the targets of a column's objects, which PostgreSQL creates again.
+
+    Raises `NotSupported` if an expression reads the column, since its text has the old casts.
+    """
     for it in table.statistics:
         if it.computes_from(column) and type_oid != table.columns[column - 1].type_oid:
             what = "changing the type of a column in a statistics expression"
             raise unsupported(what, hint=f"Drop {it.description}, and create it again afterwards.")
+    reset = (replace(it, target=-1) if it.uses(column) else it for it in table.statistics)
+    return replace(table, statistics=tuple(reset))
 
 
 def with_renamed_schema(table: Table, old: str, new: str) -> Table:

@@ -64,8 +64,13 @@ _USER = f"""
         JOIN pg_depend d ON d.objid = a.oid AND d.classid = 'pg_attrdef'::regclass
     WHERE c.oid = ANY($1::oid[]) AND refobjid = $2::oid
     ORDER BY array_position($1::oid[], c.oid), attnum LIMIT 1"""
-#: The statements that drop and create each foreign key and trigger.
+#: The statements that drop and create each foreign key and trigger, and each statistics object,
+#: whose name and schema do not follow its table.
 _TIES = """
+    SELECT format('DROP STATISTICS %s.%I', stxnamespace::regnamespace::text, stxname),
+        pg_get_statisticsobjdef(oid)
+    FROM pg_statistic_ext WHERE stxrelid = ANY($1::oid[])
+    UNION ALL
     SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', conrelid::regclass::text, conname),
         format('ALTER TABLE %s ADD CONSTRAINT %I %s',
             conrelid::regclass::text, conname, pg_get_constraintdef(oid))

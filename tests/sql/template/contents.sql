@@ -11,6 +11,7 @@ CREATE TYPE pair AS (a int, b text);
 CREATE TYPE feeling AS (m mood, n int);
 CREATE FUNCTION twice(int) RETURNS int IMMUTABLE RETURN $1 * 2;
 CREATE FUNCTION better(mood, mood DEFAULT 'calm') RETURNS mood IMMUTABLE STRICT LANGUAGE sql AS 'SELECT greatest($1, $2)';
+CREATE FUNCTION mood_of(f feeling) RETURNS mood RETURN (f).m;
 CREATE AGGREGATE best(mood) (sfunc = better, stype = mood);
 
 CREATE SEQUENCE tickets INCREMENT 5;

@@ -5,7 +5,7 @@ INSERT INTO shop.people (name) VALUES ('new') RETURNING *
 
 INSERT INTO shop.people (name) VALUES ('n1')
 
-INSERT INTO shop.people (g) VALUES ('sad')
+UPDATE shop.people SET g = 'sad'
 
 INSERT INTO shop.people (id) VALUES (500)
 
@@ -13,7 +13,7 @@ SELECT id FROM shop.people WHERE twice(ticket) = 12 AND m = 'sad'
 
 SELECT id FROM shop.people WHERE tags @> '{t1}'
 
-SELECT best(g), better('sad'), ('glad', 1)::feeling::text FROM shop.people
+SELECT best(g), better('sad'), mood_of(('glad', 1)::feeling) FROM shop.people
 
 SELECT last_value, is_called FROM placed
 

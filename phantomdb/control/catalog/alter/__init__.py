@@ -550,7 +550,7 @@ def _set_type(
     at = column_index(table, name)
     partitions.check_not_in_key(table, at, "alter")
     distribution.check_new_type(table, at + 1, type_oid)
-    statistics_objects.check_new_type(table, at + 1, type_oid)
+    table = statistics_objects.with_new_type(table, at + 1, type_oid)
     for generated in table.generated_from(at):
         reader = table.columns[generated].name
         raise NotSupported(

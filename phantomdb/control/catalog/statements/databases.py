@@ -155,9 +155,9 @@ def _inherited_collation(options: dict[str, str], template: Database) -> str:
     }
     for what, (wanted, found) in compared.items():
         if wanted and wanted != found and not (wanted in BYTE_ORDERS and found in BYTE_ORDERS):
+            differs = "does not match" if what == "locale provider" else "is incompatible with the"
             raise UsageError(
-                f"new {what} ({wanted}) is incompatible with the {what} "
-                f"of the template database ({found})",
+                f"new {what} ({wanted}) {differs} {what} of the template database ({found})",
                 hint="Leave the option out, or use TEMPLATE template0.",
             )
     return template.collation

@@ -255,11 +255,16 @@ class Renumbering:
             transition=self.oid(routine.aggregate.transition),
             finish=self.oid(routine.aggregate.finish),
         )
+        program = routine.program
+        if aggregate and program:
+            # Its generated body calls functions by OID, and quotes are escaped in a program.
+            program = self._numbers_in(program, r'(?<=pg_(?:proc|type)\.\\")\d+')
         is_bound = routine.standard_body or routine.aggregate
         return replace(
             routine,
             parameters=tuple(parameters),
             result=routine.result._replace(oid=self.oid(routine.result.oid)),
             source=self._text(routine.source) if is_bound else routine.source,
+            program=program,
             aggregate=aggregate,
         )
