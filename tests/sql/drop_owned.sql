@@ -33,7 +33,7 @@ SET ROLE do_owner
 
 GRANT SELECT ON do_kept TO do_other
 
-ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO do_other
+ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO PUBLIC
 
 CREATE TYPE do_shared.mood AS ENUM ('calm')
 
@@ -110,7 +110,7 @@ ALTER TABLE do_kept ALTER n DROP DEFAULT, ADD m do_shared.mood
 
 DROP OWNED BY do_owner, do_other
 
-DROP OWNED BY do_owner, do_other, do_owner CASCADE
+DROP OWNED BY do_owner, do_other CASCADE
 
 INSERT INTO do_kept VALUES (1, 1) RETURNING *
 
