@@ -93,3 +93,54 @@ def test_a_row_is_compared_only_with_its_neighbours(quiet_node, rows):
         shifted = "int4range(lower(nights), upper(nights) + 1)"
         assert keys_read(f"UPDATE stays SET nights = {shifted}") < 30 * rows
         assert keys_read(f"ALTER TABLE stays ADD {RULE}") < 10 * rows
+
+
+#: Conflicting rows need not be neighbours under these.
+WIDER_RULES = ["room WITH =, a WITH &&, b WITH &&", "room WITH <>, a WITH &&", "a WITH -|-"]
+
+
+def drawn_range(draw):
+    start = draw.randrange(-60, 60)
+    bounds = [start / 4, (start + draw.randrange(2 ** draw.randrange(1, 6))) / 4]
+    if draw.random() < 0.03:
+        bounds[draw.randrange(2)] = ""
+    return "'[{},{})'".format(*bounds)
+
+
+@pytest.mark.parametrize("rule", WIDER_RULES)
+def test_ranges_of_all_widths_conflict_as_in_postgresql(node, oracle, rule):
+    def history(port):
+        draw = random.Random(2)
+        with fresh_database(port) as made, made.connect() as db:
+            db.execute("CREATE EXTENSION btree_gist")
+            db.execute("CREATE TABLE t (room int, a numrange, b numrange)")
+            add = f"ALTER TABLE t ADD CONSTRAINT c EXCLUDE USING gist ({rule})"
+            db.execute(add)
+            for turn in range(90):
+                rows = [f"({it}, {drawn_range(draw)}, {drawn_range(draw)})" for it in (0, turn % 2)]
+                insert = f"INSERT INTO t VALUES {', '.join(rows)}"
+                validated = f"ALTER TABLE t DROP CONSTRAINT c; {insert}; {add}"
+                with suppress(errors.ExclusionViolation):
+                    db.execute([insert, f"{insert} ON CONFLICT DO NOTHING", validated][turn % 3])
+                yield db.execute("SELECT * FROM t ORDER BY 1, 2, 3").fetchall()
+            yield db.execute("SELECT pg_get_indexdef('c'::regclass)").fetchall()
+
+    assert list(history(node.pg.port)) == list(history(oracle))
+
+
+@pytest.mark.parametrize("rows", [1_000, pytest.param(100_000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("rule", WIDER_RULES)
+def test_a_range_is_compared_only_with_those_nearby(quiet_node, rule, rows):
+    add = f"ALTER TABLE t ADD EXCLUDE USING gist ({rule})"
+    with fresh_database(quiet_node.pg.port) as made, made.connect() as db:
+        db.execute(
+            "CREATE EXTENSION btree_gist; CREATE TABLE t (room int, a int4range, b int4range)"
+        )
+        db.execute(add)
+        new = f"SELECT 1, int4range(9 * n, 9 * n + 1), '[1,2)' FROM generate_series(1, {rows}) n"
+        db.execute(f"INSERT INTO t {new}")
+
+        before = metric(quiet_node, "phantomdb_keys_read_total")
+        db.execute("UPDATE t SET a = int4range(lower(a), upper(a) + 4)")
+        db.execute(add)
+        assert metric(quiet_node, "phantomdb_keys_read_total") - before < 40 * rows

@@ -94,3 +94,21 @@ def test_a_writer_that_waits_for_its_table_holds_none_of_its_rows(layout):
         assert result(holder, insert) == "INSERT 0 8"
         holder.execute("COMMIT")
         assert waiting() == "23505"
+
+
+def test_a_statement_that_starts_again_takes_each_session_lock_once(layout):
+    with layout.sessions(2) as (holder, locker):
+        holder.execute(
+            "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1), (2), (3)"
+        )
+        layout.distribute(holder, "t")
+        holder.execute("BEGIN; UPDATE t SET n = 1 WHERE id = 3")
+        locker.execute("BEGIN; SELECT pg_advisory_lock(1)")
+        update = "UPDATE t SET n = 2 WHERE pg_try_advisory_lock(id)"
+        waiting = blocked(locker, update, observer=holder)
+        holder.execute("COMMIT")
+        assert waiting() == "UPDATE 3"
+
+        locker.execute("SELECT pg_advisory_lock(2)")
+        unlock = "SELECT count(*) FROM generate_series(1, 9) WHERE pg_advisory_unlock(%s)"
+        assert [locker.execute(unlock, [it]).fetchone()[0] for it in (1, 2, 3)] == [2, 2, 1]

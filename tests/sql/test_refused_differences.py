@@ -229,3 +229,12 @@ def test_a_polymorphic_variable_is_checked_when_it_is_stored(database):
         """)
         with pytest.raises(CheckViolation):
             db.execute("SELECT put(1::small)")
+
+
+def test_the_transition_function_of_an_aggregate_keeps_its_strictness(database):
+    function = "FUNCTION plus(int, int) RETURNS int LANGUAGE sql AS 'SELECT $1 + $2'"
+    with database.connect() as db:
+        db.execute(f"CREATE {function}; CREATE AGGREGATE total(int) (sfunc = plus, stype = int)")
+        for change in ["ALTER FUNCTION plus STRICT", f"CREATE OR REPLACE {function} STRICT"]:
+            with pytest.raises(FeatureNotSupported, match="aggregate total"):
+                db.execute(change)

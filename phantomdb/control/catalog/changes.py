@@ -391,6 +391,7 @@ def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
         taken=existing[1:],
         related=request.related,
         types=request.types,
+        reached=tuple(reached.values()),
         foreign_keys=request.foreign_keys,
         check_syntax=check_syntax,
     )

@@ -63,7 +63,7 @@ pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone};
 pub use format::record;
 pub use functions::collation::encode_key_column;
 pub use functions::names::system::size_pretty;
-pub use functions::packed::fold::Fold;
+pub use functions::packed::{extents::Extent, fold::Fold};
 pub use functions::tables::{partition_hash, partition_span};
 pub use kernel::{Argument, Kernel};
 pub use numeric::Numeric;

@@ -5,7 +5,7 @@ behaviour gives its callers' tables new versions, so that leaders refuse writers
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import ClassVar
 
 from phantomdb.base.errors import Notice, NotSupported, PhantomError
@@ -31,6 +31,16 @@ def _with_callers(routine: Routine, tables: Sequence[Table]) -> dict[int, Descri
     """Return a routine's descriptor, and the next versions of the tables that call it."""
     callers = (it for it in tables if routine.oid in it.routines)
     return {routine.oid: routine, **{it.oid: replace(it, version=it.version + 1) for it in callers}}
+
+
+def _check_aggregates(old: Routine, new: Routine, routines: Sequence[Routine]) -> None:
+    """Refuse to change STRICT of a transition function, on which an aggregate's body depends."""
+    for it in routines:
+        if it.aggregate and it.aggregate.transition == old.oid and old.is_strict != new.is_strict:
+            raise NotSupported(
+                f"cannot change STRICT of {old.signature} because aggregate {it.signature} uses it",
+                hint="Drop the aggregate, change the function, and create the aggregate again.",
+            )
 
 
 def _check_unindexed(old: Routine, new: Routine, tables: Sequence[Table]) -> None:
@@ -66,6 +76,7 @@ class CreateRoutine:
     position: int
     existing: Routine | None
     related: tuple[Table, ...] = ()
+    reached: tuple[Routine, ...] = field(default=(), kw_only=True)
     notices: tuple[str, ...] = ()
     check_syntax: SyntaxCheck | None = None
 
@@ -81,6 +92,7 @@ class CreateRoutine:
             new = replace(new, oid=numbers[0])
         elif self.replaces:
             check_replacement(old, new)
+            _check_aggregates(old, new, self.reached)
             if new.source == old.source:  # Otherwise the core builds the indexes again.
                 _check_unindexed(old, new, self.related)
             new = replace(new, oid=old.oid, version=old.version + 1)
@@ -132,6 +144,7 @@ class AlterRoutine:
     existing: Routine
     action: SetOptions | Move | SetOwner | SetComment
     related: tuple[Table, ...] = ()
+    reached: tuple[Routine, ...] = field(default=(), kw_only=True)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `DuplicateFunction`, `NotSupported`, `UsageError`."""
@@ -140,6 +153,7 @@ class AlterRoutine:
         match self.action:
             case SetOptions(options):
                 new = replace(with_options(old, options), version=old.version + 1)
+                _check_aggregates(old, new, self.reached)
                 _check_unindexed(old, new, self.related)
                 return Decision(_with_callers(new, self.related))
             case Move(schema, name, is_taken, input_types):

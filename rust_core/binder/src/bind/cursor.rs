@@ -12,6 +12,7 @@ use phantom_types::{Datum, format};
 use super::expr::location_of;
 use super::{Binder, Bound, BoundStatement, inner, words};
 use crate::parse;
+use crate::statement::internal_requests::RowReader;
 use crate::statement::{Declared, Direction, FetchRows, Utility};
 
 /// Bits of DECLARE's options, as the grammar sets them.
@@ -59,6 +60,7 @@ pub(super) fn declare_cursor(
         _ => None,
     };
     binder.routines.cursor = locking.is_none().then_some(CursorLocks::AtStart);
+    binder.routines.reader = RowReader::Cursor;
     binder.declared = Some(Declared {
         locking: locking.map(Arc::new),
         name: declare.portalname.clone(),

@@ -38,7 +38,7 @@ impl Numeric {
     }
 
     /// The nearest float, which may be infinite or zero.
-    pub(crate) fn to_f64_unchecked(&self) -> f64 {
+    pub fn to_f64_unchecked(&self) -> f64 {
         match self.parts() {
             Parts::NaN => f64::NAN,
             Parts::PositiveInfinity => f64::INFINITY,

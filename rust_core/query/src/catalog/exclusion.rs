@@ -2,6 +2,9 @@
 //!
 //! Whatever its declared access method, the index is a B-tree whose keys are sorted by operator. The rows that are
 //! equal in the keys with `=` thus have adjacent entries, and form a *group*. Only rows of one group can conflict.
+//!
+//! If conflicting entries need not be adjacent, a hidden key before the first range sorts a group by the width of
+//! that range (`phantom_types::Extent`).
 
 use minicbor::decode::Error as DecodeError;
 use phantom_base::{Error, Result};
@@ -21,21 +24,24 @@ pub enum ExclusionOperator {
     Adjacent,
     /// `<>`
     NotEqual,
+    /// Marks the hidden key, and holds for any two values.
+    WidthClass,
 }
 
 impl ExclusionOperator {
     /// All of them.
-    pub const ALL: [Self; 4] = [Self::Equal, Self::Overlaps, Self::Adjacent, Self::NotEqual];
+    pub const ALL: [Self; 5] =
+        [Self::Equal, Self::Overlaps, Self::Adjacent, Self::NotEqual, Self::WidthClass];
 
     /// Its name in SQL.
     pub fn name(self) -> &'static str {
-        ["=", "&&", "-|-", "<>"][self as usize]
+        ["=", "&&", "-|-", "<>", ""][self as usize]
     }
 
     /// Whether it can compare the keys of a type.
     pub fn takes(self, ty: TypeId) -> bool {
         match self {
-            Self::Equal | Self::NotEqual => true,
+            Self::Equal | Self::NotEqual | Self::WidthClass => true,
             Self::Overlaps => ty.is_range() || [TypeId::INET, TypeId::CIDR].contains(&ty),
             Self::Adjacent => ty.is_range(),
         }
@@ -54,13 +60,21 @@ impl ExclusionOperator {
 pub struct Exclusion {
     /// The declared access method; `None` is `btree`.
     pub method: Option<InvertedKind>,
-    /// The operator of each key of the index, in ascending order.
+    /// The operator of each key of the index. Those that were declared are in ascending order.
     pub operators: Vec<ExclusionOperator>,
     /// The position of each key in the declaration.
     pub positions: Vec<u8>,
 }
 
 impl Exclusion {
+    /// The position of the key that is not declared.
+    pub const HIDDEN: u8 = u8::MAX;
+
+    /// Whether the keys of the group are followed by the hidden key, and then by its range.
+    pub fn has_width_class(&self) -> bool {
+        self.operators.contains(&ExclusionOperator::WidthClass)
+    }
+
     /// The number of keys that name a group.
     pub fn equal_keys(&self) -> usize {
         self.operators.partition_point(|it| *it == ExclusionOperator::Equal)
@@ -74,7 +88,8 @@ impl Exclusion {
 
     /// Puts one item for each key into the declared order.
     pub fn as_declared<T>(&self, items: impl IntoIterator<Item = T>) -> Vec<T> {
-        let mut numbered: Vec<_> = self.positions.iter().zip(items).collect();
+        let mut numbered: Vec<_> =
+            self.positions.iter().zip(items).filter(|(it, _)| **it != Self::HIDDEN).collect();
         numbered.sort_by_key(|(position, _)| **position);
         numbered.into_iter().map(|(_, item)| item).collect()
     }

@@ -13,6 +13,7 @@ use phantom_types::{TypeId, quoted};
 
 use super::{index, inherit, key};
 use crate::bind::stored::formulas::{EXPRESSIONS, PREDICATES, bound_formula};
+use crate::bind::stored::parsed;
 use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{Action, NewIndex, NewIndexKey, Step};
 
@@ -50,9 +51,7 @@ pub(super) fn index_of(
         if key.collation.is_some() {
             return Err(Error::unsupported("COLLATE in an exclusion constraint"));
         }
-        let ty = expression
-            .map(|it| it.ty)
-            .or_else(|| Some(table.column(table.attnum(&key.column)?)?.ty));
+        let ty = type_of((key, expression), table);
         let operator = operator_of(binder, operator, method, ty.expect("the key was bound"))?;
         keys.push((operator, position, key, expression));
     }
@@ -61,7 +60,7 @@ pub(super) fn index_of(
     let (operators, positions) =
         keys.iter().map(|(operator, position, ..)| (*operator, *position)).unzip();
     let deferral = Deferral::of(constraint.deferrable, constraint.initdeferred);
-    Ok(NewIndex {
+    let mut index = NewIndex {
         keys: keys.iter().map(|(_, _, key, _)| (*key).clone()).collect(),
         expressions: keys.iter().filter_map(|(.., expression)| expression.cloned()).collect(),
         method: Method::BTree,
@@ -70,7 +69,67 @@ pub(super) fn index_of(
         exclusion: Some(Exclusion { method, operators, positions }),
         included: strings_of(&constraint.including).into_iter().map(str::to_owned).collect(),
         ..declared.clone()
-    })
+    };
+    add_width_class(binder, &mut index, table)?;
+    Ok(index)
+}
+
+/// Adds the hidden key, if the constraint needs one and has a range.
+fn add_width_class(
+    binder: &mut Binder<'_>,
+    index: &mut NewIndex,
+    table: &Arc<Table>,
+) -> Result<()> {
+    let Some(mut exclusion) = index.exclusion.clone().filter(|it| !it.conflicts_are_adjacent())
+    else {
+        return Ok(());
+    };
+    let at = exclusion.equal_keys();
+    let range = parts(index).nth(at).expect("a key has another operator than =");
+    if exclusion.operators[at] == ExclusionOperator::NotEqual
+        || !type_of(range, table).is_some_and(TypeId::is_range)
+    {
+        return Ok(());
+    }
+
+    let element = protobuf::IndexElem {
+        expr: Some(Box::new(protobuf::Node {
+            node: Some(parsed(&format!("phantom.width_key({})", text_of(range, table, false)))?),
+        })),
+        ordering: protobuf::SortByDir::SortbyDefault.into(),
+        nulls_ordering: protobuf::SortByNulls::SortbyNullsDefault.into(),
+        ..protobuf::IndexElem::default()
+    };
+    let create = protobuf::IndexStmt {
+        access_method: "btree".to_owned(),
+        index_params: vec![protobuf::Node { node: Some(Node::IndexElem(Box::new(element))) }],
+        ..protobuf::IndexStmt::default()
+    };
+    let (mut hidden, _) = index::new_index(
+        binder,
+        &create,
+        &(table.schema.clone(), table.name.clone()),
+        Some(table),
+    )?;
+
+    let expressions_before = index.keys[..at].iter().filter(|it| it.column.is_empty()).count();
+    index.expressions.insert(expressions_before, hidden.expressions.remove(0));
+    index.keys.insert(at, hidden.keys.remove(0));
+    exclusion.operators.insert(at, ExclusionOperator::WidthClass);
+    exclusion.positions.insert(at, Exclusion::HIDDEN);
+    index.exclusion = Some(exclusion);
+    Ok(())
+}
+
+/// A key, with its expression if it is not a column.
+type Part<'i> = (&'i NewIndexKey, Option<&'i KeyExpression>);
+
+fn type_of((key, expression): Part<'_>, table: &Table) -> Option<TypeId> {
+    expression.map(|it| it.ty).or_else(|| Some(table.column(table.attnum(&key.column)?)?.ty))
+}
+
+fn text_of((key, expression): Part<'_>, table: &Table, brief: bool) -> String {
+    expression.map_or_else(|| quoted(&key.column), |it| it.text(table, brief))
 }
 
 /// ADD EXCLUDE. The constraint is named here, for `formulas` and `probes`.
@@ -93,8 +152,8 @@ fn element_of(pair: &protobuf::Node) -> Option<(protobuf::Node, &str)> {
     Some((pair.items.first()?.clone(), strings_of(&operator.items).pop()?))
 }
 
-/// The keys of an index, each with its expression if it is not a column.
-fn parts(index: &NewIndex) -> impl Iterator<Item = (&NewIndexKey, Option<&KeyExpression>)> {
+/// The keys of an index.
+fn parts(index: &NewIndex) -> impl Iterator<Item = Part<'_>> {
     let mut expressions = index.expressions.iter();
     index
         .keys
@@ -171,13 +230,14 @@ fn conflict_query(table: &Table, index: &NewIndex, exclusion: &Exclusion) -> Str
         |row: char| (0..index.keys.len()).map(|at| format!("{row}{at}")).collect::<Vec<_>>();
     let (a, b) = (names('a'), names('b'));
     let (a_list, b_list) = (a.join(", "), b.join(", "));
-    let texts = |brief| {
-        let text = |(key, expression): (&NewIndexKey, Option<&KeyExpression>)| {
-            expression.map_or_else(|| quoted(&key.column), |it| it.text(table, brief))
-        };
-        parts(index).map(text).collect::<Vec<_>>()
-    };
-    let keys = texts(false).join(", ");
+    let texts = |brief| parts(index).map(|it| text_of(it, table, brief)).collect::<Vec<_>>();
+    let mut keys = texts(false);
+    if exclusion.has_width_class() {
+        // Keep only the class of the hidden key.
+        let hidden = &mut keys[exclusion.equal_keys()];
+        *hidden = format!("{hidden} >> {0} << {0}", phantom_types::Extent::BOUND_BITS);
+    }
+    let keys = keys.join(", ");
     let condition = index.condition.as_ref().map_or("true".into(), |it| it.text(table, false));
     let rows = format!("FROM {} WHERE {condition}", inherit::name_of(table));
 
@@ -191,14 +251,29 @@ fn conflict_query(table: &Table, index: &NewIndex, exclusion: &Exclusion) -> Str
     } else {
         let equal = a.iter().zip(&b).take(exclusion.equal_keys());
         let equal: Vec<_> = equal.map(|(a, b)| format!(" AND {a} = {b}")).collect();
-        format!(
+        let mut joined = format!("keys a (n, {a_list}) JOIN keys b (n, {b_list}) ON a.n < b.n");
+        if exclusion.has_width_class() {
+            // Each range meets those of its own and of wider classes that begin nearby.
+            let (class, range) = (exclusion.equal_keys(), exclusion.equal_keys() + 1);
+            joined = format!(
+                "(SELECT *, phantom.width_cell(a{range}, class) + step AS cell FROM keys a (n, {a_list}) \
+                 JOIN (SELECT DISTINCT b{class} FROM keys b (n, {b_list})) classes (class) ON class >= a{class}, \
+                 (VALUES (-1), (0), (1)) steps (step) OFFSET 0) a \
+                 JOIN keys b (n, {b_list}) ON class = b{class} AND cell = phantom.width_cell(b{range}, b{class}) \
+                 AND (a{class}, a.n) < (b{class}, b.n)"
+            );
+        }
+        // The earlier row comes first.
+let ordered = a.iter().zip(&b).chain(b.iter().zip(&a));
+let ordered: Vec<_> = ordered.map(|(one, other)| format!("CASE WHEN a.n < b.n THEN {one} ELSE {other} END")).collect();
+format!(
             "WITH keys AS MATERIALIZED (SELECT pg_catalog.row_number() OVER (), {keys} {rows}) \
-             SELECT {a_list}, {b_list} FROM keys a (n, {a_list}) JOIN keys b (n, {b_list}) ON a.n < b.n{}",
+             SELECT {} FROM {joined}{}", ordered.join(", "),
             equal.concat()
         )
     };
 
-    let conflicts = exclusion.operators.iter().enumerate();
+    let conflicts = exclusion.as_declared(exclusion.operators.iter().enumerate()).into_iter();
     let conflicts: Vec<_> =
         conflicts.map(|(at, operator)| format!("a{at} {} b{at}", operator.name())).collect();
     let heading = exclusion.as_declared(texts(true)).join(", ").replace('\'', "''");

@@ -315,6 +315,11 @@ fn trigger_condition(
         return Err(binder.unsupported(location, "a parameter in a trigger's WHEN"));
     }
     let written = written_text(binder, node, |binder, node| over_old_and_new(binder, node, table))?;
+    let mut outside_strings = written.split('\'').step_by(2);
+    if trigger.timing == Timing::Before && outside_strings.any(|it| it.contains("new.tableoid")) {
+        let error = refused("BEFORE trigger's WHEN condition cannot reference NEW system columns");
+        return Err(binder.located(location, error));
+    }
     let formula = match with_whole_rows(&written, table)? {
         Some(_) if !binder.routines.called.is_empty() => {
             let what = "a trigger's WHEN with both a whole row and a user-defined function";

@@ -273,6 +273,8 @@ pub enum RowReader {
     /// A client or a routine, which may leave rows unread.
     #[default]
     Any,
+    /// A cursor, a loop or INTO, after whose first rows other statements run.
+    Cursor,
     /// PERFORM, which reads all rows.
     Perform,
     /// A schema change, of which the query is a step.
@@ -322,7 +324,11 @@ pub fn needs_pauses(query: &mut Query, reader: RowReader) -> bool {
     // The effect of `setval` is written only after its statement, when a write may have committed.
     found |= sets_sequence && (uses_sequence || query.is_write());
     // A batch would draw all its values before `currval` has read the first.
-    found || draws_repeatedly && (reads_drawn || draws_twice_for_a_row(query))
+    found
+        || draws_repeatedly
+            && (reads_drawn
+                || reader == RowReader::Cursor && !reads_all_rows
+                || draws_twice_for_a_row(query))
 }
 
 /// Whether a query draws from one sequence in two places. A batch would number its rows column by column.

@@ -411,6 +411,13 @@ pub(super) fn sort_key(ty: TypeId, bytes: &[u8]) -> std::borrow::Cow<'_, [u8]> {
     key.into()
 }
 
+/// The integer at the start of a key.
+pub fn leading_integer(key: &[u8]) -> Option<i64> {
+    let bytes = key.get(1..integer_len(key)?)?;
+    let sign = -i64::from(*key.first()? < INTEGER_POSITIVE);
+    Some(bytes.iter().fold(sign, |value, byte| value << 8 | i64::from(*byte)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

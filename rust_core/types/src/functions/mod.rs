@@ -104,6 +104,7 @@ pub(crate) const MODULES: &[&[definition::Function]] = &[
     packed::bits::FUNCTIONS,
     packed::identifiers::FUNCTIONS,
     packed::money::FUNCTIONS,
+    packed::extents::FUNCTIONS,
     packed::multiranges::FUNCTIONS,
     packed::ranges::FUNCTIONS,
     packed::text_parts::FUNCTIONS,

@@ -197,6 +197,13 @@ impl Binder<'_> {
             };
             return Ok(field_at(row, &of, at).value);
         }
+        if let Some(fields) = written_fields(&row) {
+            let message = format!("could not identify column \"{name}\" in record data type");
+            let field = fields.into_iter().find(|it| it.name == name);
+            return field
+                .map(|it| it.value)
+                .ok_or_else(|| self.error(sqlstate::UNDEFINED_COLUMN, location, message));
+        }
         if row.ty == TypeId::RECORD {
             return Err(self
                 .unsupported(location, "selecting a field of an anonymous record")
@@ -267,7 +274,7 @@ impl Binder<'_> {
 
         // Any other value needs a composite type.
         let row = self.child(Some(&row))?;
-        match self.fields_of_value(&row)? {
+        match self.fields_of_value(&row)?.or_else(|| written_fields(&row)) {
             Some(fields) => Ok(Some(fields)),
             None if row.ty == TypeId::RECORD => {
                 Err(Error::unsupported("expanding an anonymous record"))
@@ -319,4 +326,20 @@ pub(super) fn cast_record(binder: &mut Binder<'_>, cast: &Node) -> Result<Option
     Ok(binder.cast_row(Some(cast))?.map(|(presence, fields)| {
         named_row(fields).only_if(super::not(super::is_null_test(presence)))
     }))
+}
+
+/// The fields of a record that is written out, unless leaving one out would skip an effect.
+fn written_fields(row: &Expr) -> Option<Vec<Visible>> {
+    let ExprKind::Call(MAKE_ROW, arguments) = &row.kind else { return None };
+    let name = |at: usize| match &arguments[1].kind {
+        ExprKind::Const(Datum::Array(names)) => {
+            names.elements().datum(at).as_str().unwrap_or_default().to_owned()
+        }
+        _ => format!("f{}", at + 1),
+    };
+    let fields = arguments[2..]
+        .iter()
+        .enumerate()
+        .map(|(at, it)| Visible { name: name(at), value: it.clone() });
+    (!row.draws()).then(|| fields.collect())
 }

@@ -32,6 +32,12 @@ pub(super) fn executable_call(
         // Otherwise the caller refuses it, in the words of its clause.
         return Ok(super::zones::immutable_by_body(binder, callee, arguments));
     }
+    // The only column of a body in SQL may be the result, or its only field.
+    let result = binder.context.catalog.user_type_by_oid(callee.columns[0].ty.0);
+    if clause.is_none() && result.is_some_and(|it| it.ty().is_composite() && it.columns.len() == 1)
+    {
+        return Ok(None);
+    }
     // Only the interpreter knows the domains of polymorphic parameters.
     if !callee.domains.is_empty() {
         return Ok(None);

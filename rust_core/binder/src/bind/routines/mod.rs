@@ -89,7 +89,8 @@ pub struct Routines {
     inlined: usize,
     /// The SECURITY DEFINER function whose role this binder has.
     definer: Option<u32>,
-    reader: crate::statement::internal_requests::RowReader,
+    /// The receiver of the statement's rows.
+    pub reader: crate::statement::internal_requests::RowReader,
     /// See `Prepared::cursor`.
     pub cursor: Option<phantom_query::bound::CursorLocks>,
     /// The domain of each parameter that stands for a variable, if `pg_typeof` may ask for it.

@@ -85,6 +85,7 @@ fn bind_text(
     binder.literals.kept =
         environment.literals.clone().filter(|it| it.is_current(context.catalog, context.settings));
     binder.routines.cursor = environment.is_cursor.then_some(CursorLocks::AtStart);
+    binder.routines.reader = reader_of(usage, environment);
     let takes_variables = matches!(
         node,
         Node::SelectStmt(_)
@@ -102,8 +103,6 @@ fn bind_text(
         binder.nested_statement(node, usage, environment.target)?;
     let mut used = Vec::new();
     if let Statement::Query(query) = &mut body {
-        binder.routines.reader =
-            if *usage == Usage::Perform { RowReader::Perform } else { RowReader::Any };
         if *usage == Usage::FirstRow && !query.is_write() && query.has_locks() {
             limit_to_one_row(query);
         }
@@ -341,5 +340,13 @@ impl Binder<'_> {
             };
         }
         self.coerce(value, ty, typmod, how, -1)
+    }
+}
+
+fn reader_of(usage: &Usage, environment: &Environment) -> RowReader {
+    match usage {
+        Usage::Perform => RowReader::Perform,
+        _ if environment.is_cursor || *usage == Usage::FirstRow => RowReader::Cursor,
+        _ => RowReader::Any,
     }
 }

@@ -306,7 +306,15 @@ impl Binder<'_> {
             }
             return if defined.is_none() { self.populated_row(call) } else { Ok(None) };
         }
-        let arguments = self.given_arguments(call)?;
+        let mut arguments = self.given_arguments(call)?;
+        // An aggregate collects a row as one value.
+        if routines.iter().all(|it| it.aggregate.is_some() && it.is_polymorphic()) {
+            for argument in &mut arguments {
+                if let ArgumentValue::Row(row) = &argument.value {
+                    argument.value = ArgumentValue::Value(row.clone().record());
+                }
+            }
+        }
         let given: Vec<_> = arguments.iter().map(Argument::ty).collect();
         if is_built_in_aggregate(self, call, &routines, &given)? {
             self.routines.is_used = true;

@@ -15,11 +15,12 @@ use crate::bind::Origin;
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::composites::named_row;
-use crate::bind::expr::domains::LOST;
+use crate::bind::expr::domains::{LOST, domain_of, is_known};
 use crate::bind::expr::{is_null_test, location_of, not};
 use crate::bind::query::rows::column;
 use crate::bind::scope::{RangeColumn, Visible};
 use crate::bind::stored::domain_rules::as_domain;
+use crate::bind::stored::nested_domains::may_add_checks;
 use crate::bind::{Binder, inner, strings_of, view};
 use crate::routine::{Fields, field};
 use crate::statement::ResultColumn;
@@ -113,19 +114,10 @@ impl Binder<'_> {
         else {
             return Ok(None);
         };
-        let Some(RowValue { presence, values, table }) = self.row_expression(cast)? else {
+        let Some(RowValue { presence, values, .. }) = self.row_expression(cast)? else {
             return Ok(None);
         };
-        let table = table.and_then(|it| self.context.catalog.table_by_oid(it));
-        let mut fields = Vec::with_capacity(values.len());
-        for (name, mut value) in values {
-            if let Some(domain) = table.and_then(|it| it.column(it.attnum(&name)?)?.domain) {
-                self.rest_on(TypeId(domain));
-                let is_present = not(is_null_test(self.copy(&presence)?));
-                value = as_domain(self, Some(value), domain)?.only_if(is_present);
-            }
-            fields.push(Visible { name, value });
-        }
+        let fields = values.into_iter().map(|(name, value)| Visible { name, value }).collect();
         Ok(Some((presence, fields)))
     }
 
@@ -193,7 +185,21 @@ impl Binder<'_> {
                 let TableRows { table, fields } = row_type(self, cast);
                 let operand = inner(cast.arg.as_deref()).filter(|it| !is_null(it));
                 let row = match operand {
-                    Some(it) if self.yields_row(it) => Some(self.row(it)?),
+                    Some(it) if self.yields_row(it) => {
+                        let mut row = self.row(it)?;
+                        for ((_, value), field) in row.values.iter_mut().zip(fields.iter()) {
+                            if matches!(it, Node::RowExpr(_)) {
+                                *value = self.coerce(
+                                    value.clone(),
+                                    field.ty,
+                                    field.typmod,
+                                    Context::Explicit,
+                                    cast.location,
+                                )?;
+                            }
+                        }
+                        Some(row)
+                    }
                     Some(it) => Some(row_of_text(self, it, &fields)?),
                     None => None,
                 };
@@ -294,7 +300,7 @@ impl Binder<'_> {
         row: Option<RowValue>,
         fields: &[ResultColumn],
     ) -> Result<Vec<Expr>> {
-        let RowValue { presence, values, .. } = row.unwrap_or_else(|| RowValue::null(fields));
+        let RowValue { presence, values, table } = row.unwrap_or_else(|| RowValue::null(fields));
         let mut values: Vec<Expr> = values.into_iter().map(|(_, value)| value).collect();
         view::fit_row(self, &mut values, fields.iter().map(|it| it.ty));
         if values.len() != fields.len() {
@@ -307,7 +313,15 @@ impl Binder<'_> {
         }
         let mut arguments = vec![presence];
         for (value, field) in values.into_iter().zip(fields) {
-            arguments.push(self.coerce(value, field.ty, field.typmod, Context::Assignment, -1)?);
+            let new_domain = field.domain.filter(|it| {
+                is_known(*it) && table != Some(field.table) && domain_of(self, &value) != Some(*it)
+            });
+            let mut value = self.coerce(value, field.ty, field.typmod, Context::Assignment, -1)?;
+            if let Some(domain) = new_domain.filter(|_| may_add_checks(self)) {
+                let is_present = not(is_null_test(self.copy(&arguments[0])?));
+                value = as_domain(self, Some(value), domain)?.only_if(is_present);
+            }
+            arguments.push(value);
         }
         Ok(arguments)
     }

@@ -152,6 +152,9 @@ impl Session {
                 AdvisoryAsk::Take { key, mode: mode_of(is_shared), waits }
             }
             InternalRequest::Unlock { key, is_shared } => {
+                if let Some(transaction) = &mut self.transaction {
+                    transaction.repeated_locks.unlock((key, is_shared));
+                }
                 let locks = self.locks.as_mut();
                 match locks.map_or(Unlock::Missing, |locks| locks.unlock(key, is_shared)) {
                     Unlock::Lowered(mode) => AdvisoryAsk::Leave(vec![(key_in_database(key), mode)]),
@@ -267,7 +270,12 @@ impl Session {
         if let Some(&InternalRequest::Lock { key, is_shared, .. }) = internal_request
             && is_done
         {
-            *locks.taken.entry(key).or_default().count(is_shared) += 1;
+            let is_repeated = self
+                .transaction
+                .as_mut()
+                .is_some_and(|it| it.repeated_locks.lock((key, is_shared)));
+            let count = locks.taken.entry(key).or_default().count(is_shared);
+            *count += u32::from(!is_repeated || *count == 0);
         }
         self.forget_no_locks(services);
         Ok(())

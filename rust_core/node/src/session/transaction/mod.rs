@@ -13,6 +13,7 @@
 mod commit;
 mod exports;
 mod flush;
+mod repeated_locks;
 pub(super) mod two_phase;
 mod views;
 mod writes;

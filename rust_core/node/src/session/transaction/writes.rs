@@ -14,6 +14,7 @@ use phantom_txn::read_set::ReadSet;
 use phantom_txn::span::tables_in;
 use phantom_types::Share;
 
+use super::repeated_locks::RepeatedLocks;
 use super::views::Views;
 use crate::session::catalogs::PrivateCatalog;
 use crate::session::internal_requests::locks::OwnLocks;
@@ -42,6 +43,8 @@ pub struct Transaction {
     pub(super) modified: phantom_base::Set<u32>,
     /// The transaction-level advisory locks.
     pub locks: OwnLocks,
+    /// The session-level ones of its running statements.
+    pub repeated_locks: RepeatedLocks,
     /// Whether it may have changed the catalog.
     pub(in crate::session) changes_catalog: bool,
     /// Whether it has used temporary objects, and so cannot be prepared.
@@ -126,6 +129,7 @@ impl Transaction {
             tables: Vec::new(),
             modified: phantom_base::Set::new(),
             locks: OwnLocks::default(),
+            repeated_locks: RepeatedLocks::default(),
             changes_catalog: false,
             uses_temporary: false,
             catalog: None,
@@ -260,6 +264,7 @@ impl Transaction {
     /// See `Request::RestartPoint`.
     pub fn mark_restart_point(&mut self) {
         self.savepoints.last_mut().expect("a restart point is a savepoint").is_restart_point = true;
+        self.repeated_locks.begin(self.savepoints.len() - 1);
     }
 
     /// Replaces a group's buffer with the rows that a flush has left, and adds the flush's intents. `next_flow` follows
@@ -313,6 +318,11 @@ impl Transaction {
         lock_group: GroupId,
     ) -> Option<(RemainingLocks, FlowId)> {
         let keeps_locks = self.savepoints[savepoint].is_restart_point;
+        if keeps_locks {
+            self.repeated_locks.undo(savepoint);
+        } else {
+            self.repeated_locks.end(savepoint);
+        }
         let (mut has_locked, mut from) = (self.locks.len(), FlowId::MAX);
         for mut undone in self.savepoints.drain(savepoint..).rev() {
             (has_locked, from) = (undone.locks, undone.flow);
@@ -332,6 +342,7 @@ impl Transaction {
 
     /// Releases a savepoint and those within it. The enclosing savepoint inherits their undo data.
     pub(super) fn release(&mut self, savepoint: usize) {
+        self.repeated_locks.end(savepoint);
         let released = self.savepoints.split_off(savepoint);
         let Some(around) = self.savepoints.last_mut() else { return };
         for ((group, key), before) in released.into_iter().flat_map(|it| it.before) {

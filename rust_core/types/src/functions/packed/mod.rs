@@ -2,6 +2,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod bits;
+pub(crate) mod extents;
 pub(crate) mod fold;
 pub(crate) mod identifiers;
 pub(crate) mod money;

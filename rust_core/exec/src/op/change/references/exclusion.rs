@@ -1,17 +1,19 @@
 //! Finds the rows that conflict under an EXCLUDE constraint.
 //!
 //! The rows from before the writes do not conflict with each other. So with the usual operators, each new row is
-//! compared only with its neighbours in the index. With the others it is compared with its whole group.
+//! compared only with its neighbours in the index. With the others it is compared with the ranges that begin
+//! nearby, or without a range, with its whole group.
 
 use phantom_base::sync::Arc;
-use std::ops::ControlFlow;
+use phantom_types::codec::key::leading_integer;
+use std::ops::{ControlFlow, Range};
 
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::Expr;
 use phantom_query::catalog::{Exclusion, ExclusionOperator, Table};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::encode_key_column;
-use phantom_types::{Datum, EvalContext, TypeId};
+use phantom_types::{Datum, EvalContext, Extent, TypeId};
 
 use super::written::Rows;
 use crate::earlier::EarlierWrites;
@@ -113,6 +115,59 @@ impl<'a> ExclusionIndex<'a> {
         }
     }
 
+    /// Like `conflict_around`, for each class of widths in the group.
+    fn conflict_in_classes(&self, new: &Member) -> Result<Option<Member>> {
+        let at = self.exclusion.equal_keys();
+        let extent = Extent::of(&new.values[at + 1]).expect("an empty range has no hidden key");
+        let group = new.encoded[..at].concat();
+        let span_of = |keys: Range<i64>| {
+            let [start, end] = [keys.start, keys.end].map(|it| {
+                let mut key = group.clone();
+                encode_key_column(&Datum::Int8(it), None, &mut key);
+                key
+            });
+            Span { start, end: Some(end) }
+        };
+
+        let mut from = 0;
+        while let Some(key) = self.first_hidden_key(&span_of(from..i64::MAX), group.len())? {
+            let found =
+                self.conflict_in(new, &span_of(extent.keys_nearby(key)), false, usize::MAX)?;
+            if found.is_some() {
+                return Ok(found);
+            }
+            from = Extent::next_class(key);
+        }
+        Ok(None)
+    }
+
+    /// The hidden key, which begins at `offset`, of the first entry in a span. That may be a removed one.
+    fn first_hidden_key(&self, span: &Span, offset: usize) -> Result<Option<i64>> {
+        let added = self.rows.entries.added_in(self.at, span).next().map(|(entry, _)| entry);
+        let mut stored = self.cx.newest().scan(
+            &self.kept.relation,
+            Some(&span.start),
+            added.or(span.end.as_deref()),
+        )?;
+        let Some(entry) = stored.next()?.map(|it| it.key).or(added) else { return Ok(None) };
+        let key = entry.get(offset..).and_then(leading_integer);
+        key.map(Some).ok_or_else(|| names_no_row(&self.rows.table))
+    }
+
+    /// A conflicting row with other values, among at least the first `limit` rows of a span.
+    fn conflict_in(
+        &self,
+        new: &Member,
+        span: &Span,
+        is_backward: bool,
+        limit: usize,
+    ) -> Result<Option<Member>> {
+        self.visit(span, is_backward, limit, |other| {
+            let conflicts = other.encoded != new.encoded && self.conflict(new, &other)?;
+            Ok(if conflicts { ControlFlow::Break(other) } else { ControlFlow::Continue(()) })
+        })
+    }
+
     /// The entries of a row's group with lower and with higher values.
     fn spans_around(&self, of: &Member) -> [Span; 2] {
         let group = Span::under(&of.encoded[..self.exclusion.equal_keys()].concat());
@@ -123,15 +178,12 @@ impl<'a> ExclusionIndex<'a> {
 
     /// A conflicting row with other values.
     fn conflict_around(&self, new: &Member) -> Result<Option<Member>> {
+        if self.exclusion.has_width_class() {
+            return self.conflict_in_classes(new);
+        }
         let limit = if self.exclusion.conflicts_are_adjacent() { 1 } else { usize::MAX };
         for (span, is_backward) in self.spans_around(new).iter().zip([true, false]) {
-            let found = self.visit(span, is_backward, limit, |other| {
-                Ok(if self.conflict(new, &other)? {
-                    ControlFlow::Break(other)
-                } else {
-                    ControlFlow::Continue(())
-                })
-            })?;
+            let found = self.conflict_in(new, span, is_backward, limit)?;
             if found.is_some() {
                 return Ok(found);
             }
@@ -213,6 +265,7 @@ impl<'a> ExclusionIndex<'a> {
         let types = self.kept.index.key_types(&self.rows.table);
         for (at, (operator, ty)) in self.exclusion.operators.iter().zip(types).enumerate() {
             let holds = match operator {
+                ExclusionOperator::WidthClass => true,
                 ExclusionOperator::Equal => one.encoded[at] == other.encoded[at],
                 ExclusionOperator::NotEqual => one.encoded[at] != other.encoded[at],
                 ExclusionOperator::Overlaps | ExclusionOperator::Adjacent => {

@@ -1,0 +1,84 @@
+//! Keeps a statement that starts again from taking its session-level advisory locks twice.
+//!
+//! Such locks do not roll back. So each one from an undone attempt stands for one call of the next attempt.
+
+use phantom_base::Map;
+use phantom_sql::statement::internal_requests::AdvisoryKey;
+
+/// A lock, and whether it is shared.
+type Lock = (AdvisoryKey, bool);
+
+/// The session-level locks that were taken under restart points.
+#[derive(Default)]
+pub struct RepeatedLocks {
+    /// The running statements that can start again, innermost last.
+    statements: Vec<Statement>,
+}
+
+#[derive(Default)]
+struct Statement {
+    /// The position of its restart point among the savepoints.
+    savepoint: usize,
+    /// Whether it has undone an attempt, and has not begun the next.
+    is_undone: bool,
+    /// How often its current attempt has taken each lock.
+    taken: Map<Lock, u32>,
+    /// The locks of undone attempts that no call has taken over.
+    spare: Map<Lock, u32>,
+}
+
+fn take_one(counts: &mut Map<Lock, u32>, lock: Lock) -> bool {
+    counts.get_mut(&lock).filter(|count| **count > 0).map(|count| *count -= 1).is_some()
+}
+
+fn add_all(counts: &mut Map<Lock, u32>, more: Map<Lock, u32>) {
+    for (lock, count) in more {
+        *counts.entry(lock).or_default() += count;
+    }
+}
+
+impl RepeatedLocks {
+    /// Begins an attempt at the restart point with this position.
+    pub fn begin(&mut self, savepoint: usize) {
+        let spare =
+            self.statements.pop_if(|it| it.is_undone).map(|it| it.spare).unwrap_or_default();
+        self.statements.push(Statement { savepoint, spare, ..Statement::default() });
+    }
+
+    /// Undoes the attempt that began at a restart point.
+    pub fn undo(&mut self, savepoint: usize) {
+        if let Some(inner) = self.statements.last_mut() {
+            inner.is_undone = false;
+        }
+        self.end(savepoint + 1);
+        if let Some(it) = self.statements.last_mut() {
+            add_all(&mut it.spare, std::mem::take(&mut it.taken));
+            it.is_undone = true;
+        }
+    }
+
+    /// Ends the statements from a savepoint on. One that was undone there is about to begin again.
+    pub fn end(&mut self, savepoint: usize) {
+        let ends = |it: &mut Statement| {
+            it.savepoint > savepoint || it.savepoint == savepoint && !it.is_undone
+        };
+        while let Some(ended) = self.statements.pop_if(ends) {
+            if let Some(around) = self.statements.last_mut() {
+                add_all(&mut around.taken, ended.taken);
+                add_all(&mut around.taken, ended.spare);
+            }
+        }
+    }
+
+    /// Records a call that has got a lock. Returns whether it takes over one from an undone attempt.
+    pub fn lock(&mut self, lock: Lock) -> bool {
+        let Some(innermost) = self.statements.last_mut() else { return false };
+        *innermost.taken.entry(lock).or_default() += 1;
+        self.statements.iter_mut().rev().any(|it| take_one(&mut it.spare, lock))
+    }
+
+    /// Records that a lock was released once.
+    pub fn unlock(&mut self, lock: Lock) {
+        self.statements.iter_mut().rev().any(|it| take_one(&mut it.taken, lock));
+    }
+}
