@@ -87,7 +87,7 @@ fn sqlstate_of(message: &str) -> phantom_base::SqlState {
         sqlstate::RESERVED_NAME
     } else if message.ends_with("hash partition provided more than once") {
         sqlstate::DUPLICATE_OBJECT
-    } else if begins(&["current database cannot be changed"])
+    } else if begins(&["current database cannot be changed", "CREATE SCHEMA IF NOT EXISTS cannot"])
         || ["not supported", "not yet implemented"].iter().any(|part| message.contains(part))
         || is_of_marks(message)
     {

@@ -25,6 +25,9 @@ impl Binder<'_> {
         let is_explicit = range.relpersistence == PERSISTENCE_TEMPORARY;
         let message = match range.schemaname.as_str() {
             "" if !is_explicit => return Ok(None),
+            TEMPORARY if range.relpersistence == "u" => {
+                "only temporary relations may be created in temporary schemas"
+            }
             "" | TEMPORARY => return Ok(Some(own.to_string())),
             named if named == &**own => return Ok(Some(own.to_string())),
             named if is_temporary(named) => {

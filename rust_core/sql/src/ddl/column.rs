@@ -196,7 +196,10 @@ fn column_constraint(
         }
         ConstrType::ConstrNotnull if !defined.takes_null => column.not_null = true,
         ConstrType::ConstrNull if !column.not_null => defined.takes_null = true,
-        ConstrType::ConstrNotnull | ConstrType::ConstrNull => {
+        kind
+        @ (ConstrType::ConstrNotnull | ConstrType::ConstrNull | ConstrType::ConstrIdentity)
+            if kind != ConstrType::ConstrIdentity || defined.takes_null =>
+        {
             let message = format!(
                 "conflicting NULL/NOT NULL declarations for column \"{}\" of table \"{table}\"",
                 column.name

@@ -223,6 +223,10 @@ pub(super) fn index_formula(
         let message = format!("functions in {one} must be marked IMMUTABLE");
         return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
     }
+    if settled.ty == TypeId::RECORD {
+        let message = format!("{one} has pseudo-type record");
+        return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
     if let Some(ty) = shown_by_settings(&settled) {
         let what = format!("the text of type {} in an {one}", ty.sql_name());
         return Err(binder.unsupported(location_of(node), what));
@@ -279,6 +283,10 @@ fn pattern_class(
     collation: Collation,
 ) -> Result<Option<u8>> {
     let Some(name) = strings_of(&element.opclass).pop() else { return Ok(None) };
+    if !element.opclassopts.is_empty() {
+        let message = format!("operator class {name} has no options");
+        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    }
     let position = PATTERN_CLASSES.iter().position(|(known, _)| *known == name);
     if position.is_some() && !collation.is_deterministic() {
         let message =

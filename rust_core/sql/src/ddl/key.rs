@@ -82,7 +82,9 @@ pub(super) fn key_using_index(
         };
         return refuse(code, format!("index \"{wanted}\" {why}"));
     };
-    let unsorted = index.keys.iter().position(|key| key.descending || key.nulls_first);
+    let unsorted = index.keys.iter().position(|key| {
+        key.descending || key.nulls_first || key.collation.is_some() || key.pattern_class.is_some()
+    });
     let flaw = match unsorted {
         _ if !index.is_unique => Some(format!("\"{wanted}\" is not a unique index")),
         _ if !index.expressions.is_empty() => {

@@ -57,6 +57,13 @@ pub(crate) fn policy_statement(binder: &mut Binder<'_>, node: &Node) -> Result<O
         Node::RenameStmt(it) if it.rename_type() == ObjectType::ObjectPolicy => {
             let table = trigger::triggered(binder, it.relation.as_ref())?;
             let policy = Policy { name: it.newname.clone(), ..existing(&table, &it.subname)? };
+            if it.newname == it.subname {
+                let message = format!(
+                    "policy \"{}\" for table \"{}\" already exists",
+                    it.newname, table.name
+                );
+                return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
+            }
             (table, Action::Policy(PolicyAction::Alter(Box::new(policy))))
         }
         Node::CommentStmt(it) if it.objtype() == ObjectType::ObjectPolicy => {

@@ -134,6 +134,7 @@ pub(crate) fn create_sequence(
     let range = create.sequence.as_ref().expect("CREATE SEQUENCE has a name");
     let name = (table::creation_schema(binder, range)?, range.relname.clone());
     let sequence = sequence_options(binder, &create.options, None)?;
+    check_owner_schema(binder, &sequence, &name.0)?;
     let create = CreateSequence { name, sequence, if_not_exists: create.if_not_exists };
     Ok(Body::Schema(SchemaChange::CreateSequence(create)))
 }
@@ -170,6 +171,9 @@ pub(crate) fn alter_sequence(
         return Err(error.with_detail(detail));
     }
     let sequence = specified.sequence(Some(&old))?;
+    if found.is_some() && sequence.owner != old.owner {
+        check_owner_schema(binder, &sequence, &name.0)?;
+    }
     let (restarts, if_exists) = (specified.restart.is_some(), alter.missing_ok);
     let names = vec![name];
     let alter = AlterSequence { names, bound: found, sequence, restarts, if_exists };
@@ -213,6 +217,16 @@ fn given_options(
         }
     }
     Ok(specified)
+}
+
+/// Refuses OWNED BY a table of another schema, since a sequence moves with its table.
+fn check_owner_schema(binder: &Binder<'_>, sequence: &Sequence, schema: &str) -> Result<()> {
+    let table = sequence.owner.and_then(|(oid, _)| binder.context.catalog.table_by_oid(oid));
+    if table.is_some_and(|it| it.schema != schema) {
+        let message = "sequence must be in same schema as table it is linked to";
+        return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+    }
+    Ok(())
 }
 
 /// The column that OWNED BY names.

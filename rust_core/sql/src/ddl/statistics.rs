@@ -141,10 +141,14 @@ fn expression_key(
 ) -> Result<KeyExpression> {
     let asked = std::mem::take(&mut binder.dependencies.asks_session);
     let expr = row_scope::over_table(binder, table, |binder| {
-        formulas::over_row(binder, node, "statistics expressions")
+        binder.for_printing(|binder| formulas::over_row(binder, node, formulas::STATISTICS))
     })?;
-    if std::mem::replace(&mut binder.dependencies.asks_session, asked) {
-        return Err(Error::unsupported("a value of the session in a statistics expression"));
+    if std::mem::replace(&mut binder.dependencies.asks_session, asked)
+        || !binder.parameters.is_empty()
+    {
+        return Err(Error::unsupported(
+            "a parameter or a value of the session in a statistics expression",
+        ));
     }
     if let ExprKind::Column { attnum, .. } = expr.kind
         && let Some(column) = table.column(attnum)

@@ -123,6 +123,7 @@ impl Binder<'_> {
                 checks::WHERE,
                 formulas::EXPRESSIONS,
                 formulas::PREDICATES,
+                formulas::STATISTICS,
                 generation::CLAUSE,
             ]
             .contains(&it)

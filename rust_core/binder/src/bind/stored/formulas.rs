@@ -18,6 +18,9 @@ pub const EXPRESSIONS: &str = "index expressions";
 /// See `EXPRESSIONS`.
 pub const PREDICATES: &str = "index predicates";
 
+/// The same for the keys of CREATE STATISTICS.
+pub const STATISTICS: &str = "statistics expressions";
+
 /// Binds an index expression or predicate, with only the current columns in scope.
 pub fn over_row(binder: &mut Binder<'_>, node: &Node, clause: &'static str) -> Result<Expr> {
     if clause == PREDICATES {
