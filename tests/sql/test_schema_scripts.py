@@ -1,4 +1,4 @@
-"""CLUSTER, and the parts of DROP OWNED that need a database of their own."""
+"""Schema statements that need a database of their own: CLUSTER, DROP OWNED, wrong definitions."""
 
 from contextlib import ExitStack
 
@@ -37,6 +37,19 @@ DROP_OWNED = """
     SELECT to_regnamespace('public'), to_regclass('scratch')
     DROP ROLE leaving"""
 
+WRONG_DEFINITIONS = [
+    "ALTER TABLE t ADD CONSTRAINT positive UNIQUE (n)",
+    "ALTER TABLE t ADD UNIQUE USING INDEX for_patterns",
+    "ALTER POLICY p ON t RENAME TO p",
+    "CREATE INDEX ON t (n int4_ops (fast = 1))",
+    "CREATE INDEX ON t ((ROW(n, s)))",
+    "CREATE TABLE u (a int, b int) PARTITION BY RANGE (((a, b)))",
+    "CREATE TABLE u (a int NULL GENERATED ALWAYS AS IDENTITY)",
+    "CREATE UNLOGGED TABLE pg_temp.u ()",
+    "CREATE SCHEMA other CREATE SEQUENCE s OWNED BY t.n",
+    "CREATE SCHEMA other CREATE SEQUENCE s; ALTER SEQUENCE other.s OWNED BY t.n",
+]
+
 
 @pytest.mark.parametrize("script", [CLUSTER, DROP_OWNED], ids=["cluster", "drop owned"])
 def test_a_script_has_postgresqls_answers(oracle, node, script):
@@ -52,3 +65,16 @@ def test_rows_are_clustered_on_no_other_index_than_their_key(node):
         db.query("CREATE TABLE t (n int UNIQUE); ALTER TABLE t CLUSTER ON t_n_key")
         for sql in ["CLUSTER t USING t_n_key", "CLUSTER t", "CLUSTER"]:
             assert db.query(sql).sqlstate == "0A000"
+
+
+def test_wrong_definitions_have_postgresqls_sqlstates(oracle, node):
+    def sqlstates(port):
+        with fresh_database(port), Frontend.connect(port, database="fresh") as db:
+            db.query("CREATE TABLE t (n int CONSTRAINT positive CHECK (n > 0), s text)")
+            db.query("CREATE UNIQUE INDEX for_patterns ON t (s text_pattern_ops)")
+            db.query("CREATE POLICY p ON t")
+            return {sql: db.query(sql).sqlstate for sql in WRONG_DEFINITIONS}
+
+    wanted = sqlstates(oracle)
+    assert all(wanted.values())
+    assert sqlstates(node.pg.port) == wanted
