@@ -110,5 +110,5 @@ def test_a_statement_that_starts_again_takes_each_session_lock_once(layout):
         assert waiting() == "UPDATE 3"
 
         locker.execute("SELECT pg_advisory_lock(2)")
-        unlock = "SELECT count(*) FROM generate_series(1, 9) WHERE pg_advisory_unlock(%s)"
+        unlock = "SELECT count(*) FROM generate_series(1, 9) WHERE pg_advisory_unlock($1)"
         assert [locker.execute(unlock, [it]).fetchone()[0] for it in (1, 2, 3)] == [2, 2, 1]

@@ -83,6 +83,8 @@ SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute WHERE attreli
 
 SELECT typname, typtype, typcategory, typelem::regtype, typarray::regtype, typbasetype::regtype FROM pg_type WHERE typname IN ('nd_pos', '_nd_pos', 'nd_few') ORDER BY 1
 
+SELECT pg_typeof(x), pg_typeof(y) FROM (SELECT array_agg(a[1]), ARRAY(SELECT 1::nd_pos) FROM nd) s (x, y)
+
 CREATE TABLE nd_copy AS SELECT array_agg(id::nd_pos) AS ids FROM nd
 
 INSERT INTO nd_copy VALUES (ARRAY[0])

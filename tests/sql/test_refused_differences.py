@@ -81,15 +81,6 @@ def test_a_routine_that_changes_before_the_first_fetch(database):
             db.execute(CURSORS["declared"].format(query="SELECT same(k) FROM t", change=change))
 
 
-@pytest.mark.parametrize("value", ["ARRAY[{}]", "ARRAY(SELECT {})", "array_agg({})"])
-def test_the_type_of_a_value_that_has_lost_its_domain(database, value):
-    query = f"SELECT pg_typeof(x)::text FROM (SELECT {value} AS x FROM t) s"
-    with database.connect() as db:
-        assert db.execute(query.format("v::int")).fetchone()[0].startswith("integer")
-        with pytest.raises(FeatureNotSupported, match="pg_typeof"):
-            db.execute(query.format("v"))
-
-
 def test_a_routine_that_asks_for_types_changes_no_other(database):
     with database.connect() as db:
         db.execute("""
@@ -107,16 +98,6 @@ def test_a_routine_that_asks_for_types_changes_no_other(database):
         beside = "SELECT array_agg(v), type_of(min(k)), type_of(ARRAY[v, 1]) FROM t GROUP BY v"
         assert db.execute(beside).fetchall() == [([1], "integer", "integer[]")]
         db.execute("CREATE TABLE copied AS SELECT lag(v) OVER () FROM t; ROLLBACK")
-
-
-@pytest.mark.parametrize("value", ["ARRAY[{}]", "ARRAY(SELECT {})", "array_agg({})"])
-def test_a_column_that_would_be_an_array_of_a_domain(database, value):
-    with database.connect() as db, db.transaction(force_rollback=True):
-        db.execute("CREATE DOMAIN free AS int")
-        db.execute(f"CREATE TABLE of_base AS SELECT {value.format('v')}::int[] FROM t")
-        db.execute(f"CREATE TABLE of_free AS SELECT {value.format('v::free')} FROM t")
-        with pytest.raises(FeatureNotSupported, match="an array of domain small"):
-            db.execute(f"CREATE TABLE of_small AS SELECT {value.format('v')} FROM t")
 
 
 def test_a_stored_call_that_would_round_to_its_domain(database):

@@ -264,11 +264,14 @@ fn conflict_query(table: &Table, index: &NewIndex, exclusion: &Exclusion) -> Str
             );
         }
         // The earlier row comes first.
-let ordered = a.iter().zip(&b).chain(b.iter().zip(&a));
-let ordered: Vec<_> = ordered.map(|(one, other)| format!("CASE WHEN a.n < b.n THEN {one} ELSE {other} END")).collect();
-format!(
+        let ordered = a.iter().zip(&b).chain(b.iter().zip(&a));
+        let ordered: Vec<_> = ordered
+            .map(|(one, other)| format!("CASE WHEN a.n < b.n THEN {one} ELSE {other} END"))
+            .collect();
+        format!(
             "WITH keys AS MATERIALIZED (SELECT pg_catalog.row_number() OVER (), {keys} {rows}) \
-             SELECT {} FROM {joined}{}", ordered.join(", "),
+             SELECT {} FROM {joined}{}",
+            ordered.join(", "),
             equal.concat()
         )
     };

@@ -279,7 +279,13 @@ impl Binder<'_> {
                 Vec::new()
             }
             (None, name) => {
-                let schemas = self.context.settings.path().iter().filter(|it| !is_temporary(it));
+                let mut seen = phantom_base::Set::new();
+                let schemas = self
+                    .context
+                    .settings
+                    .path()
+                    .iter()
+                    .filter(|it| !is_temporary(it) && seen.insert(*it));
                 let found =
                     schemas.flat_map(|schema| catalog.routines(schema, name)).filter(is_allowed);
                 found

@@ -101,7 +101,15 @@ fn in_own_binder<T>(
         return None;
     }
     let mut settings = binder.context.settings.clone();
-    let own_path = format!("{}, public", quoted(&routine.schema));
+    // Only a stored value must not depend on the session's path.
+    let of_session = binder
+        .context
+        .settings
+        .path()
+        .iter()
+        .filter(|it| !is_stored && !phantom_types::is_temporary(it));
+    let schemas = of_session.map(String::as_str).chain([routine.schema.as_str(), "public"]);
+    let own_path = schemas.map(quoted).collect::<Vec<_>>().join(", ");
     let fixed = FIXED_SETTINGS
         .into_iter()
         .filter(|_| !binder.routines.follows_writer)
