@@ -41,3 +41,5 @@ SELECT substring('foobar' SIMILAR p ESCAPE '#'), similar_to_escape(p, '#') FROM 
 SELECT '12' SIMILAR TO '\d+', 'dd' SIMILAR TO '\d+', similar_escape('\d', NULL)
 
 SELECT substring('a' SIMILAR '#"#"#"' ESCAPE '#')
+
+SELECT t, t ~ '$()|^\1', t ~ '(.)\1|$', regexp_replace(t, '(.)\1|$', '-', 'g') FROM unnest('{"",a,é,ab,abc,aab,abcd}'::text[]) t

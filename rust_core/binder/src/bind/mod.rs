@@ -19,6 +19,7 @@ mod finish;
 pub mod large_objects;
 mod literals;
 mod locking_cursor;
+mod money;
 pub mod names;
 mod newer_columns;
 pub mod objects;

@@ -45,8 +45,8 @@ impl Locales {
         }
     }
 
-    /// Refuses to interpret an amount, unless `lc_monetary` has dollars and cents.
-    pub(crate) fn check_money(self) -> Result<(), Error> {
+    /// Refuses to read or print an amount, unless `lc_monetary` has dollars and cents.
+    pub fn check_money(self) -> Result<(), Error> {
         if self.currency.is_some() {
             return Ok(());
         }

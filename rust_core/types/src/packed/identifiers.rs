@@ -1,5 +1,7 @@
 //! `tid`, `xid`, `xid8`, `pg_snapshot` and `txid_snapshot`. A value is packed as its binary form.
 
+use std::cmp::Ordering;
+
 use phantom_base::{Error, Result, sqlstate};
 
 use crate::lexical::{invalid_input, is_space, too_short};
@@ -84,13 +86,21 @@ impl Snapshot {
     }
 
     pub fn read_binary(bytes: &[u8]) -> Result<Self> {
-        let (head, rest) = bytes.split_at_checked(20).ok_or_else(too_short)?;
-        let running = rest.chunks(8).map(number).collect();
-        let snapshot = Self::new(number(&head[4..12]), number(&head[12..]), running);
-        snapshot.filter(|_| rest.len() as u64 == 8 * number(&head[..4])).ok_or_else(|| {
-            Error::new(sqlstate::INVALID_BINARY_REPRESENTATION, "invalid external pg_snapshot data")
-        })
-    }
+const RUNNING_MAX: u64 = (1 << 27) - 4;
+let invalid = || Error::new(sqlstate::INVALID_BINARY_REPRESENTATION, "invalid external pg_snapshot data");
+
+// An invalid field is reported before the missing ones after it.
+let count = number(bytes.get(..4).ok_or_else(too_short)?);
+if count > RUNNING_MAX { return Err(invalid()); }
+let (head, rest) = bytes.split_at_checked(20).ok_or_else(too_short)?;
+let running = rest.as_chunks().0.iter().copied().map(u64::from_be_bytes).collect();
+let snapshot = Self::new(number(&head[4..12]), number(&head[12..]), running).ok_or_else(invalid)?;
+match (rest.len() as u64).cmp(&(8 * count)) {
+Ordering::Less => Err(too_short()),
+Ordering::Equal => Ok(snapshot),
+Ordering::Greater => Err(invalid()),
+}
+}
 
     pub fn of(bytes: &[u8]) -> Self {
         Self::read_binary(bytes).expect("the bytes were checked when they were read")

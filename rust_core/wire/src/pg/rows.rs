@@ -6,7 +6,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Severity, SqlState};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::Prepared;
-use phantom_types::{Batch, SessionFormat, ValueRef, format};
+use phantom_types::{Batch, SessionFormat, TypeId, ValueRef, format};
 
 use super::activity::Activity;
 use super::buffers::Output;
@@ -51,7 +51,10 @@ impl Output {
             "a batch has the result's columns"
         );
 
-        // Choose each column's format once for the batch.
+        // The locale may have changed since the statement was bound.
+if statement.columns.iter().any(|it| matches!(it.ty, TypeId::MONEY | TypeId::MONEY_ARRAY)) { settings.format().locales.check_money()?; }
+
+// Choose each column's format once for the batch.
         let writer = ValueWriter {
             are_binary: (0..statement.columns.len())
                 .map(|at| format_of(formats, at) == 1)

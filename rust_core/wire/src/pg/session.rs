@@ -105,6 +105,8 @@ pub struct PgSession {
     pub(super) is_execute: bool,
     /// The characters of a query string that precede its running statement, for error positions.
     pub(super) piece_offset: u32,
+/// Whether that query string has several statements, so that each runs in a block.
+pub(super) is_script: bool,
     pub(super) portals: Portals,
     /// The text of the client's query string, or of the portal that it has started last.
     pub(super) command: Option<Arc<str>>,
@@ -151,7 +153,7 @@ impl PgSession {
             statements: ByName::new(),
             catalog_version: 0,
             is_execute: false,
-            piece_offset: 0,
+            piece_offset: 0, is_script: false,
             command: None,
             portals: ByName::new(),
             drawn: (Map::new(), None),

@@ -68,7 +68,8 @@ impl PgSession {
             self.ready();
             return;
         }
-        self.next_piece(VecDeque::from(pieces));
+        self.is_script = pieces.len() > 1;
+self.next_piece(VecDeque::from(pieces));
     }
 
     /// Completes a statement. After the last one, the implicit transaction commits before the tag
@@ -92,7 +93,7 @@ impl PgSession {
             return;
         };
         self.begin_transaction();
-        if self.transaction.block == Block::None && !pieces.is_empty() {
+        if self.transaction.block == Block::None && self.is_script {
             self.transaction.block = Block::Implicit;
         }
         self.piece_offset = piece.offset;

@@ -158,16 +158,9 @@ impl<'a> Matches<'a> {
             if self.starts.is_empty() {
                 self.starts = search.all_starts(&program.root)?;
             }
-            for start in (from..self.starts.len()).filter(|at| self.starts[*at]) {
-                if !program.root.has_references {
-                    search.match_at(start, None)?;
-                    break;
-                }
-                if search.try_at(start)? {
-                    break;
-                }
-            }
-        }
+            let mut starts = (from..self.starts.len()).filter(|at| self.starts[*at]);
+if program.root.has_references { search.try_starts(starts)?; } else if let Some(start) = starts.next() { search.match_at(start, None)?; }
+}
         search.settle()?;
         Ok(search.found[0].is_some().then(|| search.found.clone()))
     }
