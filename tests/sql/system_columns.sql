@@ -37,3 +37,26 @@ INSERT INTO upserted VALUES (1, 2), (2, 2) ON CONFLICT (id) DO UPDATE SET n = 2 
 WITH put AS (INSERT INTO upserted SELECT n, n FROM generate_series(2, 3) n ON CONFLICT (id) DO UPDATE SET n = (SELECT 3) RETURNING id, (SELECT upserted.xmax::text::int8 > 0) AS was_there) SELECT * FROM put ORDER BY 1
 
 SELECT ctid IS NOT NULL FROM upserted WHERE id = 1
+
+# An update changes ctid, and a commit does not.
+CREATE TABLE seen_tids (id int PRIMARY KEY, place tid)
+
+BEGIN
+
+UPDATE upserted SET n = 7 WHERE id = 3
+
+INSERT INTO seen_tids SELECT id, ctid FROM upserted
+
+COMMIT
+
+UPDATE upserted SET n = 8 WHERE ctid = (SELECT place FROM seen_tids WHERE id = 1)
+
+UPDATE upserted SET n = 9 WHERE ctid = (SELECT place FROM seen_tids WHERE id = 1)
+
+SELECT id FROM upserted WHERE ctid = ANY (ARRAY(SELECT place FROM seen_tids, generate_series(1, 2))) ORDER BY id DESC LIMIT 5
+
+SELECT u.id FROM upserted u JOIN seen_tids s ON u.ctid = s.place
+
+SELECT id, (SELECT n FROM upserted u WHERE u.ctid = s.place) FROM seen_tids s
+
+SELECT max(id) FROM upserted WHERE ctid IN ('(0,0)', NULL)

@@ -67,6 +67,7 @@ pub use functions::packed::{extents::Extent, fold::Fold};
 pub use functions::tables::{partition_hash, partition_span};
 pub use kernel::{Argument, Kernel};
 pub use numeric::Numeric;
+pub use packed::identifiers::{key_of_tid, tid_of_row};
 pub use packed::{money::Money, vector_elements};
 pub use packed_rows::pack_rows;
 use phantom_datetime as datetime;

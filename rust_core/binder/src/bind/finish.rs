@@ -37,6 +37,7 @@ impl Binder<'_> {
                 subqueries::inline_sets(&mut self, &mut query);
                 collation::strip(&mut query);
                 forget_unnamed(&mut query);
+super::system_columns::refuse_places(&mut query);
 super::money::check_locale(&mut self, &mut query)?;
                 needs = policies::apply(&mut self, &mut query)?;
                 partitions::resolve_table_oids(&mut self, &mut query)?;

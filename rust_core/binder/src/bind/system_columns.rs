@@ -1,12 +1,13 @@
 //! `ctid`, `xmin` and `xmax`, where they can be true. Rows have keys and timestamps instead of places and transaction IDs.
 
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{Expr, ExprKind, IS_UPDATED};
+use phantom_query::bound::{Expr, ExprKind, IS_UPDATED, Query};
 use phantom_query::catalog::system::NO_COLOCATION;
-use phantom_types::catalog::TID_OF_KEY;
+use phantom_types::catalog::{CHECKED_TID, TID_OF_KEY};
 use phantom_types::{Datum, TypeId};
 
 use super::Binder;
+use super::routines::{for_all_nodes, for_all_queries};
 use super::scope::Item;
 
 /// The value of an unqualified system column.
@@ -53,8 +54,31 @@ pub(super) fn value(binder: &Binder<'_>, item: &Item, name: &str) -> Option<Expr
             })
         }
         "ctid" if !level.has_new_rows => {
-            Some(Expr::call(TID_OF_KEY, vec![item.row_key()?], TypeId::TID))
+            let values = item.columns.iter().map(|it| it.value.clone());
+Some(Expr::call(TID_OF_KEY, [item.row_key()?].into_iter().chain(values).collect(), TypeId::TID))
         }
         _ => None,
     }
+}
+
+/// Makes a query that reads `ctid` fail if it meets a `tid` such as `(0,2)`, which names no row here.
+pub(super) fn refuse_places(query: &mut Query) {
+let mut reads_ctid = false;
+for_all_nodes(query, &mut |it| reads_ctid |= matches!(it.kind, ExprKind::Call(TID_OF_KEY, _)));
+if reads_ctid {
+for_all_queries(query, &mut |query| query.for_each_expr_mut(&mut |it| check_tids(it, false)));
+}
+}
+
+fn check_tids(expr: &mut Expr, is_compared: bool) {
+let is_comparison = expr.ty == TypeId::BOOL && !matches!(expr.kind, ExprKind::Subquery(_));
+expr.for_each_operand_mut(&mut |it| check_tids(it, is_comparison));
+let may_be_place = match expr.kind {
+ExprKind::Const(_) | ExprKind::Param(_) | ExprKind::CastByText(_) => true,
+ExprKind::Call(TID_OF_KEY, _) => false,
+_ => is_compared,
+};
+if may_be_place && matches!(expr.ty, TypeId::TID | TypeId::TID_ARRAY) {
+*expr = Expr::call(CHECKED_TID, vec![expr.clone()], expr.ty);
+}
 }

@@ -17,6 +17,7 @@ mod nearest;
 mod order;
 mod restriction;
 mod span;
+pub(crate) mod tids;
 
 pub(crate) use choose::{Finder, LOOKED_UP_MAX};
 pub(crate) use cost::{GET, SEEK, SORT};

@@ -6,6 +6,7 @@ use phantom_types::Datum;
 
 use super::KeyFeed;
 use crate::estimate::{Estimate, Estimator};
+use crate::path::tids::named_tids;
 use crate::path::{Access, Finder, Nearest, Ranges, RowGoal};
 
 /// Rows of a table under conditions on it alone.
@@ -91,6 +92,7 @@ fn row_key(condition: &Expr, with: &Estimator<'_>) -> Option<Vec<u8>> {
 
 /// Whether all subqueries of a condition have one value for the whole scan.
 fn is_late(condition: &Expr) -> bool {
+if let Some(values) = named_tids(condition) { return values.iter().all(is_late); }
     !condition.any(&mut |expr| match &expr.kind {
         // Only the filter has the key of the row.
         ExprKind::Column { attnum: ROW_KEY, .. } => true,

@@ -1,10 +1,12 @@
 //! The functions of `tid`, `xid`, `xid8` and snapshots. Those of `txid_snapshot` have `bigint` for `xid8`.
 
+use phantom_base::Error;
+
 use crate::functions::definition::{Function, function, set_function};
 use crate::functions::sets::{RowsFn, Whole};
 use crate::packed::bytes_of;
-use crate::packed::identifiers::{Snapshot, number};
-use crate::{Column, Datum, Kernel, TypeId};
+use crate::packed::identifiers::{POSITION_BYTES, Snapshot, number, tid_of_row};
+use crate::{Addition, Column, Datum, Kernel, TypeId};
 
 fn id_of(value: &Datum) -> u64 {
     value.as_i64().map_or_else(|| number(bytes_of(value)), i64::cast_unsigned)
@@ -28,10 +30,24 @@ kernels! {
     };
 }
 
-/// The `ctid` of the row with a key. All rows are at the first position, so a scan by ranges of blocks finds each once.
+/// The `ctid` of the row with a key and values.
 const OF_ROW_KEY: Kernel = Kernel::scalar(|it, _| {
-    let Datum::Bytes(key) = &it[0] else { unreachable!("a key is a bytea") };
-    Ok(Datum::packed(TypeId::TID, [&[0, 0, 0, 0, 0, 1], &key[..]].concat()))
+let Datum::Bytes(key) = &it[0] else { return Ok(Datum::Null) };
+Ok(tid_of_row(key, &it[1..]))
+});
+
+/// Whether a value names a place in PostgreSQL's pages. The bounds below and above all places do not.
+fn is_place(value: &Datum) -> bool {
+match value {
+Datum::Array(all) => (0..all.len()).any(|at| is_place(&all.elements().datum(at))),
+Datum::Packed(_, bytes) => bytes.len() == POSITION_BYTES && number(bytes) != 0 && bytes[..4] != [u8::MAX; 4],
+_ => false,
+}
+}
+
+const CHECKED: Kernel = Kernel::scalar(|it, _| {
+if !is_place(&it[0]) { return Ok(it[0].clone()); }
+Err(Error::unsupported("using ctid with a block and an offset").with_hint("Rows are not stored in pages. Use a ctid that a query has returned, or the primary key."))
 });
 
 const XMIN: Kernel = Kernel::typed(|ty, it, _| Ok(datum(ty, snapshot(&it[0]).xmin)));
@@ -44,7 +60,8 @@ const RUNNING: RowsFn = |types, it, _| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("(bytea) -> tid", OF_ROW_KEY).oid(crate::oids::TID_OF_KEY),
+    function("(bytea, VARIADIC any) -> tid nonstrict", OF_ROW_KEY).oid(crate::oids::TID_OF_KEY),
+    function("(anyelement) -> anyelement", CHECKED).oid(crate::oids::CHECKED_TID).since(Addition::Level(1)),
     function("tideq(tid, tid)", super::EQ),
     function("tidne(tid, tid)", super::NE),
     function("tidlt(tid, tid)", super::LT),
