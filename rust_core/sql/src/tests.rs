@@ -77,7 +77,7 @@ pub(super) fn bind_with(text: &str, types: &[u32]) -> Result<Prepared, Error> {
             settings: &settings,
             role: "ada",
             eval: &eval,
-            ddl: crate::bind_ddl,
+            session: None, ddl: crate::bind_ddl,
         },
     )
 }

@@ -7,7 +7,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_query::bound::{CursorLocks, Query};
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::{Datum, format};
+use phantom_types::{Datum, TypeId, format};
 
 use super::expr::location_of;
 use super::{Binder, Bound, BoundStatement, inner, words};
@@ -123,12 +123,20 @@ pub(super) fn execute_statement(
     binder: &mut Binder<'_>,
     execute: &protobuf::ExecuteStmt,
 ) -> Result<Utility> {
+let values = executed_values(binder, execute, &[])?;
+binder.dependencies.is_single_use = true;
+Ok(Utility::Execute { name: execute.name.clone(), values })
+}
+
+/// The values of an EXECUTE as texts, with their positions. `types` are those of the parameters, if they are known.
+pub(super) fn executed_values(binder: &mut Binder<'_>, execute: &protobuf::ExecuteStmt, types: &[TypeId]) -> Result<Vec<(Option<String>, u32)>> {
     let mut values = Vec::with_capacity(execute.params.len());
     for param in &execute.params {
         let param = inner(Some(param)).ok_or_else(|| Error::internal("a value is missing"))?;
         let clause = binder.level.no_aggregates_in.replace("EXECUTE parameters");
         let sets = binder.level.no_sets_in.replace("EXECUTE parameters");
-        let value = binder.expr(param)?;
+        let mut value = binder.expr(param)?;
+if let Some(ty) = types.get(values.len()) { value = super::execute::as_parameter(binder, value, *ty, values.len(), location_of(param))?; }
         (binder.level.no_aggregates_in, binder.level.no_sets_in) = (clause, sets);
         if value.has_subquery() {
             let error = Error::unsupported("a subquery in EXECUTE");
@@ -154,8 +162,7 @@ pub(super) fn execute_statement(
         });
         values.push((text, parse::position_of(binder.text, location_of(param))));
     }
-    binder.dependencies.is_single_use = true;
-    Ok(Utility::Execute { name: execute.name.clone(), values })
+Ok(values)
 }
 
 /// Binds FETCH and MOVE.

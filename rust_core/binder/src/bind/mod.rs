@@ -13,6 +13,7 @@ mod calls;
 mod constraints;
 pub mod cursor;
 mod dml;
+mod execute;
 mod explain;
 pub mod expr;
 mod finish;
@@ -82,8 +83,18 @@ pub struct Context<'a> {
     pub role: &'a str,
     /// The time of the statement and the formats of the session, for literals.
     pub eval: &'a EvalContext,
-    /// Binds a statement if it changes the catalog.
+    /// `None` for a text that no session has sent.
+pub session: Option<&'a SessionObjects>,
+/// Binds a statement if it changes the catalog.
     pub ddl: fn(&mut Binder<'_>, &Node) -> Result<Option<BoundStatement>>,
+}
+
+/// The objects outside its database's catalog that a session's statement may need. Such a plan is never cached.
+pub struct SessionObjects {
+/// The named prepared statements.
+pub prepared: Arc<Map<String, Arc<Prepared>>>,
+/// The catalog of all databases.
+pub cluster: Arc<CatalogSnapshot>,
 }
 
 impl Context<'_> {
@@ -114,7 +125,11 @@ pub fn prepare(text: &str, parameter_types: &[u32], context: Context<'_>) -> Res
     }
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
     let context = Context { eval: &eval, ..context };
-    if let Node::ExplainStmt(explain) = &statement.node {
+    if !matches!(statement.node, Node::ExecuteStmt(_)) && let Some(expanded) = execute::expand(text, &statement.node, context)? {
+let prepared = prepare(&expanded.text, parameter_types, context).map_err(|it| it.with_position(0))?;
+return Ok(Prepared { text: text.into(), is_single_use: true, ..prepared });
+}
+if let Node::ExplainStmt(explain) = &statement.node {
         return explain::explain(text, explain, parameter_types, context);
     }
     let mut binder = Binder::new(text, parameter_types, context)?;

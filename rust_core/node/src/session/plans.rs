@@ -8,14 +8,14 @@
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, sqlstate};
-use phantom_sql::bind::Splitter;
+use phantom_sql::bind::{SessionObjects, Splitter};
 use phantom_sql::parse::{CHUNK_BYTES, Shape};
 use phantom_sql::routine::Binding;
 use phantom_sql::schema::Exemptions;
 use phantom_sql::statement;
 use phantom_sql::statement::partition_choice::Selection;
 use phantom_types::ENUM_IN;
-use phantom_wire::pg::{Outcome, Piece};
+use phantom_wire::pg::{Outcome, Piece, named_statements};
 
 use super::decisions::colocation::recheck_change;
 use super::decisions::routes::Route;
@@ -166,7 +166,7 @@ impl Sessions {
         let names = &mut Arc::make_mut(&mut eval.format).names;
         *names = std::mem::take(names).measured(Arc::clone(&self.sizes));
         let task = Task {
-            catalog,
+            catalog, objects: SessionObjects { prepared: named_statements(&session.pg), cluster: self.catalog.snapshot() },
             settings: session.pg.settings().clone(),
             role: session.pg.settings().role().to_owned(),
             eval,

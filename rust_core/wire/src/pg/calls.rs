@@ -439,7 +439,11 @@ impl PgSession {
             Body::Utility(Utility::Fetch(fetch)) => {
                 move_cursor(self, fetch, None, FetchCommand::Routine { is_move: fetch.is_move });
             }
-            Body::Utility(Utility::Close(name)) => {
+            Body::Utility(Utility::Prepare { name, text, types }) => {
+self.statements.check_new(name)?;
+self.prepare(name, text, types, After::Procedure);
+}
+Body::Utility(Utility::Close(name)) => {
                 self.portals.close_inactive(name.as_deref())?;
                 self.answer_later(done(0), Activity::Calling);
             }
@@ -507,11 +511,7 @@ fn check_nested(statement: &Prepared) -> Result<()> {
             sqlstate::FEATURE_NOT_SUPPORTED,
             "unsupported transaction command in PL/pgSQL".to_owned(),
         ),
-        Body::Utility(Utility::Prepare { .. } | Utility::Execute { .. }) => {
-            return Err(Error::unsupported(format!(
-                "the SQL command {} in a routine",
-                statement.tag(0)
-            )));
+        Body::Utility(Utility::Execute { .. }) => { return Err(Error::unsupported("EXECUTE in a routine in SQL"));
         }
 
         Body::Utility(Utility::Vacuum { tag: "VACUUM", .. } | Utility::Discard(Discard::All)) => (

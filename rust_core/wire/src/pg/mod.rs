@@ -46,7 +46,7 @@ pub use conversion::Job;
 pub use message::{LoadEnd, Login, Outcome, Piece, Progress, Request};
 pub use phantom_routines::PausedQuery;
 pub use portals::unfetched_cursor_with_calls;
-pub use portals::{cursor_rows, statement_rows};
+pub use portals::{cursor_rows, named_statements, statement_rows};
 pub use refusal::Refusal;
 pub use replication::ReplicationMode;
 pub use session::{Identity, PgSession};

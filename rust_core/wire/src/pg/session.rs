@@ -150,7 +150,7 @@ impl PgSession {
             has_refused_input: false,
             deferred: None,
             replay: VecDeque::new(),
-            statements: ByName::new(),
+            statements: Statements::new(),
             catalog_version: 0,
             is_execute: false,
             piece_offset: 0, is_script: false,

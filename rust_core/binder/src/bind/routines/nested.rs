@@ -23,7 +23,7 @@ use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::column;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::constants::Origin;
-use crate::bind::{Binder, Bound as Statement, BoundStatement, Context, explain, inner};
+use crate::bind::{Binder, Bound as Statement, BoundStatement, Context, execute, explain, inner};
 use crate::parse;
 use crate::routine::{Binding, Bound, Environment, NestedUse, Shape, Source, Usage};
 use crate::statement::Prepared;
@@ -71,7 +71,14 @@ fn bind_text(
             return Ok(Bound::Script(texts.collect()));
         }
     };
-    if let Node::ExplainStmt(explained) = node {
+    if environment.is_dynamic && let Some(expanded) = execute::expand(text, node, context)? {
+return bind_text(&expanded.text, usage, environment, context).map(|it| expanded.with_names(it));
+}
+bind_statement(text, node, usage, environment, context)
+}
+
+fn bind_statement(text: &str, node: &Node, usage: &Usage, environment: &Environment, context: Context<'_>) -> Result<Bound> {
+if let Node::ExplainStmt(explained) = node {
         let prepared = explain::explain(text, explained, &[], context)?;
         return Ok(Bound::Statement(Arc::new(Prepared {
             nested: Some(Arc::default()),

@@ -152,7 +152,7 @@ fn inlined(
             settings: &settings,
             role: &role.name,
             eval: &eval,
-            ddl: |_, _| Ok(None),
+            session: None, ddl: |_, _| Ok(None),
         },
     )
     .ok()?;

@@ -237,7 +237,9 @@ pub struct Environment {
     pub tables: Vec<(String, Fields)>,
     /// See `Callee::is_stored`.
     pub is_stored: bool,
-    /// Whether the text is the query of a cursor or a loop.
+    /// Whether the text is that of PL/pgSQL's EXECUTE, whose plan is not kept.
+pub is_dynamic: bool,
+/// Whether the text is the query of a cursor or a loop.
     pub is_cursor: bool,
     /// The session's earlier reading of the text's literals.
     pub literals: Option<Arc<super::LiteralReading>>,

@@ -47,10 +47,11 @@ pub(super) use cursor::{move_cursor, no_cursor};
 pub(super) use fetch::{Fetch, FetchCommand};
 pub(super) use movement::Movement;
 pub(super) use named::ByName;
+pub(super) use prepared::Statements;
+pub use prepared::named_statements;
 pub use views::{cursor_rows, statement_rows};
 
-/// A session's prepared statements.
-pub(super) type Statements = ByName<Statement>;
+
 
 /// A session's portals.
 pub(super) type Portals = ByName<Box<Portal>>;
