@@ -66,6 +66,7 @@ SCRIPTS = {
     "tryton": "tryton_ledger.py",
     "pgqueuer": "pgqueuer_jobs.py",
     "postgraphile": "postgraphile_api.js",
+    "pgtap": "pgtap_tests.py",
     "pgadmin": "pgadmin_session.py",
 }
 #: The packages whose own tests are run. Only their source distributions have those.
@@ -77,7 +78,7 @@ SOURCES = {
     "SQLAlchemy": "sqlalchemy",
 }
 #: These print the schema that they find, which must be the same on both servers.
-COMPARED = {"typeorm", "drizzle", "active_record", "liquibase", "postgraphile", "pgadmin"}
+COMPARED = {"typeorm", "drizzle", "active_record", "liquibase", "postgraphile", "pgadmin", "pgtap"}
 #: These need Citus or pgvector.
 NOT_ON_POSTGRESQL = {"langchain", "llama-index", "pgvector", "multitenant"}
 
