@@ -100,16 +100,23 @@ def test_idle_cursors_keep_nobody_waiting(ends):
     ["pad FROM {} GROUP BY pad", "string_agg(pad, '') FROM {} GROUP BY i % 5000"],
     ids=["spills", "cannot spill"],
 )
-def test_a_crowd_waits_for_memory_and_none_fails(tmp_path, grouping):
+@pytest.mark.parametrize(
+    ("clients", "kilobytes", "memory_mib"),
+    [(30, 40_000, 128), pytest.param(60, 160_000, 512, marks=pytest.mark.timeout(1200))],
+    ids=["30x40MB", "60x160MB"],
+)
+def test_a_crowd_waits_for_memory_and_none_fails(
+    tmp_path, grouping, clients, kilobytes, memory_mib
+):
     rows = "(SELECT i, repeat(md5(i::text), 32) AS pad FROM numbers) r"
     query = f"SELECT sum(length(pad)) FROM (SELECT {grouping.format(rows)}) t (pad)"
-    with running_cluster(tmp_path, nodes=1, sql_memory_bytes=128 << 20) as cluster:
+    with running_cluster(tmp_path, nodes=1, sql_memory_bytes=memory_mib << 20) as cluster:
         with session(cluster.nodes[0]) as db:
-            db.execute("CREATE TABLE numbers AS SELECT generate_series(1, 40000) AS i")
+            db.execute(f"CREATE TABLE numbers AS SELECT generate_series(1, {kilobytes}) AS i")
 
         def run(_):
-            with session(cluster.nodes[0], statement_timeout_s=300) as db:
+            with session(cluster.nodes[0], statement_timeout_s=clients * 10) as db:
                 return db.execute(query).fetchone()
 
-        with ThreadPoolExecutor(30) as threads:
-            assert set(threads.map(run, range(30))) == {(40_000 * 1024,)}
+        with ThreadPoolExecutor(clients) as threads:
+            assert set(threads.map(run, range(clients))) == {(kilobytes * 1024,)}

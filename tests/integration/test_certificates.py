@@ -14,6 +14,7 @@ from pathlib import Path
 import asyncpg
 import psycopg
 import pytest
+from cryptography import x509
 from kit.certified import (
     Made,
     add_roles,
@@ -310,3 +311,17 @@ def test_a_node_of_another_authority_joins_nobody(tmp_path: Path) -> None:
                 assert node.log.read_text().count(said) < 3
         waited = f"{stranger.peer} (no handshake: {another})"
         wait_until(n1, waited, lambda: waited in answer_of(n1, "/readiness").get("why", ""))
+
+
+@pytest.mark.parametrize("version", ["TLSv1.2", "TLSv1.3"])
+def test_pg_stat_ssl_shows_what_the_client_has_negotiated(strict, made, version):
+    words = made.client("alice") | {"ssl_max_protocol_version": version}
+    certificate = x509.load_pem_x509_certificate(Path(words["sslcert"]).read_bytes())
+    with session(strict, **words) as db:
+        [(shown, cipher, subject, serial, port)] = db.execute(
+            "SELECT version, cipher, client_dn, client_serial, inet_server_port()"
+            " FROM pg_stat_ssl WHERE ssl AND pid = pg_backend_pid()"
+        )
+    assert f"protocol: {shown}, cipher: {cipher}," in psql(strict, **words)[1]
+    assert subject == "".join(f"/{it.rfc4514_string()}" for it in certificate.subject)
+    assert (serial, port) == (certificate.serial_number, strict.pg.port)

@@ -60,3 +60,13 @@ SELECT u.id FROM upserted u JOIN seen_tids s ON u.ctid = s.place
 SELECT id, (SELECT n FROM upserted u WHERE u.ctid = s.place) FROM seen_tids s
 
 SELECT max(id) FROM upserted WHERE ctid IN ('(0,0)', NULL)
+
+INSERT INTO upserted VALUES (9, 9) RETURNING (SELECT xmax = 0), has_column_privilege('upserted', 'ctid', 'select')
+
+CREATE TABLE tid_parent (a int, b int) PARTITION BY LIST (a)
+
+CREATE TABLE tid_child PARTITION OF tid_parent DEFAULT
+
+INSERT INTO tid_parent VALUES (1, 2)
+
+SELECT * FROM tid_parent WHERE ctid = (SELECT ctid FROM tid_child)

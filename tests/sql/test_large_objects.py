@@ -9,7 +9,7 @@ import psycopg
 import pytest
 from kit.backups import back_up, restored
 from kit.cluster import running_cluster, session
-from kit.databases import fresh_database
+from kit.databases import Database, fresh_database
 from kit.frontend import Frontend, message
 from kit.pg_tools import dump
 from kit.sqlfile import ask, compare, statements
@@ -68,10 +68,13 @@ def test_a_file_survives_psql_and_dumps_in_both_directions(databases, tmp_path):
     theirs, ours = databases
     data, file, script = random.Random(1).randbytes(50_000), tmp_path / "a", tmp_path / "a.sql"
     file.write_bytes(data)
-    assert ours.psql("-c", rf"\lo_import {file}")[0] == 0
+    script.write_text("GRANT SELECT ON LARGE OBJECT :LASTOID TO PUBLIC")
+    assert ours.psql("-c", rf"\lo_import {file} remark", "-f", str(script))[0] == 0
     for source, target in [(ours, theirs), (theirs, ours)]:
         script.write_text("\n".join(dump(source)))
         assert "pg_large_objects" not in script.read_text()
+        assert "GRANT SELECT ON LARGE OBJECT" in script.read_text()
+        assert "IS 'remark'" in script.read_text()
         with source.connect() as db:
             [(oid, _)] = db.execute("SELECT oid, lo_unlink(oid) FROM pg_largeobject_metadata")
         assert not target.psql("-f", str(script))[2]
@@ -90,12 +93,35 @@ def test_sessions_create_the_first_objects_and_write_one_page_side_by_side(datab
     assert run("SELECT lo_get(1)") == [(b"0123456789",)]
 
 
+def test_a_role_with_an_object_in_another_database_is_not_dropped(databases):
+    for database in databases:
+        with database.connect() as there, Database(database.port, "postgres").connect() as here:
+            there.execute("CREATE ROLE far_owner; SET ROLE far_owner; SELECT lo_create(1)")
+            there.execute("RESET ROLE")
+            assert result(here, "DROP ROLE far_owner") == "2BP01"
+            there.execute("SELECT lo_unlink(1)")
+            here.execute("BEGIN; CREATE TABLE near (); DROP ROLE far_owner")
+            assert result(here, "SELECT 'near'::regclass::text") == [("near",)]
+            here.execute("DROP TABLE near; COMMIT")
+
+
+def test_the_tables_are_hidden_and_protected(databases):
+    views = "SELECT viewname FROM pg_views WHERE schemaname = 'information_schema'"
+    with databases[1].connect() as db:
+        db.execute("SELECT lo_create(1); COMMENT ON LARGE OBJECT 1 IS 'a'")
+        rows = {it: result(db, f"TABLE information_schema.{it}") for (it,) in result(db, views)}
+        assert "tables" in rows
+        assert not [view for view in rows for row in rows[view] if "pg_large_objects" in row]
+        assert result(db, "ALTER SCHEMA pg_large_objects RENAME TO other") == "42501"
+        db.execute("SET ROLE pg_write_all_data")
+        assert result(db, "UPDATE pg_large_objects.objects SET owner = 6182") == "42501"
+
+
 def test_absent_features_are_refused(databases):
     with databases[1].connect() as db:
         db.execute("SELECT lo_create(1)")
         for sql in (
-            "GRANT SELECT ON LARGE OBJECT 1 TO PUBLIC",
-            "COMMENT ON LARGE OBJECT 1 IS 'a'",
+            "GRANT SELECT ON LARGE OBJECT 1 TO pg_monitor WITH GRANT OPTION",
             "SELECT lo_import('absent')",
             "CREATE VIEW v AS SELECT * FROM pg_largeobject_metadata",
         ):

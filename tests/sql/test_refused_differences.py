@@ -219,3 +219,37 @@ def test_the_transition_function_of_an_aggregate_keeps_its_strictness(database):
         for change in ["ALTER FUNCTION plus STRICT", f"CREATE OR REPLACE {function} STRICT"]:
             with pytest.raises(FeatureNotSupported, match="aggregate total"):
                 db.execute(change)
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        "= '(0,1)'",
+        "< '(1,0)'",
+        "IN ('(0,1)', '(0,2)')",
+        "= ANY (%(all)s)",
+        "IN (SELECT %(one)s::tid)",
+    ],
+)
+def test_ctid_is_not_compared_with_a_place(database, condition):
+    with database.connect() as db:
+        with pytest.raises(FeatureNotSupported, match="ctid with a block"):
+            db.execute(f"SELECT FROM t WHERE ctid {condition}", {"one": "(0,1)", "all": ["(0,1)"]})
+        for digits in range(2, 30, 2):
+            forged = f"(0,1,x{'f' * digits})"
+            assert not db.execute("SELECT k FROM t WHERE ctid = %s", [forged]).fetchall()
+
+
+@pytest.mark.parametrize(
+    ("lock", "change"),
+    [
+        ("", ""),
+        ("FOR UPDATE", "UPDATE t SET k = 2 WHERE CURRENT OF c"),
+        ("FOR UPDATE", "DELETE FROM t; INSERT INTO t VALUES (1)"),
+    ],
+)
+def test_the_current_row_must_have_kept_its_key(database, lock, change):
+    with database.connect() as db:
+        db.execute(f"BEGIN; DECLARE c CURSOR FOR TABLE t {lock}; FETCH c; {change}")
+        with pytest.raises(FeatureNotSupported, match="WHERE CURRENT OF"):
+            db.execute("DELETE FROM t WHERE CURRENT OF c")

@@ -16,8 +16,6 @@ ABSENT = {
     "statistics have another form, which pg_stats shows": "pg_statistic",
     "pg_depend does not record exactly the relations and columns that a routine uses": """
         routine_column_usage routine_sequence_usage routine_table_usage""",
-    "sessions do not report this state": "pg_stat_progress_analyze pg_stat_ssl",
-    "abbreviations are parsed, but not listed": "pg_timezone_abbrevs",
 }
 RELATIONS = """
     SELECT relname, oid::regclass::text FROM pg_class

@@ -108,7 +108,8 @@ def _for_cursor(
     program.reader.take()
     query = bound_query(program, place, slot)
     program.reader.expect("loop")
-    return place, {"kind": "query", "query": query}, [whole(program.declare(name, "record"))]
+    over = {"kind": "query", "query": query, "cursor": slot}
+    return place, over, [whole(program.declare(name, "record"))]
 
 
 def _foreach(program: Program, line: int) -> tuple[Place, Json, list[Json]]:

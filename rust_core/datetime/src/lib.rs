@@ -38,7 +38,7 @@ pub use interval_parts::{
 pub use interval_text::{read_interval, write_interval};
 pub use parse::{
     Today, instant_in, local_in, read_date, read_instant, read_time, read_timestamp,
-    read_zoned_time, zone_offset,
+    read_zoned_time, zone_abbreviations, zone_offset,
 };
 pub use parts::{
     date_part_as_timestamp, date_part_numeric, instant_part, instant_part_numeric, truncate,

@@ -22,3 +22,4 @@ pub use phantom_types::functions::extensions::set_random_key;
 // The runtime does not know SQL, so its workers' stacks are checked here.
 const _: () = assert!(phantom_runtime::PARSE_STACK_BYTES >= phantom_sql::parse::STACK_BYTES);
 const _: () = assert!(phantom_runtime::SQL_STACK_BYTES >= phantom_query::bound::depth::STACK_BYTES);
+pub use phantom_system::{ClientCertificate, Encryption, Transport};

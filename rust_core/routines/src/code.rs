@@ -51,7 +51,7 @@ pub fn query_of<'o>(op: &'o Op, loaded: &Loaded) -> Option<(&'o Query, usize)> {
         // A second row is read only to refuse it.
         Op::Run { query, into: Some(_), .. } => Some((query, 2)),
         Op::ReturnQuery { query } if !loaded.callee.returns_set() => Some((query, 1)),
-        Op::Open { query, .. } | Op::LoopStart { over: Over::Query { query }, .. } => {
+        Op::Open { query, .. } | Op::LoopStart { over: Over::Query { query, .. }, .. } => {
             Some((query, OPEN))
         }
         Op::Run { query, .. } | Op::ReturnQuery { query } => Some((query, usize::MAX)),

@@ -152,7 +152,7 @@ pub(crate) struct Invocation {
 }
 
 /// The inputs of a trigger function, or of a WHEN.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct TriggerData {
     /// The values of `Firing::VARIABLES`.
     pub variables: Arc<[Datum]>,

@@ -9,6 +9,7 @@ use phantom_statements::settings::{Replaced, Settings};
 use phantom_statements::statement::{FetchRows, Prepared};
 use phantom_types::{Datum, EvalContext, RowEvent};
 
+use crate::current_row::{CurrentRow, LoopRows};
 use crate::deferred::DeferredTriggers;
 use crate::rows::Rows;
 
@@ -44,6 +45,16 @@ pub trait Host {
     fn open_cursor(&mut self, cursor: OpenedCursor) -> Result<String>;
     /// The columns of one of the session's cursors.
     fn cursor_fields(&self, name: &str) -> Result<Fields>;
+    /// The row on which one of the session's cursors stands.
+    fn current_row(&self, name: &str) -> Result<CurrentRow>;
+    /// The same for the transaction's loops over cursors.
+    fn loop_rows(&mut self) -> &mut LoopRows;
+    /// The channels on which the session listens.
+    fn channels(&self) -> Vec<Arc<str>>;
+    /// Makes `random()` follow a generator from now on.
+    fn set_seed(&mut self, seed: f64);
+    /// The next value of that generator, if there is one.
+    fn seeded_random(&mut self) -> Option<f64>;
     /// Closes one of the session's cursors.
     fn close_cursor(&mut self, name: &str) -> Result<()>;
     /// Records that no variable has the generated name of a cursor any longer.

@@ -11,19 +11,20 @@
 //! rows       rows that a frame holds                          code       a loaded routine
 //! shortcut   faster forms of the expressions of loops         call       one call of a staged statement
 //! actions    the statements of foreign keys                   deferred   the triggers that wait for the commit
-//! large_cast the cast of a large value                        large_objects  `lo_open` and its kin
-//! descriptors  the open large objects
+//! large_cast the cast of a large value                        built_in   the functions that run statements
+//! descriptors  the open large objects                         current_row  the rows of WHERE CURRENT OF
 //! ```
 
 mod actions;
+mod built_in;
 mod call;
 mod code;
 mod context;
+mod current_row;
 mod deferred;
 mod descriptors;
 mod host;
 mod large_cast;
-mod large_objects;
 mod machine;
 mod routine;
 mod rows;
@@ -31,7 +32,9 @@ mod shortcut;
 mod statement;
 mod triggers;
 
+pub use built_in::SeededRandom;
 pub use context::Cache;
+pub use current_row::{CurrentRow, LoopRows};
 pub use deferred::{DeferredMark, DeferredTriggers};
 pub use descriptors::Descriptors;
 pub use host::{Action, Finished, Host, Input, OpenedCursor, PausedQuery};

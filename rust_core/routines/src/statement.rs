@@ -258,7 +258,7 @@ impl StatementFrame {
 
     /// Whether it is a CALL or a DO, whose routine may end the transaction.
     pub fn is_call(&self) -> bool {
-        matches!(self.staged.verb, Verb::Call | Verb::Do | Verb::AlterLargeObject)
+        matches!(self.staged.verb, Verb::Call | Verb::Do | Verb::OnLargeObject(_))
     }
 
     /// Refuses a routine's change of a table that this statement is using.

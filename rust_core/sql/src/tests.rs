@@ -77,7 +77,8 @@ pub(super) fn bind_with(text: &str, types: &[u32]) -> Result<Prepared, Error> {
             settings: &settings,
             role: "ada",
             eval: &eval,
-            session: None, ddl: crate::bind_ddl,
+            session: None,
+            ddl: crate::bind_ddl,
         },
     )
 }

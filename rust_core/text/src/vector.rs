@@ -251,6 +251,7 @@ fn too_long(what: &str, bytes: usize, most: usize) -> Error {
 pub fn of_texts<T: AsRef<str>>(
     config: &Config,
     texts: impl IntoIterator<Item = T>,
+    has_gaps: bool,
     budget: &dyn Budget,
 ) -> Result<Vec<u8>> {
     let (mut builder, mut last, mut bytes) = (Builder::default(), 0, 0);
@@ -264,7 +265,7 @@ pub fn of_texts<T: AsRef<str>>(
             has_lexemes = true;
             budget.afford(bytes)
         })?;
-        last += usize::from(has_lexemes);
+        last += usize::from(has_gaps && has_lexemes);
     }
     builder.pack()
 }

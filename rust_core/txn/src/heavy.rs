@@ -9,6 +9,7 @@
 //! - A statement that has run for long moves to a larger set of slots, so that a few endless
 //!   reports do not stop all others.
 //! - While memory is nearly exhausted, only the oldest running statement goes on. The others return to the queue.
+//!   A long-running one that has added little to the shortage holds nobody up.
 //! - Statements without a slot hold memory too. Once that adds up, they become heavy sooner.
 //! - A queued statement stays with its owner, which can cancel it by dropping it.
 
@@ -57,6 +58,8 @@ struct Entry {
     /// The tasks that are with the workers, and when one last left them.
     busy_tasks: AtomicUsize,
     worked_at: AtomicU64,
+    /// The memory that all statements held at its last admission.
+    held_at_admission: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -101,8 +104,15 @@ impl HeavyQueue {
 
     /// The ticket of a new statement.
     pub fn ticket(self: &Arc<Self>, waiter: Waiter) -> Ticket {
-        let (is_heavy, is_queued, busy_tasks, worked_at) = Default::default();
-        let entry = Arc::new(Entry { waiter, is_heavy, is_queued, busy_tasks, worked_at });
+        let (is_heavy, is_queued, busy_tasks, worked_at, held_at_admission) = Default::default();
+        let entry = Arc::new(Entry {
+            waiter,
+            is_heavy,
+            is_queued,
+            busy_tasks,
+            worked_at,
+            held_at_admission,
+        });
         Ticket::of(Some(Arc::new(Place { queue: Arc::clone(self), entry })))
     }
 
@@ -131,11 +141,23 @@ impl HeavyQueue {
         self.memory.held() > self.memory.limit() / 8 * 5
     }
 
+    /// Whether waiting for a statement is pointless: it has run for long, and its end would free little memory.
+    fn is_bystander(&self, (entry, since): &(Arc<Entry>, Nanos), now: Nanos) -> bool {
+        let part = self.memory.limit() / 8;
+        let before = entry.held_at_admission.load(Ordering::Relaxed);
+        now >= since + LONG_NS
+            && self.is_nearly_exhausted()
+            && self.memory.held() < (before + part).min(part * 7)
+    }
+
     /// Returns whether a statement is the oldest one running. Any other goes to the head of the queue if memory is
     /// nearly exhausted.
     fn rank(&self, entry: &Arc<Entry>) -> bool {
         let (slots, now) = (&mut *self.slots.lock(), self.clock.monotonic_ns());
-        let is_first = slots.running(now).next().is_none_or(|(first, _)| Arc::ptr_eq(first, entry));
+        let is_first = slots
+            .running(now)
+            .find(|it| Arc::ptr_eq(&it.0, entry) || !self.is_bystander(it, now))
+            .is_none_or(|(first, _)| Arc::ptr_eq(first, entry));
         if !is_first && self.is_nearly_exhausted() && !entry.is_queued.swap(true, Ordering::Relaxed)
         {
             slots.admitted.retain(|(other, _)| !Arc::ptr_eq(other, entry));
@@ -149,7 +171,8 @@ impl HeavyQueue {
     fn has_room(&self, slots: &Slots, now: Nanos) -> bool {
         let running = slots.running(now);
         if self.is_nearly_exhausted() {
-            return running.count() == 0;
+            return running.clone().all(|it| self.is_bystander(it, now))
+                && running.count() < SLOTS_PER_WORKER;
         }
         let recent = running.clone().filter(|(_, since)| now < since + LONG_NS).count();
         let has_memory = self.memory.held() < self.memory.limit() / 2;
@@ -171,6 +194,7 @@ impl HeavyQueue {
         }
         self.is_in_use.store(true, Ordering::Relaxed);
         if slots.queued.is_empty() && self.has_room(slots, now) {
+            entry.held_at_admission.store(self.memory.held(), Ordering::Relaxed);
             return slots.admitted.push((Arc::clone(entry), now));
         }
         entry.is_queued.store(true, Ordering::Relaxed);
@@ -195,6 +219,7 @@ impl HeavyQueue {
         {
             entry.is_queued.store(false, Ordering::Relaxed);
             self.changes.post((entry.waiter, false));
+            entry.held_at_admission.store(self.memory.held(), Ordering::Relaxed);
             slots.admitted.push((entry, now));
         }
     }
@@ -407,6 +432,16 @@ mod tests {
         assert_eq!(node.admitted_after(IDLE_NS), [Waiter::Span(1)]);
         assert_eq!(step_all(&mut tickets[1..]), 1);
         assert!(tickets[1].is_first());
+    }
+
+    #[test]
+    fn a_long_statement_blocks_nobody_for_memory_that_an_idle_cursor_holds() {
+        let node = Node::new();
+        let mut cursor = node.0.memory.share();
+        cursor.count(42 << 20);
+        let mut tickets = node.start_heavy(3);
+        assert_eq!(node.admitted_after(LONG_NS), [Waiter::Span(1)]);
+        assert_eq!(step_all(&mut tickets), 2);
     }
 
     #[test]

@@ -59,7 +59,7 @@ pub use context::catalog_view::{
 pub use context::{
     BytesOutput, EvalContext, Locales, SessionFormat, SignalTargets, TextSettings, VolatileState,
 };
-pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone};
+pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone, zone_abbreviations};
 pub use format::record;
 pub use functions::collation::encode_key_column;
 pub use functions::names::system::size_pretty;

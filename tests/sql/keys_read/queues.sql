@@ -53,3 +53,9 @@ SELECT max(id) FROM outbox;
 DELETE FROM outbox WHERE id = (SELECT id FROM outbox ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED) RETURNING id;
 -- is anything left after many deletes: 1
 SELECT EXISTS (SELECT FROM outbox);
+-- claim by ctid: 2
+UPDATE jobs SET state = 'running' WHERE ctid = (SELECT ctid FROM jobs WHERE id = 7) RETURNING id;
+-- claim a batch by an array of ctids: 10
+UPDATE jobs SET state = 'running' WHERE ctid = ANY (ARRAY(
+    SELECT ctid FROM jobs ORDER BY id LIMIT 5 FOR UPDATE SKIP LOCKED
+)) RETURNING id;

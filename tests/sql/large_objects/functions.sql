@@ -173,3 +173,65 @@ DROP ROLE lo_keeper, lo_member
 SELECT lo_unlink(oid) FROM pg_largeobject_metadata
 
 SELECT count(*) FROM pg_largeobject
+
+CREATE ROLE lo_guest
+
+SELECT lo_from_bytea(1, 'a'), lo_create(2)
+
+GRANT SELECT ON LARGE OBJECT 1, 2 TO lo_guest, pg_monitor
+
+GRANT UPDATE ON LARGE OBJECT 2 TO PUBLIC
+
+GRANT INSERT ON LARGE OBJECT 2 TO PUBLIC
+
+GRANT ALL ON LARGE OBJECT 3 TO PUBLIC
+
+SELECT obj_description(1, 'pg_largeobject')
+
+COMMENT ON LARGE OBJECT 1 IS 'it''s $$ one'
+
+COMMENT ON LARGE OBJECT 2 IS 'two'
+
+COMMENT ON LARGE OBJECT 3 IS 'three'
+
+COMMENT ON TABLE files IS 'a table'
+
+SET ROLE lo_guest
+
+SELECT obj_description(1, 'pg_largeobject')
+
+SELECT lo_get(1), lo_put(2, 0, 'b'), obj_description(2, 'pg_largeobject'), obj_description('files'::regclass)
+
+SELECT lo_put(1, 0, 'b')
+
+SELECT lo_unlink(2)
+
+GRANT ALL ON LARGE OBJECT 1 TO lo_guest
+
+COMMENT ON LARGE OBJECT 1 IS NULL
+
+RESET ROLE
+
+REVOKE ALL ON LARGE OBJECT 1 FROM lo_guest, postgres
+
+DROP ROLE lo_guest
+
+ALTER LARGE OBJECT 2 OWNER TO lo_guest
+
+SELECT oid, lomacl::text FROM pg_largeobject_metadata
+
+REASSIGN OWNED BY lo_guest TO pg_monitor
+
+DROP ROLE lo_guest
+
+SELECT oid, lomacl::text FROM pg_largeobject_metadata
+
+SELECT lo_unlink(2)
+
+SELECT * FROM pg_description WHERE classoid = 2613
+
+CREATE FUNCTION lo_create(oid) RETURNS oid RETURN 0
+
+CREATE FUNCTION lo_get(text, text) RETURNS int RETURN 0
+
+SELECT lo_create(5), lo_get(5), lo_get('a', 'b')

@@ -56,3 +56,21 @@ GRANT newer_group TO newer_member WITH OTHER TRUE
 REVOKE ALL ON kept, kept_view FROM newer_group
 
 DROP ROLE newer_member, newer_group
+
+CREATE ROLE newer_janitor IN ROLE pg_maintain
+
+CREATE TABLE swept (a int)
+
+SELECT rolname, has_table_privilege('newer_janitor', 'swept', 'MAINTAIN'), has_table_privilege('newer_janitor', 'swept', 'SELECT') FROM pg_roles WHERE oid = 6337
+
+SET ROLE newer_janitor
+
+REINDEX TABLE swept
+
+ANALYZE swept
+
+RESET ROLE
+
+DROP ROLE newer_janitor
+
+DROP TABLE swept

@@ -24,7 +24,7 @@ const ASENSITIVE: i32 = 0x10;
 const HOLD: i32 = 0x20;
 
 /// `42P11`
-const INVALID_CURSOR_DEFINITION: SqlState = SqlState(*b"42P11");
+pub(super) const INVALID_CURSOR_DEFINITION: SqlState = SqlState(*b"42P11");
 
 /// Binds DECLARE as its query, and keeps the cursor's options separately.
 pub(super) fn declare_cursor(
@@ -61,6 +61,7 @@ pub(super) fn declare_cursor(
     };
     binder.routines.cursor = locking.is_none().then_some(CursorLocks::AtStart);
     binder.routines.reader = RowReader::Cursor;
+    binder.routines.is_named_cursor = !has(HOLD);
     binder.declared = Some(Declared {
         locking: locking.map(Arc::new),
         name: declare.portalname.clone(),
@@ -123,20 +124,27 @@ pub(super) fn execute_statement(
     binder: &mut Binder<'_>,
     execute: &protobuf::ExecuteStmt,
 ) -> Result<Utility> {
-let values = executed_values(binder, execute, &[])?;
-binder.dependencies.is_single_use = true;
-Ok(Utility::Execute { name: execute.name.clone(), values })
+    let values = executed_values(binder, execute, &[])?;
+    binder.dependencies.is_single_use = true;
+    Ok(Utility::Execute { name: execute.name.clone(), values })
 }
 
 /// The values of an EXECUTE as texts, with their positions. `types` are those of the parameters, if they are known.
-pub(super) fn executed_values(binder: &mut Binder<'_>, execute: &protobuf::ExecuteStmt, types: &[TypeId]) -> Result<Vec<(Option<String>, u32)>> {
+pub(super) fn executed_values(
+    binder: &mut Binder<'_>,
+    execute: &protobuf::ExecuteStmt,
+    types: &[TypeId],
+) -> Result<Vec<(Option<String>, u32)>> {
     let mut values = Vec::with_capacity(execute.params.len());
     for param in &execute.params {
         let param = inner(Some(param)).ok_or_else(|| Error::internal("a value is missing"))?;
         let clause = binder.level.no_aggregates_in.replace("EXECUTE parameters");
         let sets = binder.level.no_sets_in.replace("EXECUTE parameters");
         let mut value = binder.expr(param)?;
-if let Some(ty) = types.get(values.len()) { value = super::execute::as_parameter(binder, value, *ty, values.len(), location_of(param))?; }
+        if let Some(ty) = types.get(values.len()) {
+            value =
+                super::execute::as_parameter(binder, value, *ty, values.len(), location_of(param))?;
+        }
         (binder.level.no_aggregates_in, binder.level.no_sets_in) = (clause, sets);
         if value.has_subquery() {
             let error = Error::unsupported("a subquery in EXECUTE");
@@ -162,7 +170,7 @@ if let Some(ty) = types.get(values.len()) { value = super::execute::as_parameter
         });
         values.push((text, parse::position_of(binder.text, location_of(param))));
     }
-Ok(values)
+    Ok(values)
 }
 
 /// Binds FETCH and MOVE.

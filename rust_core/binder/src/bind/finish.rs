@@ -31,14 +31,12 @@ impl Binder<'_> {
         }
         let parameters = self.finish_parameters()?;
         let (mut plan_error, mut needs) = (None, Vec::new());
+        let mut cursor_tables = Vec::new();
         let body = match body {
             Bound::Query(mut query) => {
                 query.parameters.clone_from(&parameters);
-                subqueries::inline_sets(&mut self, &mut query);
-                collation::strip(&mut query);
-                forget_unnamed(&mut query);
-super::system_columns::refuse_places(&mut query);
-super::money::check_locale(&mut self, &mut query)?;
+                cursor_tables = super::current_of::add_keys(&self, &mut query);
+                complete(&mut self, &mut query)?;
                 needs = policies::apply(&mut self, &mut query)?;
                 partitions::resolve_table_oids(&mut self, &mut query)?;
                 let body;
@@ -89,6 +87,7 @@ super::money::check_locale(&mut self, &mut query)?;
             partition_steps: self.partition_steps,
             exemptions: self.exemptions,
             cursor: self.routines.cursor,
+            cursor_tables,
             ..Prepared::new(self.text, body, parameters, columns)
         };
         let prepared = self.dependencies.record_in(prepared, context.catalog);
@@ -121,6 +120,15 @@ super::money::check_locale(&mut self, &mut query)?;
         };
         Ok((planned, plan_error))
     }
+}
+
+/// Applies the passes that need a statement's whole query, as it was written.
+fn complete(binder: &mut Binder<'_>, query: &mut Query) -> Result<()> {
+    subqueries::inline_sets(binder, query);
+    collation::strip(query);
+    forget_unnamed(query);
+    super::system_columns::refuse_places(query);
+    super::money::check_locale(binder, query)
 }
 
 fn tables_of(query: &Query, context: Context<'_>) -> Vec<Arc<Table>> {

@@ -11,7 +11,7 @@ use phantom_query::bound::{CursorLocks, JoinKind, JoinTree, Query};
 use phantom_types::{TypeId, quoted};
 
 use super::cursor::text_of;
-use super::{Binder, prepare, prepare_query};
+use super::{Binder, prepare_query};
 use crate::bind::stored::parsed;
 use crate::statement::LockingCursor;
 
@@ -43,7 +43,7 @@ impl Binder<'_> {
         }
         let listing = text_of(&Node::SelectStmt(Box::new(listing))).ok()?;
         let listing =
-            prepare_query(&listing, &types, Some(CursorLocks::AtFetch), None, self.context)
+            prepare_query(&listing, &types, Some(CursorLocks::AtFetch), false, None, self.context)
                 .ok()
                 .filter(|it| it.cursor.is_some())?;
 
@@ -69,9 +69,15 @@ impl Binder<'_> {
         };
         let locking = SelectStmt { where_clause: Some(Box::new(filter)), ..select.clone() };
         types.extend(arrays.iter().map(|ty| ty.0));
-        let locking =
-            prepare(&text_of(&Node::SelectStmt(Box::new(locking))).ok()?, &types, self.context)
-                .ok()?;
+        let locking = prepare_query(
+            &text_of(&Node::SelectStmt(Box::new(locking))).ok()?,
+            &types,
+            None,
+            true,
+            None,
+            self.context,
+        )
+        .ok()?;
         Some(LockingCursor { listing: Arc::new(listing), locking: Arc::new(locking), arrays })
     }
 

@@ -11,6 +11,7 @@
 pub mod access;
 mod calls;
 mod constraints;
+mod current_of;
 pub mod cursor;
 mod dml;
 mod execute;
@@ -84,17 +85,17 @@ pub struct Context<'a> {
     /// The time of the statement and the formats of the session, for literals.
     pub eval: &'a EvalContext,
     /// `None` for a text that no session has sent.
-pub session: Option<&'a SessionObjects>,
-/// Binds a statement if it changes the catalog.
+    pub session: Option<&'a SessionObjects>,
+    /// Binds a statement if it changes the catalog.
     pub ddl: fn(&mut Binder<'_>, &Node) -> Result<Option<BoundStatement>>,
 }
 
 /// The objects outside its database's catalog that a session's statement may need. Such a plan is never cached.
 pub struct SessionObjects {
-/// The named prepared statements.
-pub prepared: Arc<Map<String, Arc<Prepared>>>,
-/// The catalog of all databases.
-pub cluster: Arc<CatalogSnapshot>,
+    /// The named prepared statements.
+    pub prepared: Arc<Map<String, Arc<Prepared>>>,
+    /// The catalog of all databases.
+    pub cluster: Arc<CatalogSnapshot>,
 }
 
 impl Context<'_> {
@@ -125,11 +126,14 @@ pub fn prepare(text: &str, parameter_types: &[u32], context: Context<'_>) -> Res
     }
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
     let context = Context { eval: &eval, ..context };
-    if !matches!(statement.node, Node::ExecuteStmt(_)) && let Some(expanded) = execute::expand(text, &statement.node, context)? {
-let prepared = prepare(&expanded.text, parameter_types, context).map_err(|it| it.with_position(0))?;
-return Ok(Prepared { text: text.into(), is_single_use: true, ..prepared });
-}
-if let Node::ExplainStmt(explain) = &statement.node {
+    if !matches!(statement.node, Node::ExecuteStmt(_))
+        && let Some(expanded) = execute::expand(text, &statement.node, context)?
+    {
+        let prepared =
+            prepare(&expanded.text, parameter_types, context).map_err(|it| it.with_position(0))?;
+        return Ok(Prepared { text: text.into(), is_single_use: true, ..prepared });
+    }
+    if let Node::ExplainStmt(explain) = &statement.node {
         return explain::explain(text, explain, parameter_types, context);
     }
     let mut binder = Binder::new(text, parameter_types, context)?;
@@ -164,10 +168,11 @@ pub fn prepare_again(
     context: Context<'_>,
 ) -> Result<Prepared> {
     let kept = old.literals.clone().filter(|it| it.is_current(context.catalog, context.settings));
-    if old.cursor.is_none() && (kept.is_none() || old.explains) {
+    let has_keys = !old.cursor_tables.is_empty() && !matches!(old.body, Body::Declare(_));
+    if old.cursor.is_none() && !has_keys && (kept.is_none() || old.explains) {
         return prepare(&old.text, parameter_types, context);
     }
-    prepare_query(&old.text, parameter_types, old.cursor, kept, context)
+    prepare_query(&old.text, parameter_types, old.cursor, has_keys, kept, context)
 }
 
 /// Parses and binds a query. `locks` is set for that of a cursor with a locking clause, which the plan cache never keeps.
@@ -175,13 +180,15 @@ fn prepare_query(
     text: &str,
     parameter_types: &[u32],
     locks: Option<CursorLocks>,
+    has_keys: bool,
     kept: Option<Arc<LiteralReading>>,
     context: Context<'_>,
 ) -> Result<Prepared> {
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
     let mut binder = Binder::new(text, parameter_types, Context { eval: &eval, ..context })?;
     binder.routines.cursor = locks;
-    binder.dependencies.is_single_use = locks.is_some();
+    binder.dependencies.is_single_use = locks.is_some() || has_keys;
+    binder.routines.is_named_cursor = has_keys;
     binder.literals.kept = kept;
     let bound = binder.statement(&statement_of(text)?)?;
     Ok(binder.finish(bound)?.0)
@@ -404,9 +411,7 @@ impl<'a> Binder<'a> {
                 return (self.context.ddl)(self, node)?
                     .map_or_else(|| self.call_statement(call), Ok);
             }
-            Node::AlterOwnerStmt(alter) if large_objects::is_altered(alter) => {
-                return large_objects::set_owner(self, alter);
-            }
+            _ if large_objects::are_changed_by(node) => return large_objects::change(self, node),
             Node::DoStmt(block) => return Self::do_statement(block),
             Node::DeclareCursorStmt(declare) => return cursor::declare_cursor(self, declare),
             Node::PrepareStmt(prepare) => Body::Utility(cursor::prepare_statement(self, prepare)?),

@@ -193,7 +193,7 @@ impl Binder<'_> {
         {
             return Ok(newer);
         }
-        if SYSTEM_COLUMNS.contains(&name) && !self.level.scope.items.is_empty() {
+        if SYSTEM_COLUMNS.contains(&name) && self.scopes().any(|it| !it.items.is_empty()) {
             return system_columns::bare(self, name)?
                 .ok_or_else(|| Error::unsupported(format!("system column \"{name}\"")));
         }

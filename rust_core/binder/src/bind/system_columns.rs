@@ -3,6 +3,7 @@
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, IS_UPDATED, Query};
 use phantom_query::catalog::system::NO_COLOCATION;
+use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_types::catalog::{CHECKED_TID, TID_OF_KEY};
 use phantom_types::{Datum, TypeId};
 
@@ -54,31 +55,55 @@ pub(super) fn value(binder: &Binder<'_>, item: &Item, name: &str) -> Option<Expr
             })
         }
         "ctid" if !level.has_new_rows => {
-            let values = item.columns.iter().map(|it| it.value.clone());
-Some(Expr::call(TID_OF_KEY, [item.row_key()?].into_iter().chain(values).collect(), TypeId::TID))
+            let values = hashed_columns(binder.context.catalog, table, relation)?;
+            Some(Expr::call(
+                TID_OF_KEY,
+                [item.row_key()?].into_iter().chain(values).collect(),
+                TypeId::TID,
+            ))
         }
         _ => None,
     }
 }
 
+/// The values in a row's `ctid`, which must be the same through all of its parents. `None` if a child has other columns.
+fn hashed_columns(catalog: &CatalogSnapshot, table: &Table, relation: u16) -> Option<Vec<Expr>> {
+    fn names(table: &Table) -> impl Iterator<Item = &str> {
+        table.columns.iter().filter(|it| !it.is_dropped).map(|it| it.name.as_str())
+    }
+    if table.has_children()
+        && catalog.descendants(table).iter().any(|it| names(it).ne(names(table)))
+    {
+        return None;
+    }
+    let root = catalog.ancestors(table).last().map_or(table, |it| it);
+    let column = |name| {
+        let attnum = table.attnum(name)?;
+        Some(Expr::column(relation, attnum, table.column(attnum)?.ty))
+    };
+    names(root).map(column).collect()
+}
+
 /// Makes a query that reads `ctid` fail if it meets a `tid` such as `(0,2)`, which names no row here.
 pub(super) fn refuse_places(query: &mut Query) {
-let mut reads_ctid = false;
-for_all_nodes(query, &mut |it| reads_ctid |= matches!(it.kind, ExprKind::Call(TID_OF_KEY, _)));
-if reads_ctid {
-for_all_queries(query, &mut |query| query.for_each_expr_mut(&mut |it| check_tids(it, false)));
-}
+    let mut reads_ctid = false;
+    for_all_nodes(query, &mut |it| reads_ctid |= matches!(it.kind, ExprKind::Call(TID_OF_KEY, _)));
+    if reads_ctid {
+        for_all_queries(query, &mut |query| {
+            query.for_each_expr_mut(&mut |it| check_tids(it, false));
+        });
+    }
 }
 
 fn check_tids(expr: &mut Expr, is_compared: bool) {
-let is_comparison = expr.ty == TypeId::BOOL && !matches!(expr.kind, ExprKind::Subquery(_));
-expr.for_each_operand_mut(&mut |it| check_tids(it, is_comparison));
-let may_be_place = match expr.kind {
-ExprKind::Const(_) | ExprKind::Param(_) | ExprKind::CastByText(_) => true,
-ExprKind::Call(TID_OF_KEY, _) => false,
-_ => is_compared,
-};
-if may_be_place && matches!(expr.ty, TypeId::TID | TypeId::TID_ARRAY) {
-*expr = Expr::call(CHECKED_TID, vec![expr.clone()], expr.ty);
-}
+    let is_comparison = expr.ty == TypeId::BOOL && !matches!(expr.kind, ExprKind::Subquery(_));
+    expr.for_each_operand_mut(&mut |it| check_tids(it, is_comparison));
+    let may_be_place = match expr.kind {
+        ExprKind::Const(_) | ExprKind::Param(_) | ExprKind::CastByText(_) => true,
+        ExprKind::Call(TID_OF_KEY, _) => false,
+        _ => is_compared,
+    };
+    if may_be_place && matches!(expr.ty, TypeId::TID | TypeId::TID_ARRAY) {
+        *expr = Expr::call(CHECKED_TID, vec![expr.clone()], expr.ty);
+    }
 }

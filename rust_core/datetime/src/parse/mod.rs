@@ -70,6 +70,21 @@ impl Abbreviation {
     }
 }
 
+/// All abbreviations that input may use, with their meanings at an instant.
+pub fn zone_abbreviations(instant: i64) -> impl Iterator<Item = crate::zone::LocalOffset> {
+    ABBREVIATIONS.iter().filter_map(move |(name, meaning)| {
+        let (seconds, is_dst) = match *meaning {
+            Abbreviation::Fixed(seconds) => (seconds, false),
+            Abbreviation::Daylight(seconds) => (seconds, true),
+            Abbreviation::InZone(zone) => {
+                let zone = TimeZone::from_name(zone)?;
+                (zone.offset_of_abbreviation_at(name, instant), zone.offset_at(instant).is_dst)
+            }
+        };
+        Some(crate::zone::LocalOffset { seconds, abbreviation: name.to_ascii_uppercase(), is_dst })
+    })
+}
+
 /// The source of a local time's UTC offset.
 #[derive(Clone, Debug)]
 pub(crate) enum Place {

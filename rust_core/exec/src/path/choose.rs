@@ -60,7 +60,9 @@ impl Finder<'_> {
     /// Chooses the paths, and returns whether they need the value of a subquery. Such paths serve
     /// only for estimates. With `keeps_index`, a restricted index is tried whatever it costs.
     pub fn choose(&self, wanted: Option<&RowGoal<'_>>, keeps_index: bool) -> (Access, bool) {
-if let Some(access) = super::tids::access(self) { return (access, true); }
+        if let Some(access) = super::tids::access(self) {
+            return (access, true);
+        }
         let order = wanted.map_or(&[][..], |wanted| &wanted.order);
         let has_late_value = Cell::new(false);
         let choose = |relation, conditions: &[&Expr], order: &[(&Expr, SortKey)]| {

@@ -92,7 +92,9 @@ fn row_key(condition: &Expr, with: &Estimator<'_>) -> Option<Vec<u8>> {
 
 /// Whether all subqueries of a condition have one value for the whole scan.
 fn is_late(condition: &Expr) -> bool {
-if let Some(values) = named_tids(condition) { return values.iter().all(is_late); }
+    if let Some(values) = named_tids(condition) {
+        return values.iter().all(is_late);
+    }
     !condition.any(&mut |expr| match &expr.kind {
         // Only the filter has the key of the row.
         ExprKind::Column { attnum: ROW_KEY, .. } => true,

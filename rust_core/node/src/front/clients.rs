@@ -25,8 +25,13 @@ impl Front<'_> {
 
     /// Restricts the roles that a new session may log in as; without this call there is no
     /// restriction.
-    pub fn admit_to_session(&mut self, id: SessionId, admission: Admission) {
-        self.state.sessions.admit(id, admission);
+    pub fn admit_to_session(
+        &mut self,
+        id: SessionId,
+        admission: Admission,
+        transport: phantom_system::Transport,
+    ) {
+        self.state.sessions.admit(id, admission, transport);
     }
 
     /// Starts processing a client's bytes, and returns how many were consumed. The next `poll`

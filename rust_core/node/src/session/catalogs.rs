@@ -16,6 +16,7 @@ const OWN_CATALOGS: u64 = 1 << 63;
 /// A transaction's view of the catalog, and the state from which it was built.
 pub(super) struct PrivateCatalog {
     applied_version: u64,
+    database: Option<u32>,
     writes: CatalogWrites,
     catalog: Arc<CatalogSnapshot>,
 }
@@ -56,6 +57,7 @@ impl SessionCatalogs {
         let writes = rows.catalog_log().map(|log| log.keys.clone()).unwrap_or_default();
         if let Some(own) = &transaction.catalog
             && own.applied_version == applied.version()
+            && own.database == database
             && own.writes.is_same(&writes)
         {
             return Arc::clone(&own.catalog);
@@ -70,6 +72,7 @@ impl SessionCatalogs {
             Arc::new(own.with(self.front.take(&mut self.next_version), OwnObjects::new()));
         transaction.catalog = Some(PrivateCatalog {
             applied_version: applied.version(),
+            database,
             writes,
             catalog: Arc::clone(&catalog),
         });

@@ -26,6 +26,7 @@ pub struct CountedSession {
     usage: Usage,
     application: String,
     from: Box<str>,
+    encryption: Option<Arc<system::Encryption>>,
     began: Option<i64>,
     times: (Option<i64>, Option<i64>),
     state: &'static str,
@@ -52,12 +53,18 @@ impl CountedSession {
             usage: pg.usage(),
             application: pg.settings().show("application_name").unwrap_or_default(),
             from: session.from.clone(),
+            encryption: session.transport.encryption.clone(),
             began: session.began,
             times: pg.times(),
             state,
             waits,
             text: Arc::clone(&session.text),
         }
+    }
+
+    /// Its row in `pg_stat_ssl`, if it has a client.
+    pub fn encryption(&self) -> Option<(u32, Option<&system::Encryption>)> {
+        self.began.map(|_| (self.pid, self.encryption.as_deref()))
     }
 
     /// Its row in `pg_stat_activity`. The text is hidden unless the session `is_open` to the reader.

@@ -2,7 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Severity, sqlstate};
-use phantom_system::Usage;
+use phantom_system::{Transport, Usage};
 use phantom_types::CatalogView;
 use phantom_wire::pg::{Admission, Identity, PgSession};
 
@@ -50,9 +50,10 @@ impl Sessions {
     }
 
     /// Sets the rules under which a session's client is authenticated.
-    pub fn admit(&mut self, id: SessionId, admission: Admission) {
+    pub fn admit(&mut self, id: SessionId, admission: Admission, transport: Transport) {
         if let Some(session) = self.live.get_mut(id) {
             session.pg.admit(admission);
+            session.transport = transport;
         }
     }
 

@@ -121,7 +121,7 @@ impl Sessions {
     pub(super) fn renew(&mut self, id: SessionId, old: Arc<statement::Prepared>) {
         let session = &mut self.live[id];
         let snapshot = self.catalogs.of(session);
-        if old.cursor.is_some() {
+        if old.cursor.is_some() || !old.cursor_tables.is_empty() {
             self.submit(id, PreparePurpose::Renewed(old), false);
         } else if is_valid(&old, &snapshot, session.pg.settings()) {
             self.resume(id, Outcome::Prepared(old, snapshot.version()));
@@ -166,7 +166,11 @@ impl Sessions {
         let names = &mut Arc::make_mut(&mut eval.format).names;
         *names = std::mem::take(names).measured(Arc::clone(&self.sizes));
         let task = Task {
-            catalog, objects: SessionObjects { prepared: named_statements(&session.pg), cluster: self.catalog.snapshot() },
+            catalog,
+            objects: SessionObjects {
+                prepared: named_statements(&session.pg),
+                cluster: self.catalog.snapshot(),
+            },
             settings: session.pg.settings().clone(),
             role: session.pg.settings().role().to_owned(),
             eval,

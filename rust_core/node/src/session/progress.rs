@@ -91,6 +91,12 @@ pub fn of_copy_step(planned: &Planned, catalog: &Catalog) -> Option<Progress> {
     Some(progress)
 }
 
+/// The progress of the ANALYZE of one table.
+pub fn of_analysis(planned: &Planned) -> Option<Progress> {
+    let table = planned.tables.first()?;
+    Some(Progress::new(Command::Analyze, (table.oid, &table.name), Phase::Sampling))
+}
+
 /// The progress of the wait for the vector index with this storage id.
 pub fn of_vector_build(index: u32, catalog: &CatalogSnapshot) -> Option<Progress> {
     let table =

@@ -86,6 +86,7 @@ pub struct Session {
     pub kept: Share,
     /// The client's address, as text.
     pub from: Box<str>,
+    pub transport: phantom_system::Transport,
     /// The session's start time, in microseconds since 2000-01-01 UTC.
     pub began: Option<i64>,
     /// The beginning of the last statement's text.
@@ -399,6 +400,7 @@ impl Session {
             arriving: Share::default(),
             kept: Share::default(),
             from: from.into(),
+            transport: phantom_system::Transport::default(),
             began: None,
             text: Arc::default(),
             timing: Timing::default(),

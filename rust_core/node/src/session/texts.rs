@@ -50,7 +50,7 @@ pub enum Stepped {
 pub struct Task {
     pub catalog: Arc<CatalogSnapshot>,
     pub settings: Settings,
-pub objects: bind::SessionObjects,
+    pub objects: bind::SessionObjects,
     pub role: String,
     pub eval: EvalContext,
     /// The source of password salts.
@@ -60,7 +60,14 @@ pub objects: bind::SessionObjects,
 impl Task {
     fn context(&self) -> bind::Context<'_> {
         let Self { catalog, settings, role, eval, .. } = self;
-        bind::Context { catalog, settings, role, eval, session: Some(&self.objects), ddl: phantom_sql::bind_ddl }
+        bind::Context {
+            catalog,
+            settings,
+            role,
+            eval,
+            session: Some(&self.objects),
+            ddl: phantom_sql::bind_ddl,
+        }
     }
 
     fn prepare(&self, text: &str, types: &[u32]) -> Result<Arc<statement::Prepared>, Error> {

@@ -261,9 +261,9 @@ impl Printer<'_> {
 
     /// Prints a call of a user's routine by its OID, which readers replace with its current name.
     fn routine(&mut self, pure: &super::Pure, arguments: &[Expr]) {
-        let of_large_objects =
-            || crate::catalog::large_objects::signatures().find(|it| it.oid == pure.routine);
-        match catalog::signature(pure.routine).or_else(of_large_objects) {
+        let interpreted =
+            || crate::catalog::built_in_routines::signatures().find(|it| it.oid == pure.routine);
+        match catalog::signature(pure.routine).or_else(interpreted) {
             Some(built_in) => self.out += &quoted(built_in.name),
             None => self.put(format_args!("{}.\"{}\"", phantom_types::KEPT_ROUTINES, pure.routine)),
         }

@@ -1,6 +1,7 @@
 //! The catalog as the binder sees it: descriptors, and one immutable snapshot of them all.
 
 mod bound_name;
+pub mod built_in_routines;
 mod check;
 mod codec;
 #[cfg(test)]

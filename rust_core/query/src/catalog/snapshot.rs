@@ -308,6 +308,11 @@ impl CatalogSnapshot {
         self.routines.get(&oid)
     }
 
+    /// The function of a trigger, which may be built in.
+    pub fn trigger_function(&self, oid: u32) -> Option<&Arc<Routine>> {
+        self.routine(oid).or_else(|| super::built_in_routines::by_oid(oid))
+    }
+
     /// The routine with a `Routine::unique_name` in a reserved schema (`Routine::names_of`).
     pub fn routine_named(&self, place: &str, name: &str) -> Option<&Arc<Routine>> {
         let key = (place.to_owned(), name.to_owned());

@@ -310,7 +310,11 @@ impl Table {
 
     /// The OIDs of the routines that its triggers, its stored expressions or its view call.
     pub fn routines(&self) -> Set<u32> {
-        let functions = self.triggers.iter().map(|trigger| trigger.function);
+        let functions = self
+            .triggers
+            .iter()
+            .map(|trigger| trigger.function)
+            .filter(|it| *it >= super::FIRST_USER_OID);
         let texts = self.stored_expressions().chain(self.stored_queries().map(|it| &*it.text));
         functions.chain(texts.flat_map(routines_in)).collect()
     }

@@ -138,7 +138,14 @@ impl Client {
             front.feed_session(self.session, b"");
         } else {
             if self.phase == Phase::Starting {
-                front.admit_to_session(self.session, context.security.admission(socket));
+                let transport = phantom_node::Transport {
+                    local_address: context.net.local_address(socket.id),
+                    encryption: socket
+                        .filter()
+                        .encryption()
+                        .and_then(|it| Some(it.negotiated()?.into())),
+                };
+                front.admit_to_session(self.session, context.security.admission(socket), transport);
             }
             let taken = front.feed_session(self.session, bytes);
             self.held.extend_from_slice(bytes.get(taken..).unwrap_or_default());

@@ -7,6 +7,7 @@
 use std::io;
 use std::time::Duration;
 
+use phantom_node::ClientCertificate;
 use phantom_wire::scram::EndPointHash;
 use rustls::pki_types::CertificateDer;
 use x509_cert::certificate::CertificateInner;
@@ -56,6 +57,18 @@ pub(super) fn end_point(certificate: &CertificateDer<'_>) -> io::Result<Option<V
         _ => return Ok(None),
     };
     Ok(Some(hash.of(certificate)))
+}
+
+/// The fields of a certificate that `pg_stat_ssl` shows.
+pub(super) fn described(certificate: &CertificateDer<'_>) -> Option<ClientCertificate> {
+    let found: CertificateInner = CertificateInner::from_der(certificate).ok()?;
+    let found = found.tbs_certificate();
+    let path = |name: &Name| name.iter().flat_map(|it| ["/".to_owned(), it.to_string()]).collect();
+    Some(ClientCertificate {
+        subject: path(found.subject()),
+        issuer: path(found.issuer()),
+        serial: found.serial_number().as_bytes().to_vec(),
+    })
 }
 
 impl Identity {

@@ -5,6 +5,7 @@
 
 use std::io;
 
+use phantom_node::Encryption;
 use rustls::{Connection, ConnectionCommon, SideData};
 
 use super::{Identity, bad, why};
@@ -85,6 +86,31 @@ impl Tls {
     /// The other side's identity; `None` during the handshake or without a certificate.
     pub fn other(&self) -> Option<&Identity> {
         self.other.as_ref()
+    }
+
+    /// The result of the handshake, in OpenSSL's terms.
+    pub fn negotiated(&self) -> Option<Encryption> {
+        let suite = self.connection.negotiated_cipher_suite()?.suite().as_str()?;
+        let (version, cipher) = if let Some(rest) = suite.strip_prefix("TLS13_") {
+            ("TLSv1.3", format!("TLS_{rest}"))
+        } else {
+            let changes =
+                [("TLS_", ""), ("WITH_", ""), ("AES_", "AES"), ("1305_SHA256", "1305"), ("_", "-")];
+            (
+                "TLSv1.2",
+                changes.iter().fold(suite.to_owned(), |name, (old, new)| name.replace(old, new)),
+            )
+        };
+        let client = self
+            .connection
+            .peer_certificates()
+            .and_then(|it| super::identity::described(it.first()?));
+        Some(Encryption {
+            version,
+            cipher,
+            bits: if suite.contains("AES_128") { 128 } else { 256 },
+            client,
+        })
     }
 
     /// Whether the other side has sent `close_notify`.

@@ -135,6 +135,11 @@ pub trait Net {
     /// Returns the handed-over bytes that the socket did not accept.
     fn take_back(&mut self, conn: ConnId) -> Vec<u8>;
 
+    /// This node's end of a TCP connection. A simulation has none.
+    fn local_address(&mut self, _conn: ConnId) -> Option<std::net::SocketAddr> {
+        None
+    }
+
     /// Shuts down the write side.
     fn finish(&mut self, conn: ConnId);
 

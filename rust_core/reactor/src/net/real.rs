@@ -328,6 +328,13 @@ impl Net for RealNet {
         self.sockets.get_mut(conn).map(|found| std::mem::take(&mut found.rest)).unwrap_or_default()
     }
 
+    fn local_address(&mut self, conn: ConnId) -> Option<std::net::SocketAddr> {
+        match &**self.socket(conn).ok()? {
+            Socket::Tcp(stream) => stream.local_addr().ok(),
+            Socket::Unix(_) => None,
+        }
+    }
+
     fn finish(&mut self, conn: ConnId) {
         // A socket that is no longer connected counts as finished.
         let _ = match self.socket(conn).map(|socket| &**socket) {

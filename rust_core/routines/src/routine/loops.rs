@@ -8,6 +8,7 @@ use phantom_types::{Array, Datum, TypeId};
 use super::operands::Answer;
 use super::variables::{Value, Variables};
 use crate::context::{Context, Reply, Step, Stop};
+use crate::current_row::CurrentRow;
 use crate::rows::Rows;
 
 /// The rows that a loop fetches at first and later, as in PostgreSQL.
@@ -19,6 +20,8 @@ pub(super) struct Loop {
     values: Values,
     /// Whether its body has run.
     pub has_run: bool,
+    /// The slot of its cursor, and its lease in `LoopRows`.
+    cursor: Option<(usize, Arc<()>)>,
 }
 
 enum Values {
@@ -67,7 +70,8 @@ impl Loop {
                 Values::Array { array: array_of(&values[0], *slice)?, next: 0, slice: *slice }
             }
         };
-        Ok(Self { values, has_run: false })
+        let cursor = if let Over::Query { cursor, .. } = over { *cursor } else { None };
+        Ok(Self { values, has_run: false, cursor: cursor.map(|slot| (slot, Arc::default())) })
     }
 
     /// Takes the next number of a range; `None` at its end, and for other loops.
@@ -116,7 +120,14 @@ impl Loop {
             }
             Values::Rows(Answer { plan, rows }) => {
                 // As in PostgreSQL, a query without rows sets the targets to NULL.
-                let row = rows.get(0);
+                let (row, keys) = rows.get(0).map(|it| it.split_at(plan.fields.len())).unzip();
+                if let Some((slot, lease)) = &self.cursor
+                    && let Some(name) = variables.values.get(*slot).and_then(|it| it.shown(cx))
+                {
+                    let current =
+                        CurrentRow::new(&plan.statement, keys.unwrap_or_default().to_vec());
+                    cx.host.loop_rows().set(&name, lease, current);
+                }
                 if row.is_some() || !self.has_run {
                     variables.assign_row(targets, (&plan.fields, row), cx)?;
                 }

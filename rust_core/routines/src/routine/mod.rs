@@ -17,14 +17,14 @@ mod variables;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
-use phantom_query::catalog::{Volatility, large_objects};
+use phantom_query::catalog::{Volatility, built_in_routines};
 use phantom_statements::routine::{self, Binding, Bound, Callee};
 use phantom_statements::settings::Replaced;
 
+use crate::built_in::BuiltInCall;
 use crate::code::Code;
 use crate::context::{Context, Invocation, Reply, Stamp, Step, Stop};
 use crate::host::Action;
-use crate::large_objects::LargeObjectCall;
 use body::Body;
 
 /// A running call.
@@ -37,8 +37,8 @@ pub(crate) struct RoutineFrame {
     /// The caller's role and settings, if the routine replaces any.
     replaced: Option<Replaced>,
     body: Option<Body>,
-    /// Takes the place of the body in a function of large objects.
-    built_in: Option<Box<LargeObjectCall>>,
+    /// Takes the place of the body in a built-in function.
+    built_in: Option<Box<BuiltInCall>>,
 }
 
 impl RoutineFrame {
@@ -105,7 +105,7 @@ impl RoutineFrame {
     /// Rolls back its blocks with handlers until one matches the error, and returns whether one does.
     pub fn catch(&mut self, error: &Error, cx: &mut Context<'_>) -> bool {
         self.body.as_mut().is_some_and(|body| body.catch(error, cx))
-            || self.built_in.as_mut().is_some_and(|call| call.script.catch(error))
+            || self.built_in.as_mut().is_some_and(|call| call.catch(error))
     }
 
     /// Releases its savepoints, and restores the caller's role and settings.
@@ -159,9 +159,8 @@ impl RoutineFrame {
             {
                 return Err(Stop::Return(null_result(callee)));
             }
-            if let Some(routine) = callee.routine().filter(|it| large_objects::is_function(it)) {
-                self.built_in =
-                    Some(Box::new(LargeObjectCall::new(routine, &invocation.arguments, cx)));
+            if let Some(routine) = callee.routine().filter(|it| built_in_routines::contains(it)) {
+                self.built_in = Some(Box::new(BuiltInCall::new(routine, invocation, cx)));
             }
             let (owner, clauses) = match (&callee.code, callee.routine()) {
                 (routine::Code::Action(_, table), _) => (Some(table.access.owner), &[][..]),

@@ -302,7 +302,8 @@ impl Operands {
                                 .skip(1)
                                 .map(|it| self.fields(it)?.first()?.domain)
                                 .collect(),
-                            is_cursor: rows_max == OPEN, is_dynamic: true,
+                            is_cursor: rows_max == OPEN,
+                            is_dynamic: true,
                             shapes,
                             ..Environment::default()
                         };

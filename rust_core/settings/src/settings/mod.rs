@@ -114,6 +114,8 @@ pub struct Settings {
     lasting_changes: Map<String, u64>,
     /// See `enter_restricted`.
     is_restricted: bool,
+    /// Whether the session has called `setseed`. No rollback undoes that.
+    is_seeded: bool,
 }
 
 /// A transaction isolation level.
@@ -171,6 +173,7 @@ impl Settings {
             definers: 0,
             lasting_changes: Map::new(),
             is_restricted: false,
+            is_seeded: false,
         };
         settings.read_path();
         settings
@@ -376,6 +379,9 @@ impl Settings {
             self.catalog_version = undone.catalog_version;
             self.see(undone.format.names.clone());
         }
+        if undone.is_seeded {
+            self.mark_seeded();
+        }
         self.transaction.course = course;
         if has_tables {
             self.use_temporary();
@@ -430,6 +436,7 @@ impl Settings {
         let rest_on = rest_on + if self.is_replica() { "|replica" } else { "" };
         let rest_on = rest_on + if self.is_applying_changes() { "|apply" } else { "" };
         let rest_on = rest_on + if self.refuses_policies() { "|all rows" } else { "" };
+        let rest_on = rest_on + if self.is_seeded { "|seeded" } else { "" };
         self.path = path::schemas(path, role, &self.temporary);
         self.names_rest_on = rest_on.into();
         let names = self.format.names.clone();

@@ -61,6 +61,18 @@ impl Settings {
         self.is_restricted = true;
     }
 
+    /// Whether `random()` follows a seed of the session.
+    pub fn is_seeded(&self) -> bool {
+        self.is_seeded
+    }
+
+    /// Makes it so, and thereby outdates the session's plans.
+    pub fn mark_seeded(&mut self) {
+        if !std::mem::replace(&mut self.is_seeded, true) {
+            self.read_path();
+        }
+    }
+
     /// Checks that a trigger may be deferred.
     ///
     /// # Errors

@@ -82,7 +82,7 @@ pub(super) fn rename_schema(rename: &protobuf::RenameStmt) -> Result<Body> {
     if is_temporary(old) {
         return Err(Error::unsupported("renaming a temporary schema"));
     }
-    if NEEDED.contains(&old.as_str()) {
+    if NEEDED.contains(&old.as_str()) || old == phantom_query::catalog::large_objects::SCHEMA {
         let message = format!("permission denied: \"{old}\" is a system schema");
         return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
     }

@@ -9,6 +9,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, shown};
 use phantom_query::catalog::{
     Declared, Deferral, FIRST_DATABASE, Firing, Formula, Table, Timing, Trigger, TriggerConstraint,
+    built_in_routines,
 };
 use phantom_types::quoted;
 
@@ -265,8 +266,15 @@ fn create_trigger(binder: &mut Binder<'_>, create: &CreateTrigStmt) -> Result<Tr
 }
 
 /// The OID of the function that a trigger calls.
-fn trigger_function(binder: &Binder<'_>, words: &[&str]) -> Result<u32> {
+fn trigger_function(binder: &mut Binder<'_>, words: &[&str]) -> Result<u32> {
     let overloads = lookup::overloads_named(binder, words, &mut Consulted::new())?;
+    if let [name] | ["pg_catalog", name] = words
+        && let [function] = &built_in_routines::named(name)[..]
+        && function.result == Declared::Trigger
+    {
+        crate::bind::routines::built_in::note_call(binder, function);
+        return Ok(function.oid);
+    }
     let name = words.join(".");
     match overloads.iter().find(|it| !it.is_procedure && it.inputs().next().is_none()) {
         Some(function) if function.result == Declared::Trigger => Ok(function.oid),

@@ -22,7 +22,8 @@ impl Database {
             settings: &settings,
             role: "ada",
             eval: &eval,
-            session: None, ddl: phantom_sql::bind_ddl,
+            session: None,
+            ddl: phantom_sql::bind_ddl,
         };
         let Body::Schema(change) = phantom_sql::prepare(text, &[], context)?.body else {
             panic!("{text}: no change")

@@ -126,7 +126,8 @@ impl Database {
             settings: &settings,
             role: "ada",
             eval: &eval,
-            session: None, ddl: phantom_sql::bind_ddl,
+            session: None,
+            ddl: phantom_sql::bind_ddl,
         };
         match phantom_sql::prepare(text, &[], context)?.body {
             Body::Query(planned) => Ok(planned),

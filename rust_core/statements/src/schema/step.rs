@@ -23,6 +23,8 @@ pub struct Step {
     pub is_copy: bool,
     /// Set if it fills a materialized view: the owner, as whom it runs.
     pub owner: Option<String>,
+    /// The name and the OID of the database that such an owner reads, unless it is the session's.
+    pub database: Option<(String, u32)>,
     /// Whether it is maintenance that commits by itself, unless its statement is part of a larger transaction.
     pub commits: bool,
     /// Whether it runs as if the client had sent it, without exemptions.
@@ -76,6 +78,7 @@ impl Step {
             emptied: None,
             is_copy: false,
             owner: None,
+            database: None,
             commits: false,
             is_ordinary: false,
             skip: None,

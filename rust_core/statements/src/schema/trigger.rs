@@ -49,7 +49,9 @@ impl TriggerChange {
     /// Whether its table is unchanged, and its function still exists.
     pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
         let has_function = match &self.action {
-            TriggerAction::Create { trigger, .. } => catalog.routine(trigger.function).is_some(),
+            TriggerAction::Create { trigger, .. } => {
+                catalog.trigger_function(trigger.function).is_some()
+            }
             _ => true,
         };
         has_function && catalog.table(&self.table.0, &self.table.1) == self.bound.as_ref()

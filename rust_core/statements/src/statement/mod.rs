@@ -103,6 +103,9 @@ pub struct Prepared {
     pub exemptions: Option<Arc<Exemptions>>,
     /// Set if it is bound as the query of a cursor with a locking clause.
     pub cursor: Option<CursorLocks>,
+    /// The OIDs of the tables that WHERE CURRENT OF can change through its cursor. For each, a `tableoid` and a key
+    /// follow `columns` in its rows.
+    pub cursor_tables: Vec<u32>,
 }
 
 /// A result column, as RowDescription reports it.
@@ -512,6 +515,7 @@ impl Prepared {
             columns,
             is_single_use,
             asks_session: false,
+            cursor_tables: Vec::new(),
             format_key: None,
             literals: None,
             explains,
@@ -620,6 +624,13 @@ impl Prepared {
     pub fn has_result_of(&self, other: &Self) -> bool {
         let shape = |column: &ResultColumn| (column.name.clone(), column.ty, column.typmod);
         self.columns.iter().map(shape).eq(other.columns.iter().map(shape))
+            && self.cursor_tables == other.cursor_tables
+    }
+
+    /// The types of all values in its rows.
+    pub fn row_types(&self) -> Vec<TypeId> {
+        let of_keys = self.cursor_tables.iter().flat_map(|_| [TypeId::OID, TypeId::BYTEA]);
+        self.columns.iter().map(|it| it.ty).chain(of_keys).collect()
     }
 
     /// Whether it returns rows, even ones without columns (`SELECT FROM t`).

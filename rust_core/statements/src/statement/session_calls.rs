@@ -11,7 +11,7 @@ use phantom_query::bound::{Expr, ExprKind, Query};
 use phantom_query::catalog::{CatalogSnapshot, LAST_VALUE, NEXTVAL, SETVAL};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::catalog::{EXPORT_SNAPSHOT, IMPORT_SNAPSHOT, SET_LIMIT};
-use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
+use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
 use crate::needs::{self, Need};
 use crate::statement::internal_requests::is_internal_request;
@@ -28,7 +28,16 @@ pub const RAW: u32 = 9063;
 /// The OIDs of calls about the session: `pg_backend_pid()`, `pg_conf_load_time()`,
 /// `pg_postmaster_start_time()`, `txid_current()` and `phantom_session_token()`. Then those about
 /// its node, such as `pg_is_in_recovery()` and `pg_current_wal_lsn()`.
-const FACTS: [(u32, Fact); 13] = [
+const FACTS: [(u32, Fact); 22] = [
+    (5059, Fact::Transaction),
+    (3348, Fact::AssignedTransaction),
+    (5060, Fact::AssignedTransaction),
+    (810, Fact::Encoding),
+    (817, Fact::Query),
+    (2196, Fact::ClientAddress),
+    (2197, Fact::ClientPort),
+    (2198, Fact::ServerAddress),
+    (2199, Fact::ServerPort),
     (3163, Fact::TriggerDepth),
     (2026, Fact::Pid),
     (2034, Fact::Start),
@@ -49,7 +58,7 @@ const LASTVAL: u32 = 2559;
 /// drawn takes precedence over the session's.
 const DRAWN: u32 = 9062;
 
-/// A numeric property of the session or its node.
+/// A property of the session or its node. Its text is empty for NULL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fact {
     /// Its pid.
@@ -60,6 +69,20 @@ pub enum Fact {
     Start,
     /// The number of its transaction.
     Transaction,
+    /// That number, if the transaction has written or has asked for it.
+    AssignedTransaction,
+    /// `client_encoding`
+    Encoding,
+    /// The text that its client has sent.
+    Query,
+    /// The client's IP address.
+    ClientAddress,
+    /// The client's port.
+    ClientPort,
+    /// The IP address at which the node has accepted the connection.
+    ServerAddress,
+    /// The port of that address.
+    ServerPort,
     /// The newest commit that the session has seen, for another session's `phantom.session_token`.
     Token,
     /// 1 unless its node is the primary.
@@ -272,7 +295,13 @@ impl CallResolver<'_> {
 
     fn fact(&mut self, fact: Option<Fact>, ty: TypeId) -> Result<Expr> {
         let known = (self.session)(SessionRequest::Know(fact.expect("the function reads a fact")))?;
-        let known: i64 = known.parse().expect("facts are numbers");
+        if known.is_empty() {
+            return Ok(Expr::null(ty));
+        }
+        if matches!(ty, TypeId::TEXT | TypeId::NAME | TypeId::INET | TypeId::XID8) {
+            return Ok(Expr::constant(format::read_text(ty, NO_TYPMOD, &known, self.eval)?, ty));
+        }
+        let known: i64 = known.parse().expect("the other facts are numbers");
         let value = match ty {
             TypeId::BOOL => Datum::Bool(known != 0),
             TypeId::PG_LSN => Datum::Lsn(known.cast_unsigned()),

@@ -37,8 +37,11 @@ fn routine_name(catalog: &CatalogSnapshot, oid: u32) -> Option<String> {
 }
 
 impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatalog<C> {
-    fn aggregates(&self) -> Vec<Routine> {
-        let all = phantom_agg::AGGREGATES.iter();
+    fn built_ins(&self) -> Vec<Routine> {
+        let all = phantom_agg::AGGREGATES
+            .iter()
+            .map(|it| &it.signature)
+            .chain(phantom_query::catalog::built_in_routines::signatures());
         all.map(|row| Routine::new(row.oid, row.name, row.args, row.ret)).collect()
     }
 
@@ -122,9 +125,9 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
                 (self.0.routine(oid)?.granted_access(), Right::Execute as u16)
             }
             Securable::Relation(oid) => match self.0.table_by_oid(oid) {
-                // Like PostgreSQL's catalogs, the positions of subscriptions are closed to `pg_write_all_data`.
+                // Like PostgreSQL's catalogs, large objects and the positions of subscriptions are closed to `pg_write_all_data`.
                 Some(table)
-                    if table.schema == "phantom_subscription"
+                    if matches!(&*table.schema, "phantom_subscription" | "pg_large_objects")
                         && !self.0.acts_for(role, table.access.owner) =>
                 {
                     (self.0.access_of(table), Right::Select as u16)
@@ -220,7 +223,8 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
     }
 
     fn table_facts(&self, table: u32, role: u32) -> TableFacts {
-        self.0.table_by_oid(table).map_or_else(TableFacts::default, |it| TableFacts {
+        let of_index = || super::partitions::index_facts(&self.0, table).unwrap_or_default();
+        self.0.table_by_oid(table).map_or_else(of_index, |it| TableFacts {
             is_restricted: self.0.is_restricted(it, role),
             parent: it.partition.as_ref().map(|it| it.parent),
             partitions: it.partitioning.as_ref().map(|it| it.partitions.clone()),

@@ -483,7 +483,11 @@ fn add_indexes(
             ("relnamespace", schema(catalog, table).into()),
             ("relam", index.method_oid().into()),
             ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
-            ("relfilenode", index.storage_id.into()),
+            ("relfilenode", if table.partitioning.is_some() { 0 } else { index.storage_id }.into()),
+            (
+                "relhassubclass",
+                partitions::child_indexes(catalog, table, index.name).next().is_some().into(),
+            ),
             // The row count of a partial index is unknown.
             (
                 "reltuples",

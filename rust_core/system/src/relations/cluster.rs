@@ -122,7 +122,10 @@ fn config(settings: &[String]) -> Cell<'_> {
 
 /// Only superusers may read the stored passwords.
 pub fn pg_authid(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    catalog.roles().try_for_each(|role| {
+    // PostgreSQL 15 lacks `pg_maintain`, so it is listed only while it has a member.
+    let maintain = phantom_query::catalog::Role::MAINTAIN;
+    let has_member = catalog.roles().flat_map(|it| &it.member_of).any(|it| it.role == maintain);
+    catalog.roles().filter(|it| it.oid != maintain || has_member).try_for_each(|role| {
         let mut values = vec![("oid", role.oid.into()), ("rolname", (&role.name).into())];
         values.extend(ATTRIBUTES.map(|(it, column)| (column, role.has(it).into())));
         values.push(("rolconnlimit", role.connection_limit.into()));

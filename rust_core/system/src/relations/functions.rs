@@ -3,7 +3,7 @@
 use phantom_agg::AGGREGATES;
 use phantom_base::Result;
 use phantom_query::catalog::system::rows::{Cell, Rows};
-use phantom_query::catalog::{CatalogSnapshot, large_objects};
+use phantom_query::catalog::{CatalogSnapshot, built_in_routines};
 use phantom_sql::schema::Extension;
 use phantom_types::catalog::{
     FIRST_OF_OURS, FunctionKind, OPERATORS, Signature, Volatility, signature, signatures,
@@ -27,7 +27,7 @@ fn letter(volatility: Volatility) -> Cell<'static> {
 pub fn pg_proc(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     // Our own functions implement syntax for which PostgreSQL has none, so they are omitted.
     let functions =
-        signatures().filter(|row| row.is_of_postgres()).chain(large_objects::signatures());
+        signatures().filter(|row| row.is_of_postgres()).chain(built_in_routines::signatures());
     let aggregates = AGGREGATES
         .iter()
         .filter(|row| !row.properties.is_yielding && !Extension::is_missing(catalog, row.ret));
@@ -104,7 +104,7 @@ fn add_built_in(row: &Signature, rows: &mut Rows) -> Result<()> {
 
 pub fn pg_operator(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for row in OPERATORS.iter().filter(|row| row.oid < FIRST_OF_OURS) {
-        let joins = row.name == "=";
+        let joins = row.name == "=" && row.commutator != 0;
         rows.add(&[
             ("oid", row.oid.into()),
             ("oprname", row.name.into()),

@@ -63,6 +63,7 @@ use live::labels;
 pub use live::replicas::{
     REPLICATION, SLOT_STATISTICS, SLOT_VIEWS, SLOTS, ShownReplica, replication, slots,
 };
+pub use live::transport::{ClientCertificate, Encryption, SSL, Transport, ssl};
 pub use live::{ACTIVITY, Activity, GSSAPI, LockedBy, ShownLock, activity, gssapi, is_live, locks};
 pub use live::{CURSORS, PREPARED_STATEMENTS, progress, shards};
 
@@ -129,6 +130,7 @@ fn generate(
         "pg_statistic_ext" => statistics_objects::pg_statistic_ext(catalog, rows),
         "pg_stats" => pg_stats(catalog, rows),
         "pg_tablespace" => cluster::pg_tablespace(catalog, rows),
+        "pg_timezone_abbrevs" => time_zones::pg_timezone_abbrevs(eval, rows),
         "pg_timezone_names" => time_zones::pg_timezone_names(eval, rows),
         "pg_trigger" => triggers::pg_trigger(catalog, rows),
         "pg_ts_config" => text_search::pg_ts_config(rows),

@@ -6,7 +6,7 @@ use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS};
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{BoundValue, CatalogSnapshot, KeyExpression, PartitionBound, Table};
 use phantom_sql::operator_classes::operator_class;
-use phantom_types::{Datum, TypeId};
+use phantom_types::{Datum, TableFacts, TypeId};
 
 use super::classes::indexes_of;
 use super::routines::literal;
@@ -120,6 +120,31 @@ pub fn pg_partitioned_table(catalog: &Selection<'_>, rows: &mut Rows) -> Result<
 pub(super) fn parent_index(catalog: &CatalogSnapshot, table: &Table, name: &str) -> Option<u32> {
     let parent = catalog.parent_of(table)?;
     catalog.relation_oid(&parent.schema, parent.name_like(table, name)?)
+}
+
+/// The place of an index among those of a partitioned table.
+pub(super) fn index_facts(catalog: &CatalogSnapshot, oid: u32) -> Option<TableFacts> {
+    let (table, index) = super::index(catalog, oid)?;
+    Some(TableFacts {
+        parent: parent_index(catalog, table, index.name),
+        partitions: table
+            .partitioning
+            .as_ref()
+            .map(|_| child_indexes(catalog, table, index.name).collect()),
+        ..TableFacts::default()
+    })
+}
+
+/// The OIDs of the indexes of a table's partitions that belong to one of its own.
+pub(super) fn child_indexes(
+    catalog: &CatalogSnapshot,
+    table: &Table,
+    name: &str,
+) -> impl Iterator<Item = u32> {
+    catalog
+        .partitions(table)
+        .into_iter()
+        .filter_map(move |it| catalog.relation_oid(&it.schema, it.name_like(table, name)?))
 }
 
 /// Whether all partitions of a table have one of its indexes.

@@ -175,9 +175,11 @@ pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Resu
     }
 
     // Triggers and stored expressions depend on the routines that they call.
-    for table in catalog.tables().filter(|_| catalog.has_routines()) {
+    for table in catalog.tables().filter(|it| catalog.has_routines() || !it.triggers.is_empty()) {
         for trigger in &table.triggers {
-            add((TRIGGERS, trigger.oid), (ROUTINES, trigger.function), "n")?;
+            if catalog.routine(trigger.function).is_some() {
+                add((TRIGGERS, trigger.oid), (ROUTINES, trigger.function), "n")?;
+            }
             add((TRIGGERS, trigger.oid), (CLASSES, table.oid), "a")?;
             let Some(constraint) = &trigger.constraint else { continue };
             add((CONSTRAINTS, constraint_of(trigger.oid)), (TRIGGERS, trigger.oid), "i")?;

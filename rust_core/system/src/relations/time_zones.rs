@@ -1,8 +1,8 @@
-//! `pg_timezone_names`: the zones of the built-in tz database.
+//! `pg_timezone_names` and `pg_timezone_abbrevs`: the zones of the built-in tz database.
 
 use phantom_base::Result;
 use phantom_query::catalog::system::rows::Rows;
-use phantom_types::{EvalContext, TimeZone};
+use phantom_types::{EvalContext, TimeZone, zone_abbreviations};
 
 /// The offsets are those at the start of the reader's transaction.
 pub fn pg_timezone_names(eval: &EvalContext, rows: &mut Rows) -> Result<()> {
@@ -14,6 +14,16 @@ pub fn pg_timezone_names(eval: &EvalContext, rows: &mut Rows) -> Result<()> {
             ("abbrev", (&offset.abbreviation).into()),
             ("utc_offset", offset_micros.into()),
             ("is_dst", offset.is_dst.into()),
+        ])
+    })
+}
+
+pub fn pg_timezone_abbrevs(eval: &EvalContext, rows: &mut Rows) -> Result<()> {
+    zone_abbreviations(eval.transaction_time).try_for_each(|it| {
+        rows.add(&[
+            ("abbrev", (&it.abbreviation).into()),
+            ("utc_offset", (i64::from(it.seconds) * 1_000_000).into()),
+            ("is_dst", it.is_dst.into()),
         ])
     })
 }

@@ -114,5 +114,7 @@ pub(super) fn definition(
     if let Some(when) = &trigger.when {
         let _ = write!(text, "WHEN ({}) ", names.named(&when.text(table, brief)));
     }
-    Some(text + &action(trigger, &names.user_routine_name(trigger.function)?))
+    let built_in =
+        || Some(phantom_query::catalog::built_in_routines::by_oid(trigger.function)?.name.clone());
+    Some(text + &action(trigger, &names.user_routine_name(trigger.function).or_else(built_in)?))
 }

@@ -131,8 +131,8 @@ impl Sizes for Catalog {
 }
 
 impl Relations for Catalog {
-    fn aggregates(&self) -> Vec<phantom_types::Routine> {
-        self.relations().aggregates()
+    fn built_ins(&self) -> Vec<phantom_types::Routine> {
+        self.relations().built_ins()
     }
 
     fn user_routine(&self, oid: u32) -> Option<phantom_types::UserRoutine> {

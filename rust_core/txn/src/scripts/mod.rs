@@ -148,7 +148,8 @@ fn bound(text: &str, version: u32) -> Arc<Planned> {
         settings: &settings,
         role: "postgres",
         eval: &eval,
-        session: None, ddl: phantom_sql::bind_ddl,
+        session: None,
+        ddl: phantom_sql::bind_ddl,
     };
     match bind::prepare(text, &[], context).expect("a statement").body {
         Body::Query(planned) => planned,

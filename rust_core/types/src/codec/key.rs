@@ -179,7 +179,8 @@ fn len_through(end: u8, key: &[u8]) -> Option<usize> {
 
 fn integer_len(key: &[u8]) -> Option<usize> {
     let header = *key.first()?;
-    let len = header.checked_sub(INTEGER_POSITIVE).or_else(|| INTEGER_NEGATIVE.checked_sub(header))?;
+    let len =
+        header.checked_sub(INTEGER_POSITIVE).or_else(|| INTEGER_NEGATIVE.checked_sub(header))?;
     (len <= 8).then_some(1 + usize::from(len))
 }
 

@@ -96,6 +96,7 @@ pub(crate) const MODULES: &[&[definition::Function]] = &[
     names::FUNCTIONS,
     names::citus::FUNCTIONS,
     names::descriptions::FUNCTIONS,
+    names::encodings::FUNCTIONS,
     names::labels::FUNCTIONS,
     names::privileges::FUNCTIONS,
     names::system::FUNCTIONS,

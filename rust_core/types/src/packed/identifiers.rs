@@ -42,20 +42,20 @@ pub(crate) const POSITION_BYTES: usize = 6;
 
 /// The row key in a `ctid`; `None` for any other value.
 pub fn key_of_tid(value: &Datum) -> Option<&[u8]> {
-let Datum::Packed(TypeId::TID, bytes) = value else { return None };
-bytes.get(POSITION_BYTES..bytes.len().checked_sub(size_of::<u64>())?)
+    let Datum::Packed(TypeId::TID, bytes) = value else { return None };
+    bytes.get(POSITION_BYTES..bytes.len().checked_sub(size_of::<u64>())?)
 }
 
 /// The `ctid` of a row. A commit changes the row's timestamp, so its values identify its version instead.
 pub fn tid_of_row(key: &[u8], values: &[Datum]) -> Datum {
-let mut bytes = Vec::new();
-let mut hash = 0;
-for (at, value) in (0..).zip(values).filter(|(_, it)| !it.is_null()) {
-bytes.clear();
-crate::format::write_binary(value, &mut bytes);
-hash = xxhash_rust::xxh3::xxh3_64_with_seed(&bytes, hash ^ at);
-}
-Datum::packed(TypeId::TID, [&[0, 0, 0, 0, 0, 1], key, &hash.to_be_bytes()].concat())
+    let mut bytes = Vec::new();
+    let mut hash = 0;
+    for (at, value) in (0..).zip(values).filter(|(_, it)| !it.is_null()) {
+        bytes.clear();
+        crate::format::write_binary(value, &mut bytes);
+        hash = xxhash_rust::xxh3::xxh3_64_with_seed(&bytes, hash ^ at);
+    }
+    Datum::packed(TypeId::TID, [&[0, 0, 0, 0, 0, 1], key, &hash.to_be_bytes()].concat())
 }
 
 /// Reads `(block,offset)`, or `(block,offset,key)` with a key in hexadecimal digits after an `x`.
@@ -104,21 +104,26 @@ impl Snapshot {
     }
 
     pub fn read_binary(bytes: &[u8]) -> Result<Self> {
-const RUNNING_MAX: u64 = (1 << 27) - 4;
-let invalid = || Error::new(sqlstate::INVALID_BINARY_REPRESENTATION, "invalid external pg_snapshot data");
+        const RUNNING_MAX: u64 = (1 << 27) - 4;
+        let invalid = || {
+            Error::new(sqlstate::INVALID_BINARY_REPRESENTATION, "invalid external pg_snapshot data")
+        };
 
-// An invalid field is reported before the missing ones after it.
-let count = number(bytes.get(..4).ok_or_else(too_short)?);
-if count > RUNNING_MAX { return Err(invalid()); }
-let (head, rest) = bytes.split_at_checked(20).ok_or_else(too_short)?;
-let running = rest.as_chunks().0.iter().copied().map(u64::from_be_bytes).collect();
-let snapshot = Self::new(number(&head[4..12]), number(&head[12..]), running).ok_or_else(invalid)?;
-match (rest.len() as u64).cmp(&(8 * count)) {
-Ordering::Less => Err(too_short()),
-Ordering::Equal => Ok(snapshot),
-Ordering::Greater => Err(invalid()),
-}
-}
+        // An invalid field is reported before the missing ones after it.
+        let count = number(bytes.get(..4).ok_or_else(too_short)?);
+        if count > RUNNING_MAX {
+            return Err(invalid());
+        }
+        let (head, rest) = bytes.split_at_checked(20).ok_or_else(too_short)?;
+        let running = rest.as_chunks().0.iter().copied().map(u64::from_be_bytes).collect();
+        let snapshot =
+            Self::new(number(&head[4..12]), number(&head[12..]), running).ok_or_else(invalid)?;
+        match (rest.len() as u64).cmp(&(8 * count)) {
+            Ordering::Less => Err(too_short()),
+            Ordering::Equal => Ok(snapshot),
+            Ordering::Greater => Err(invalid()),
+        }
+    }
 
     pub fn of(bytes: &[u8]) -> Self {
         Self::read_binary(bytes).expect("the bytes were checked when they were read")

@@ -7,7 +7,9 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_routines::{Action, Cache, Finished, Input, Machine, Rows, StatementShare};
+use phantom_routines::{
+    Action, Cache, Finished, Input, Machine, Rows, SeededRandom, StatementShare,
+};
 use phantom_sql::needs;
 use phantom_sql::routine::Bound;
 use phantom_sql::routine::view::{OpenView, ViewUse};
@@ -46,6 +48,7 @@ pub(super) struct Calls {
     views: ViewNumbers,
     /// The number of cursor names that the session has generated.
     cursor_names: u64,
+    random: Option<SeededRandom>,
 }
 
 /// Numbers the views at which a session's machines read.
@@ -216,7 +219,7 @@ impl PgSession {
         }
 
         // Push an interpreter, which starts at the session's next step.
-        let types = statement.columns.iter().map(|column| column.ty).collect();
+        let types = statement.row_types();
         let (course, events) = course.unwrap_or((StatementShare::Whole, Vec::new()));
         let view = self.calls.views.view_for(course);
         let mut machine = Machine::new(statement, parameters, (course, events), is_alone, view);
@@ -327,6 +330,7 @@ impl PgSession {
             out: &mut self.out,
             views: &mut self.calls.views,
             cursor_names: &mut self.calls.cursor_names,
+            random: &mut self.calls.random,
             times: self.times,
             catalog_version: self.catalog_version,
         };
@@ -440,10 +444,10 @@ impl PgSession {
                 move_cursor(self, fetch, None, FetchCommand::Routine { is_move: fetch.is_move });
             }
             Body::Utility(Utility::Prepare { name, text, types }) => {
-self.statements.check_new(name)?;
-self.prepare(name, text, types, After::Procedure);
-}
-Body::Utility(Utility::Close(name)) => {
+                self.statements.check_new(name)?;
+                self.prepare(name, text, types, After::Procedure);
+            }
+            Body::Utility(Utility::Close(name)) => {
                 self.portals.close_inactive(name.as_deref())?;
                 self.answer_later(done(0), Activity::Calling);
             }
@@ -511,7 +515,8 @@ fn check_nested(statement: &Prepared) -> Result<()> {
             sqlstate::FEATURE_NOT_SUPPORTED,
             "unsupported transaction command in PL/pgSQL".to_owned(),
         ),
-        Body::Utility(Utility::Execute { .. }) => { return Err(Error::unsupported("EXECUTE in a routine in SQL"));
+        Body::Utility(Utility::Execute { .. }) => {
+            return Err(Error::unsupported("EXECUTE in a routine in SQL"));
         }
 
         Body::Utility(Utility::Vacuum { tag: "VACUUM", .. } | Utility::Discard(Discard::All)) => (

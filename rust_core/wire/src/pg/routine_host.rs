@@ -1,7 +1,11 @@
 //! The part of a session that a running routine may use: settings, savepoints, cursors and notices.
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_routines::{DeferredTriggers, Descriptors, Host, OpenedCursor, StatementShare};
+use phantom_routines::{
+    CurrentRow, DeferredTriggers, Descriptors, Host, LoopRows, OpenedCursor, SeededRandom,
+    StatementShare,
+};
 use phantom_sql::routine::Fields;
 use phantom_sql::routine::view::Suspension;
 use phantom_sql::settings::{Replaced, Settings};
@@ -21,6 +25,7 @@ pub(super) struct RoutineHost<'a> {
     pub out: &'a mut Output,
     pub views: &'a mut ViewNumbers,
     pub cursor_names: &'a mut u64,
+    pub random: &'a mut Option<SeededRandom>,
     pub times: Times,
     pub catalog_version: u64,
 }
@@ -109,6 +114,27 @@ impl Host for RoutineHost<'_> {
 
     fn cursor_fields(&self, name: &str) -> Result<Fields> {
         self.savepoints.portals.fields_of(name)
+    }
+
+    fn current_row(&self, name: &str) -> Result<CurrentRow> {
+        self.savepoints.portals.current_row(name)
+    }
+
+    fn loop_rows(&mut self) -> &mut LoopRows {
+        &mut self.savepoints.transaction.loop_rows
+    }
+
+    fn channels(&self) -> Vec<Arc<str>> {
+        self.savepoints.notifications.channels.iter().cloned().collect()
+    }
+
+    fn set_seed(&mut self, seed: f64) {
+        *self.random = Some(SeededRandom::new(seed));
+        self.savepoints.settings.mark_seeded();
+    }
+
+    fn seeded_random(&mut self) -> Option<f64> {
+        self.random.as_mut().map(SeededRandom::draw)
     }
 
     fn close_cursor(&mut self, name: &str) -> Result<()> {

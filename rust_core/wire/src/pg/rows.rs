@@ -52,9 +52,11 @@ impl Output {
         );
 
         // The locale may have changed since the statement was bound.
-if statement.columns.iter().any(|it| matches!(it.ty, TypeId::MONEY | TypeId::MONEY_ARRAY)) { settings.format().locales.check_money()?; }
+        if statement.columns.iter().any(|it| matches!(it.ty, TypeId::MONEY | TypeId::MONEY_ARRAY)) {
+            settings.format().locales.check_money()?;
+        }
 
-// Choose each column's format once for the batch.
+        // Choose each column's format once for the batch.
         let writer = ValueWriter {
             are_binary: (0..statement.columns.len())
                 .map(|at| format_of(formats, at) == 1)

@@ -105,11 +105,11 @@ pub struct PgSession {
     pub(super) is_execute: bool,
     /// The characters of a query string that precede its running statement, for error positions.
     pub(super) piece_offset: u32,
-/// Whether that query string has several statements, so that each runs in a block.
-pub(super) is_script: bool,
+    /// Whether that query string has several statements, so that each runs in a block.
+    pub(super) is_script: bool,
     pub(super) portals: Portals,
     /// The text of the client's query string, or of the portal that it has started last.
-    pub(super) command: Option<Arc<str>>,
+    pub command: Option<Arc<str>>,
     /// The last value of each sequence (`currval`), and the last sequence used (`lastval`).
     pub(super) drawn: (Map<u32, i64>, Option<u32>),
     /// The COPY FROM STDIN in progress.
@@ -153,7 +153,8 @@ impl PgSession {
             statements: Statements::new(),
             catalog_version: 0,
             is_execute: false,
-            piece_offset: 0, is_script: false,
+            piece_offset: 0,
+            is_script: false,
             command: None,
             portals: ByName::new(),
             drawn: (Map::new(), None),

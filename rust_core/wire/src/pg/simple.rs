@@ -69,7 +69,7 @@ impl PgSession {
             return;
         }
         self.is_script = pieces.len() > 1;
-self.next_piece(VecDeque::from(pieces));
+        self.next_piece(VecDeque::from(pieces));
     }
 
     /// Completes a statement. After the last one, the implicit transaction commits before the tag

@@ -14,7 +14,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, SqlState, sqlstate};
 use phantom_query::bound::Command;
 use phantom_query::catalog::ForeignKey;
-use phantom_routines::{DeferredTriggers, Descriptors};
+use phantom_routines::{DeferredTriggers, Descriptors, LoopRows};
 use phantom_sql::settings::{Isolation, Settings};
 use phantom_sql::statement::{Body, Prepared, TransactionVerb, TwoPhaseVerb, Utility};
 use phantom_system::Usage;
@@ -60,6 +60,7 @@ pub(super) struct Transaction {
     pub deferred_triggers: DeferredTriggers,
     /// The open large objects.
     pub descriptors: Descriptors,
+    pub loop_rows: LoopRows,
     /// Whether its commit is firing deferred triggers, which may defer further work.
     pub is_firing: bool,
     /// The number of rounds in which its commit has fired them.
@@ -261,6 +262,13 @@ impl PgSession {
         let is_cleared = self.on_commit.note_statement(&self.settings, &statement);
 
         let is_write = statement.is_write();
+        if let Some(planned) = statement.query().filter(|_| is_write) {
+            self.portals
+                .current_rows()
+                .chain(self.transaction.loop_rows.all())
+                .for_each(|it| it.note_writes(planned));
+        }
+
         // A write's idempotency key commits together with the write.
         let has_key = is_write && self.settings.idempotency_key().is_some();
         // A returned row that the client's encoding cannot hold must undo the write.

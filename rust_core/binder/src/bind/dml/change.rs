@@ -159,8 +159,8 @@ impl Binder<'_> {
     }
 
     pub(super) fn write_filter(&mut self, node: Option<&protobuf::Node>) -> Result<Option<Expr>> {
-        if let Some(Node::CurrentOfExpr(_)) = inner(node) {
-            return Err(Error::unsupported("WHERE CURRENT OF"));
+        if let Some(Node::CurrentOfExpr(clause)) = inner(node) {
+            return crate::bind::current_of::condition(self, clause).map(Some);
         }
         match inner(node) {
             None => Ok(None),

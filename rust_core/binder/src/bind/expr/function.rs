@@ -12,6 +12,7 @@ use crate::bind::calls::{CallSite, builtin, extensions, value_of};
 use crate::bind::names::qualified;
 use crate::bind::query::citus_calls;
 use crate::bind::query::rows::set_named;
+use crate::bind::routines::built_in::or_routine;
 use crate::bind::{Binder, strings_of};
 
 /// Whether the schema `phantom` or `information_schema` has a function of this name.
@@ -143,7 +144,10 @@ fn scalar_call(
             let ty = Datum::Registered(TypeId::REGTYPE, oid);
             Ok(Expr::constant(ty, TypeId::REGTYPE))
         }
-        _ => builtin::scalar_call(binder, &site, arguments),
+        ("pg_collation_for", [argument], []) => {
+            super::collation::name_for(binder, argument.clone())
+        }
+        _ => builtin::scalar_call(binder, &site, arguments).map(|it| or_routine(binder, it)),
     }
 }
 

@@ -18,6 +18,7 @@ fn source(function: &str) -> Option<(&'static str, &'static str)> {
             "name, version, superuser, trusted, relocatable, schema, requires, comment",
         ),
         "pg_timezone_names" => ("pg_timezone_names", "*"),
+        "pg_timezone_abbrevs" => ("pg_timezone_abbrevs", "*"),
         "pg_lock_status" => ("pg_locks", "*"),
         "pg_cursor" => ("pg_cursors", "*"),
         "pg_prepared_statement" => ("pg_prepared_statements", "*"),

@@ -17,6 +17,7 @@
 
 mod aggregates;
 pub mod bound_names;
+pub mod built_in;
 mod cascades;
 mod executable;
 mod inline;
@@ -105,6 +106,10 @@ pub struct Routines {
     follows_writer: bool,
     /// Whether it is only explained, so that triggers which the session would fire are left out.
     pub is_explained: bool,
+    /// Whether it calls `setseed`.
+    sets_seed: bool,
+    /// Whether it is the query of a cursor that WHERE CURRENT OF may name.
+    pub is_named_cursor: bool,
 }
 
 /// The function number of the callee at a position in its statement's list.

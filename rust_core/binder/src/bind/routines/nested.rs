@@ -71,14 +71,26 @@ fn bind_text(
             return Ok(Bound::Script(texts.collect()));
         }
     };
-    if environment.is_dynamic && let Some(expanded) = execute::expand(text, node, context)? {
-return bind_text(&expanded.text, usage, environment, context).map(|it| expanded.with_names(it));
-}
-bind_statement(text, node, usage, environment, context)
+    if environment.is_cursor {
+        execute::check_cursor(node, context)?;
+    }
+    if environment.is_dynamic
+        && let Some(expanded) = execute::expand(text, node, context)?
+    {
+        return bind_text(&expanded.text, usage, environment, context)
+            .map(|it| expanded.with_names(it));
+    }
+    bind_statement(text, node, usage, environment, context)
 }
 
-fn bind_statement(text: &str, node: &Node, usage: &Usage, environment: &Environment, context: Context<'_>) -> Result<Bound> {
-if let Node::ExplainStmt(explained) = node {
+fn bind_statement(
+    text: &str,
+    node: &Node,
+    usage: &Usage,
+    environment: &Environment,
+    context: Context<'_>,
+) -> Result<Bound> {
+    if let Node::ExplainStmt(explained) = node {
         let prepared = explain::explain(text, explained, &[], context)?;
         return Ok(Bound::Statement(Arc::new(Prepared {
             nested: Some(Arc::default()),
@@ -93,6 +105,7 @@ if let Node::ExplainStmt(explained) = node {
         environment.literals.clone().filter(|it| it.is_current(context.catalog, context.settings));
     binder.routines.cursor = environment.is_cursor.then_some(CursorLocks::AtStart);
     binder.routines.reader = reader_of(usage, environment);
+    binder.routines.is_named_cursor = environment.is_cursor;
     let takes_variables = matches!(
         node,
         Node::SelectStmt(_)

@@ -24,7 +24,7 @@ use crate::bind::names::qualified;
 use crate::bind::query::rows::column;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::constants;
-use crate::bind::{Binder, inner, large_objects, strings_of};
+use crate::bind::{Binder, inner, strings_of};
 use crate::routine::{Callee, Code, Fields, Shape, field, fields_of};
 use crate::statement::ResultColumn;
 
@@ -303,7 +303,7 @@ impl Binder<'_> {
         call: &FuncCall,
         defined: Option<Fields>,
     ) -> Result<Option<Resolved>> {
-        let routines = large_objects::or_functions(self.routines_named(call)?, call);
+        let routines = super::built_in::with_built_in(self.routines_named(call)?, call);
         if routines.is_empty() {
             if let [name] = strings_of(&call.funcname)[..] {
                 let (catalog, path) = (self.context.catalog, self.context.settings.path());
@@ -475,7 +475,7 @@ impl Binder<'_> {
         if chosen.routine.aggregate.is_none() {
             self.check_clauses(call)?;
         }
-        if large_objects::note_call(self, &chosen.routine) {
+        if super::built_in::note_call(self, &chosen.routine) {
             return Ok(Some(chosen));
         }
         self.routines.called.insert(chosen.routine.oid);

@@ -152,7 +152,8 @@ fn inlined(
             settings: &settings,
             role: &role.name,
             eval: &eval,
-            session: None, ddl: |_, _| Ok(None),
+            session: binder.context.session,
+            ddl: |_, _| Ok(None),
         },
     )
     .ok()?;

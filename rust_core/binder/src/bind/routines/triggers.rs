@@ -6,6 +6,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Command, Expr, ExprKind, Insert, Query};
+use phantom_query::catalog::built_in_routines::vector_columns;
 use phantom_query::catalog::{CatalogSnapshot, Firing as Enabled, Formula, Table, Timing, Trigger};
 use phantom_types::TypeId;
 
@@ -159,8 +160,13 @@ impl Change {
             let is_assigned = |at: &usize| assigned.contains(&(*at as u16 + 1));
             let has_level =
                 if it.is_for_each_row { table.partitioning.is_none() } else { *is_named };
+            let may_change =
+                |name: &String| table.attnum(name).is_none_or(|it| assigned.contains(&it));
+            let has_work = *event != Event::Update
+                || vector_columns(it).is_none_or(|(_, texts)| texts.iter().any(may_change));
             is_enabled
                 && has_level
+                && has_work
                 && it.is_on(*event)
                 && (*event != Event::Update
                     || it.columns.is_empty()
@@ -178,8 +184,10 @@ impl Change {
         let Self { table, event, is_cascade, has_moved_rows, .. } = self;
         let fields = fields_of(table);
         let firing = |trigger: &Trigger| {
-            let routine =
-                context.catalog.routine(trigger.function).expect("a trigger's function exists");
+            let routine = context
+                .catalog
+                .trigger_function(trigger.function)
+                .expect("a trigger's function exists");
             let code = Code::Trigger(Arc::clone(routine), Arc::clone(table));
             let condition = trigger.condition(table).map(|text| {
                 let code = Code::Condition(text.into(), Arc::clone(table));

@@ -38,7 +38,14 @@ pub(in crate::bind) fn with_binder<T>(
     body(&mut Binder::new(
         "",
         &[],
-        Context { catalog, settings: &settings, role: "", eval: &eval, session: None, ddl: |_, _| Ok(None) },
+        Context {
+            catalog,
+            settings: &settings,
+            role: "",
+            eval: &eval,
+            session: None,
+            ddl: |_, _| Ok(None),
+        },
     )?)
 }
 

@@ -3,7 +3,7 @@
 
 use phantom_base::release::ReleaseLevel;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_query::catalog::{CatalogSnapshot, Column, Declared, Object};
+use phantom_query::catalog::{CatalogSnapshot, Column, Declared, Object, Role};
 use phantom_txn::catalog::OwnObjects;
 use phantom_types::Right;
 
@@ -14,9 +14,10 @@ pub(super) fn needs(objects: &OwnObjects) -> u64 {
             table.access.columns.is_some()
                 || table.access.all_grants().any(|it| it.rights & Right::Maintain as u16 != 0)
         }
-        Some(Object::Role(role)) => {
-            role.member_of.iter().any(|it| it.inherits.or(it.may_set).is_some())
-        }
+        Some(Object::Role(role)) => role
+            .member_of
+            .iter()
+            .any(|it| it.inherits.or(it.may_set).is_some() || it.role == Role::MAINTAIN),
         Some(Object::UserType(of)) => of.access.grants.is_some(),
         Some(Object::Database(it)) => it.default_access.iter().any(|it| it.kind == "T"),
         _ => false,

@@ -38,6 +38,11 @@ const ROW_MODES: [&str; 4] =
     ["AccessShareLock", "RowShareLock", "ExclusiveLock", "AccessExclusiveLock"];
 
 impl Session {
+    /// Whether its transaction has written, or a statement has asked for its number.
+    pub(in crate::session) fn has_transaction_number(&self) -> bool {
+        self.transaction.as_ref().is_some_and(|it| it.is_numbered || it.has_written())
+    }
+
     /// A unique number for the statement's transaction, or for the statement itself in autocommit.
     pub(in crate::session) fn transaction_number(
         &mut self,
@@ -45,7 +50,9 @@ impl Session {
         is_part: bool,
     ) -> i64 {
         let txn = if is_part {
-            self.transaction(services).id()
+            let transaction = self.transaction(services);
+            transaction.is_numbered = true;
+            transaction.id()
         } else {
             services.gateway.next_txn(services.leaders)
         };
@@ -109,6 +116,12 @@ impl Sessions {
                 system::GSSAPI => {
                     system::gssapi(census.sessions.iter().map(|it| it.activity(false).pid))?
                 }
+                system::SSL => system::ssl(
+                    census
+                        .sessions
+                        .iter()
+                        .filter_map(|it| it.encryption().filter(|_| is_open(&it.role))),
+                )?,
                 system::CURSORS => phantom_wire::pg::cursor_rows(&session.pg)?,
                 system::PREPARED_STATEMENTS => phantom_wire::pg::statement_rows(&session.pg)?,
                 system::ARCHIVER | system::BACKGROUND_WRITER => {
@@ -145,8 +158,22 @@ impl Sessions {
         services: &TxnServices<'_>,
         id: SessionId,
         fact: Fact,
-    ) -> i64 {
-        match fact {
+    ) -> String {
+        let session = &self.live[id];
+        let client = || session.from.parse::<std::net::SocketAddr>().ok();
+        let address = |of: Option<std::net::SocketAddr>| {
+            of.map(|it| it.ip().to_canonical().to_string()).unwrap_or_default()
+        };
+        let port = |of: Option<std::net::SocketAddr>| {
+            of.map(|it| it.port().to_string()).unwrap_or_default()
+        };
+        let number: i64 = match fact {
+            Fact::Encoding => return session.pg.settings().client_encoding().name().to_owned(),
+            Fact::Query => return session.pg.command.as_deref().unwrap_or_default().to_owned(),
+            Fact::ClientAddress => return address(client()),
+            Fact::ClientPort => return port(client()),
+            Fact::ServerAddress => return address(session.transport.local_address),
+            Fact::ServerPort => return port(session.transport.local_address),
             Fact::Pid => self.live.get(id).map_or(0, |it| it.pg.identity().pid.into()),
             Fact::TriggerDepth => {
                 self.live.get(id).map_or(0, |it| it.pg.trigger_depth().cast_signed() as i64)
@@ -159,8 +186,11 @@ impl Sessions {
                 of_slots.unwrap_or_else(|| services.leaders.position().0.cast_signed())
             }
             Fact::LastCommit => time_of(services.leaders.position().1).unwrap_or(0),
-            Fact::Transaction => unreachable!("the transaction ID is handled earlier"),
-        }
+            Fact::Transaction | Fact::AssignedTransaction => {
+                unreachable!("the transaction ID is handled earlier")
+            }
+        };
+        number.to_string()
     }
 
     /// Cancels the statement of this front's session with that pid, or terminates the session if `ends`.
@@ -198,7 +228,7 @@ fn blocking(locks: &[(Vec<u8>, u64)]) -> Map<u32, Vec<u32>> {
 
 /// Whether a query reads a view of the node's sessions.
 pub(in crate::session) fn reads_sessions(planned: &Planned) -> bool {
-    let mut views = [system::ACTIVITY, system::DATABASES, system::GSSAPI]
+    let mut views = [system::ACTIVITY, system::DATABASES, system::GSSAPI, system::SSL]
         .into_iter()
         .chain(system::progress::VIEWS);
     views.any(|view| planned.tables.iter().any(|table| table.oid == view))

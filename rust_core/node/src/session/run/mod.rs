@@ -109,10 +109,17 @@ impl Sessions {
         let eval = self.live[id].pg.eval();
         let mut transaction = None;
         let mut grant = |request: SessionRequest<'_>| match request {
-            SessionRequest::Know(Fact::Transaction) => Ok(transaction
+            SessionRequest::Know(Fact::AssignedTransaction)
+                if transaction.is_none()
+                    && !statement.is_write()
+                    && !self.live[id].has_transaction_number() =>
+            {
+                Ok(String::new())
+            }
+            SessionRequest::Know(Fact::Transaction | Fact::AssignedTransaction) => Ok(transaction
                 .get_or_insert_with(|| self.live[id].transaction_number(services, is_part))
                 .to_string()),
-            SessionRequest::Know(fact) => Ok(self.fact(services, id, fact).to_string()),
+            SessionRequest::Know(fact) => Ok(self.fact(services, id, fact)),
             SessionRequest::ExportSnapshot => {
                 self.live[id].export_snapshot(services, &self.directory.exports)
             }
@@ -653,6 +660,7 @@ fn first_progress(
         Body::Query(planned) if statement.step_kind() == Some(StepKind::Copy) => {
             progress::of_copy_step(planned, &catalogs.applied)
         }
+        Body::Query(planned) if statement.is_analysis() => progress::of_analysis(planned),
         _ => None,
     }
 }

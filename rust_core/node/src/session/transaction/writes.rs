@@ -31,6 +31,8 @@ pub struct Transaction {
     pub(super) has_begun: bool,
     /// Whether it has had its clock round (`run::order`).
     pub is_ordered: bool,
+    /// Whether a statement has asked for its number.
+    pub is_numbered: bool,
     /// The snapshot, if this node chose it rather than a leader.
     pub(in crate::session) snapshot: Option<Snapshot>,
     /// Keeps this node's versions at a snapshot that a leader has chosen.
@@ -123,6 +125,7 @@ impl Transaction {
             },
             has_begun: false,
             is_ordered: false,
+            is_numbered: false,
             snapshot: None,
             kept_versions: None,
             exported: None,

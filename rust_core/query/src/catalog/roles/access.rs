@@ -120,7 +120,7 @@ impl CatalogSnapshot {
         let is_its =
             |grant: &&Grant| grant.grantee == PUBLIC_ROLE || roles.contains(&grant.grantee);
         let mut held = access.grants(all).iter().filter(is_its).fold(0, |of, it| of | it.rights);
-        if roles.contains(&access.owner) {
+        if roles.contains(&access.owner) || roles.contains(&Role::MAINTAIN) {
             held |= Right::Maintain as u16;
         }
         if roles.contains(&READS_ALL) {

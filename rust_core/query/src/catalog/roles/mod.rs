@@ -113,6 +113,9 @@ static KNOWN: LazyLock<Vec<Arc<Role>>> = LazyLock::new(|| {
 });
 
 impl Role {
+    /// The OID of `pg_maintain`.
+    pub const MAINTAIN: u32 = 6337;
+
     /// The reserved schema that holds the names of roles.
     pub const SCHEMA: &str = "pg_authid";
     /// The number of CBOR fields after those that all objects have.

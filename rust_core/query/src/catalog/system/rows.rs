@@ -16,6 +16,8 @@ pub enum Cell<'a> {
     Number(i64),
     /// A `float4`.
     Real(f32),
+    /// A `numeric`.
+    Decimal(phantom_types::Numeric),
     /// A `bytea`.
     Bytes(&'a [u8]),
     /// A string or a `"char"`.
@@ -44,6 +46,7 @@ impl Cell<'_> {
         match *self {
             Self::Null => Datum::Null,
             Self::Flag(flag) => Datum::Bool(flag),
+            Self::Decimal(ref value) => Datum::Numeric(value.clone()),
             Self::Text(text) if ty == TypeId::CHAR => {
                 Datum::Char(text.bytes().next().unwrap_or_default())
             }

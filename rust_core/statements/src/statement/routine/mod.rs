@@ -147,7 +147,7 @@ impl Callee {
         self.is_stable()
             || self
                 .routine()
-                .is_some_and(|it| phantom_query::catalog::large_objects::reads_at_view(it))
+                .is_some_and(|it| phantom_query::catalog::built_in_routines::reads_at_view(it))
     }
 
     /// Whether equal calls of one statement may share a result.
@@ -238,8 +238,8 @@ pub struct Environment {
     /// See `Callee::is_stored`.
     pub is_stored: bool,
     /// Whether the text is that of PL/pgSQL's EXECUTE, whose plan is not kept.
-pub is_dynamic: bool,
-/// Whether the text is the query of a cursor or a loop.
+    pub is_dynamic: bool,
+    /// Whether the text is the query of a cursor or a loop.
     pub is_cursor: bool,
     /// The session's earlier reading of the text's literals.
     pub literals: Option<Arc<super::LiteralReading>>,

@@ -126,8 +126,8 @@ pub enum Query {
 pub enum Over {
     /// `[REVERSE] from .. to BY by`
     Range { from: Sql, to: Sql, by: Option<Sql>, reverse: bool },
-    /// The rows of a query.
-    Query { query: Query },
+    /// The rows of a query, which may be that of the bound cursor in a slot.
+    Query { query: Query, cursor: Option<usize> },
     /// The elements of an array, or its slices of `slice` dimensions.
     Array { array: Sql, slice: usize },
 }

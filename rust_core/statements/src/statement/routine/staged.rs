@@ -7,6 +7,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Set};
 pub use phantom_query::bound::Event;
+use phantom_query::catalog::built_in_routines::vector_columns;
 use phantom_query::catalog::{Table, Timing, Trigger};
 use phantom_types::{Datum, TypeId};
 
@@ -113,8 +114,8 @@ pub enum Verb {
     Call,
     /// DO.
     Do,
-    /// ALTER LARGE OBJECT.
-    AlterLargeObject,
+    /// A change of a large object, with its tag.
+    OnLargeObject(&'static str),
     /// The part of SET CONSTRAINTS or COMMIT that fires deferred triggers.
     SetConstraints,
 }
@@ -129,7 +130,7 @@ impl Verb {
             Self::Write(event) => format!("{} {rows}", event.name()),
             Self::Merge => format!("MERGE {rows}"),
             Self::Call => "CALL".to_owned(),
-            Self::AlterLargeObject => "ALTER LARGE OBJECT".to_owned(),
+            Self::OnLargeObject(tag) => tag.to_owned(),
             Self::Do => "DO".to_owned(),
             Self::SetConstraints => "SET CONSTRAINTS".to_owned(),
         }
@@ -235,6 +236,8 @@ impl Watched {
     pub fn assignable(&self) -> Set<u16> {
         let all = || self.fields.iter().map(|it| it.attnum);
         let mut columns = Set::new();
+        let vectors = self.before_rows().filter_map(|it| vector_columns(&it.trigger));
+        columns.extend(vectors.filter_map(|(name, _)| self.table.attnum(name)));
         for routine in self.before_rows().filter_map(|it| it.callee.routine()) {
             let Some(Ok(program)) = routine.program.as_deref().map(Program::decode) else {
                 continue;

@@ -6,6 +6,7 @@ pub(crate) mod labels;
 pub mod progress;
 pub mod replicas;
 pub mod shards;
+pub mod transport;
 
 use phantom_base::Result;
 use phantom_query::catalog::system::rows::Rows;
@@ -110,7 +111,7 @@ pub struct Activity<'a> {
 
 /// Whether a relation shows live state.
 pub fn is_live(table: &Table) -> bool {
-    [ACTIVITY, CURSORS, GSSAPI, LOCKS, PREPARED_STATEMENTS, databases::DATABASES]
+    [ACTIVITY, CURSORS, GSSAPI, LOCKS, PREPARED_STATEMENTS, transport::SSL, databases::DATABASES]
         .contains(&table.oid)
         || replicas::SLOT_VIEWS.contains(&table.oid)
         || [databases::ARCHIVER, databases::BACKGROUND_WRITER].contains(&table.oid)

@@ -9,14 +9,17 @@ use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_types::EncodedRows;
 
 const CREATE_INDEX: u32 = 12_312;
+const ANALYZE: u32 = 12_297;
 const COPY: u32 = 12_322;
 const ALL_COMMANDS: u32 = 9_309;
-/// The OIDs of `pg_stat_progress_create_index`, `pg_stat_progress_copy` and `phantom_stat_progress`.
-pub const VIEWS: [u32; 3] = [CREATE_INDEX, COPY, ALL_COMMANDS];
+/// The OIDs of the views `pg_stat_progress_*` that have rows, and of `phantom_stat_progress`.
+pub const VIEWS: [u32; 4] = [ANALYZE, CREATE_INDEX, COPY, ALL_COMMANDS];
 
 /// A kind of long operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command {
+    /// ANALYZE.
+    Analyze,
     /// The build of an index, by any statement.
     CreateIndex,
     /// CREATE INDEX CONCURRENTLY.
@@ -38,6 +41,7 @@ impl Command {
         match self {
             Self::CreateIndex => "CREATE INDEX",
             Self::CreateIndexConcurrently => "CREATE INDEX CONCURRENTLY",
+            Self::Analyze => "ANALYZE",
             Self::CopyFrom => "COPY FROM",
             Self::CopyTo => "COPY TO",
             Self::Validate => "VALIDATE CONSTRAINT",
@@ -50,6 +54,7 @@ impl Command {
     fn view(self) -> Option<u32> {
         match self {
             Self::CreateIndex | Self::CreateIndexConcurrently => Some(CREATE_INDEX),
+            Self::Analyze => Some(ANALYZE),
             Self::CopyFrom | Self::CopyTo => Some(COPY),
             Self::Validate | Self::Rewrite | Self::Redistribute => None,
         }
@@ -59,6 +64,8 @@ impl Command {
 /// A phase of an operation. Those that PostgreSQL has too have its names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
+    /// ANALYZE reads the table.
+    Sampling,
     /// An index build waits for its table's lock.
     WaitingForWriters,
     /// An index build reads the table.
@@ -84,6 +91,7 @@ impl Phase {
             Self::ScanningForIndex => "building index: scanning table",
             Self::LoadingIndex => "building index: loading tuples in tree",
             Self::BuildingIndex => "building index",
+            Self::Sampling => "acquiring sample rows",
             Self::Scanning => "scanning table",
             Self::Copying => "copying rows",
             Self::CatchingUp => "catching up",
@@ -159,6 +167,19 @@ impl Progress {
         let ((oid, name), (done, total)) = (&self.relation, self.rows());
         let mut cells = vec![("relid", (*oid).into()), ("command", self.command.name().into())];
         match view {
+            ANALYZE => {
+                cells[1] = ("phase", self.phase.name().into());
+                let unused = [
+                    "sample_blks_total",
+                    "sample_blks_scanned",
+                    "ext_stats_total",
+                    "ext_stats_computed",
+                    "child_tables_total",
+                    "child_tables_done",
+                    "current_child_table_relid",
+                ];
+                cells.extend(unused.map(|column| (column, count(0))));
+            }
             CREATE_INDEX => {
                 cells.push(("phase", self.phase.name().into()));
                 cells.extend([("tuples_total", count(total)), ("tuples_done", count(done))]);
@@ -211,8 +232,10 @@ pub struct Operation<'a> {
 /// `54000` for a row that is too long.
 pub fn rows(view: u32, catalog: &CatalogSnapshot, all: &[Operation<'_>]) -> Result<EncodedRows> {
     let mut rows = Rows::of(relation(view).expect("the relation is listed"));
-    let is_shown =
-        |it: &&Operation<'_>| view == ALL_COMMANDS || it.progress.command.view() == Some(view);
+    let is_shown = |it: &&Operation<'_>| {
+        view == ALL_COMMANDS && it.progress.command != Command::Analyze
+            || it.progress.command.view() == Some(view)
+    };
     for it in all.iter().filter(is_shown) {
         let mut cells = vec![
             ("pid", i32::try_from(it.pid).unwrap_or_default().into()),

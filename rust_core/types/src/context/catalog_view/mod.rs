@@ -39,7 +39,7 @@ const FIRST_ROLE: u32 = 10;
 /// The OID of the database that every cluster has.
 const FIRST_DATABASE: u32 = 5;
 /// The roles that every cluster has.
-pub const ROLES: [(u32, &str); 13] = [
+pub const ROLES: [(u32, &str); 14] = [
     (10, "postgres"),
     (3373, "pg_monitor"),
     (3374, "pg_read_all_settings"),
@@ -53,6 +53,7 @@ pub const ROLES: [(u32, &str); 13] = [
     (6171, "pg_database_owner"),
     (6181, "pg_read_all_data"),
     (6182, "pg_write_all_data"),
+    (6337, "pg_maintain"),
 ];
 
 /// Whether this is the name of a temporary schema.
@@ -244,8 +245,8 @@ pub trait Relations: Send + Sync {
     /// The users' functions and procedures of a name.
     fn user_routines(&self, schema: &str, name: &str) -> Vec<UserRoutine>;
 
-    /// The aggregates, which are defined above this crate.
-    fn aggregates(&self) -> Vec<Routine>;
+    /// The aggregates and the built-in routines, which are defined above this crate.
+    fn built_ins(&self) -> Vec<Routine>;
 
     /// A snapshot of the catalog; `None` if this one is already immutable.
     fn fixed(&self) -> Option<Arc<dyn Relations>>;
@@ -443,7 +444,7 @@ impl CatalogView {
     }
 
     /// The name of a schema.
-    pub(crate) fn schema_name(&self, oid: u32) -> Option<String> {
+    pub fn schema_name(&self, oid: u32) -> Option<String> {
         self.relations.as_ref()?.schema_name(oid)
     }
 
@@ -482,7 +483,7 @@ impl CatalogView {
     }
 
     /// Whether `role` has the privileges of `other`.
-    pub(crate) fn acts_for(&self, role: u32, other: u32) -> bool {
+    pub fn acts_for(&self, role: u32, other: u32) -> bool {
         self.relations.as_ref().is_some_and(|relations| relations.acts_for(role, other))
     }
 
@@ -675,7 +676,8 @@ pub(crate) fn write((ty, oid): (TypeId, u32), catalog_view: &CatalogView, out: &
         TypeId::REGTYPE => catalog_view.any_type_name(oid),
         TypeId::REGPROC => catalog_view
             .user_function_name(oid)
-            .or_else(|| function_name(oid, catalog_view.procedures)),
+            .or_else(|| function_name(oid, catalog_view.procedures))
+            .or_else(|| catalog_view.built_in_name(oid)),
         TypeId::REGPROCEDURE => catalog_view.routine_name(oid),
         TypeId::REGCONFIG => phantom_text::config::Config::of(oid).map(|it| it.name.to_owned()),
         TypeId::REGNAMESPACE => catalog_view.schema_name(oid).map(|name| quoted(&name)),

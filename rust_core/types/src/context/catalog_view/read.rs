@@ -168,6 +168,9 @@ fn function(
         oids.extend(
             support(name).map_or_else(|| catalog_view.procedures.oids(name), |it| vec![it]),
         );
+        if oids.is_empty() {
+            oids.extend(catalog_view.built_ins().filter(|it| it.name == name).map(|it| it.oid));
+        }
     }
     match *oids {
         [] => Err(missing(sqlstate::UNDEFINED_FUNCTION, "function", shown)),

@@ -56,7 +56,23 @@ pub fn support_routines() -> impl Iterator<Item = Routine> {
 impl CatalogView {
     /// The aggregate with this OID.
     pub(crate) fn aggregate(&self, oid: u32) -> Option<Routine> {
-        self.relations.as_ref()?.aggregates().into_iter().find(|it| it.oid == oid)
+        let row = OF_POSTGRES.iter().find(|it| it.oid == oid);
+        self.built_ins()
+            .find(|it| it.oid == oid)
+            .filter(|_| row.is_none_or(|it| it.kind == crate::signature::FunctionKind::Aggregate))
+    }
+
+    /// See `Relations::built_ins`.
+    pub(super) fn built_ins(&self) -> impl Iterator<Item = Routine> {
+        self.relations.iter().flat_map(|it| it.built_ins())
+    }
+
+    /// One of those as a `regproc`, which qualifies an overloaded name.
+    pub(super) fn built_in_name(&self, oid: u32) -> Option<String> {
+        let name = self.built_ins().find(|it| it.oid == oid)?.name;
+        let schema =
+            if crate::signature::postgres_overloads(name).len() > 1 { "pg_catalog." } else { "" };
+        Some(format!("{schema}{}", quoted(name)))
     }
 
     /// The function or aggregate with this OID.
@@ -70,8 +86,9 @@ impl CatalogView {
         fits: &dyn Fn(&Routine) -> bool,
     ) -> Option<Routine> {
         self.procedures.find(is_wanted, fits).or_else(|| {
-            let aggregates = self.relations.iter().flat_map(|relations| relations.aggregates());
-            support_routines().chain(aggregates).find(|it| is_wanted(it.oid, it.name) && fits(it))
+            support_routines()
+                .chain(self.built_ins())
+                .find(|it| is_wanted(it.oid, it.name) && fits(it))
         })
     }
 

@@ -71,6 +71,8 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_index_column_has_property(regclass, int4, text)", INDEX_COLUMN_PROPERTY).reads_catalog().since(Addition::Level(1)),
     function("oidvectortypes(oidvector)", TYPE_NAMES).reads_catalog().since(Addition::Level(1)),
     sql_function("getdatabaseencoding()", "'UTF8'").since(Addition::Level(1)),
+    // No transaction waits for a safe snapshot.
+    sql_function("pg_safe_snapshot_blocking_pids(int4)", "'{}'").since(Addition::Level(1)),
     sql_function("pg_jit_available()", "false").since(Addition::Level(1)),
     sql_function("pg_current_logfile()", "NULL").since(Addition::Level(1)),
     sql_function("pg_notification_queue_usage()", "0").since(Addition::Level(1)),

@@ -2,6 +2,7 @@
 
 pub(crate) mod citus;
 pub(crate) mod descriptions;
+pub(crate) mod encodings;
 pub(crate) mod labels;
 pub(crate) mod privileges;
 pub(crate) mod system;

@@ -192,8 +192,12 @@ const HAS_COLUMN_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let column = arguments.remove(arguments.len() - 2);
     let (role, table, wanted) = asked(&arguments, cx)?;
     let (oid, names) = (relation_of(table, cx)?, &cx.format.names);
+    let is_of_system = |name: &str| {
+        ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"].contains(&name)
+            && names.column_number(oid, name).is_none()
+    };
     let object = match (&column, names.whole_name(oid)) {
-        (Datum::Text(name), Some((_, table))) => {
+        (Datum::Text(name), Some((_, table))) if !is_of_system(name) => {
             let message = || format!("column \"{name}\" of relation \"{table}\" does not exist");
             Securable::Column(
                 oid,

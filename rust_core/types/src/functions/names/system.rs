@@ -187,6 +187,8 @@ fn sizes(cx: &EvalContext) -> Result<&dyn Sizes> {
 fn size(arguments: &[Datum], cx: &EvalContext, parts: &[Part]) -> Result<Datum> {
     let (oid, sizes) = (oid_of(&arguments[0])?, sizes(cx)?);
     let sum: Option<u64> = parts.iter().map(|part| sizes.relation(oid, *part)).sum();
+    // A relation that is not committed yet has no measured size.
+    let sum = sum.or_else(|| cx.format.names.name_of(oid).map(|_| 0));
     Ok(sum.map_or(Datum::Null, |bytes| Datum::Int8(bytes.cast_signed())))
 }
 
@@ -290,17 +292,25 @@ const COLUMN_COMMENT: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(comment.map_or(Datum::Null, |text| Datum::text(&text)))
 });
 
-/// The encoding number of UTF8, the only supported encoding.
-const UTF8: i32 = 6;
-
-const ENCODING_NAME: Kernel = Kernel::scalar(|arguments, _| {
-    let number = Int4::of(&arguments[0]);
-    match number {
-        UTF8 => Ok(Datum::text("UTF8")),
-        // PostgreSQL has 42 encodings, and returns an empty name for other numbers.
-        0..42 => Err(Error::unsupported(format!("encoding {number}"))),
-        _ => Ok(Datum::text("")),
+/// `pg_relation_size(regclass, fork)`. All bytes count as the main fork.
+const FORK_SIZE: Kernel = Kernel::scalar(|arguments, cx| {
+    let whole = size(arguments, cx, &[Part::Own])?;
+    match Text::of(&arguments[1]) {
+        fork if fork == "main" || whole.is_null() => Ok(whole),
+        "fsm" | "vm" | "init" => Ok(Datum::Int8(0)),
+        _ => Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid fork name")
+            .with_hint(r#"Valid fork names are "main", "fsm", "vm", and "init"."#)),
     }
+});
+
+/// `pg_current_logfile(format)`: NULL, since a node logs to its standard error.
+const LOG_FILE: Kernel = Kernel::scalar(|arguments, _| match arguments[0].as_str() {
+    None | Some("stderr" | "csvlog" | "jsonlog") => Ok(Datum::Null),
+    Some(other) => Err(Error::new(
+        sqlstate::INVALID_PARAMETER_VALUE,
+        format!("log format \"{other}\" is not supported"),
+    )
+    .with_hint(r#"The supported log formats are "stderr", "csvlog", and "jsonlog"."#)),
 });
 
 /// `pg_get_serial_sequence(text, text)`
@@ -322,7 +332,7 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("obj_description(oid)", OBJECT_COMMENT).reads_catalog(),
     function("pg_get_constraintdef(oid)", CONSTRAINT_DEFINITION).reads_catalog(),
     function("pg_get_ruledef(oid)", RULE_DEFINITION).since(Addition::KeyCasts).reads_catalog(),
-    function("pg_encoding_to_char(int4)", ENCODING_NAME),
+    function("pg_encoding_to_char(int4)", super::encodings::NAME),
     function("pg_get_viewdef(text)", VIEW_DEFINITION).reads_catalog(),
     function("pg_get_viewdef(oid)", VIEW_DEFINITION).reads_catalog(),
     function("pg_get_userbyid(oid)", ROLE_NAME).reads_catalog(),
@@ -374,6 +384,17 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_advisory_unlock_shared(int4, int4)", INTERNAL_REQUEST),
     function("pg_advisory_unlock_all()", INTERNAL_REQUEST),
     function("txid_current()", SETTING),
+    function("txid_current_if_assigned()", SETTING).since(Addition::Level(1)),
+    function("pg_current_xact_id()", SETTING).since(Addition::Level(1)),
+    function("pg_current_xact_id_if_assigned()", SETTING).since(Addition::Level(1)),
+    function("current_query()", SETTING).since(Addition::Level(1)),
+    function("pg_client_encoding()", SETTING).since(Addition::Level(1)),
+    function("inet_client_addr()", SETTING).since(Addition::Level(1)),
+    function("inet_client_port()", SETTING).since(Addition::Level(1)),
+    function("inet_server_addr()", SETTING).since(Addition::Level(1)),
+    function("inet_server_port()", SETTING).since(Addition::Level(1)),
+    function("pg_relation_size(regclass, text)", FORK_SIZE).since(Addition::Level(1)),
+    function("pg_current_logfile(text)", LOG_FILE).since(Addition::Level(1)),
     function("pg_table_size(regclass)", RELATION_SIZE),
     function("pg_indexes_size(regclass)", INDEXES_SIZE),
     function("pg_is_wal_replay_paused()", REPLAY_IS_PAUSED),

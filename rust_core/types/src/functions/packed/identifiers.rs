@@ -32,22 +32,28 @@ kernels! {
 
 /// The `ctid` of the row with a key and values.
 const OF_ROW_KEY: Kernel = Kernel::scalar(|it, _| {
-let Datum::Bytes(key) = &it[0] else { return Ok(Datum::Null) };
-Ok(tid_of_row(key, &it[1..]))
+    let Datum::Bytes(key) = &it[0] else { return Ok(Datum::Null) };
+    Ok(tid_of_row(key, &it[1..]))
 });
 
 /// Whether a value names a place in PostgreSQL's pages. The bounds below and above all places do not.
 fn is_place(value: &Datum) -> bool {
-match value {
-Datum::Array(all) => (0..all.len()).any(|at| is_place(&all.elements().datum(at))),
-Datum::Packed(_, bytes) => bytes.len() == POSITION_BYTES && number(bytes) != 0 && bytes[..4] != [u8::MAX; 4],
-_ => false,
-}
+    match value {
+        Datum::Array(all) => (0..all.len()).any(|at| is_place(&all.elements().datum(at))),
+        Datum::Packed(_, bytes) => {
+            bytes.len() == POSITION_BYTES && number(bytes) != 0 && bytes[..4] != [u8::MAX; 4]
+        }
+        _ => false,
+    }
 }
 
 const CHECKED: Kernel = Kernel::scalar(|it, _| {
-if !is_place(&it[0]) { return Ok(it[0].clone()); }
-Err(Error::unsupported("using ctid with a block and an offset").with_hint("Rows are not stored in pages. Use a ctid that a query has returned, or the primary key."))
+    if !is_place(&it[0]) {
+        return Ok(it[0].clone());
+    }
+    Err(Error::unsupported("using ctid with a block and an offset").with_hint(
+        "Rows are not stored in pages. Use a ctid that a query has returned, or the primary key.",
+    ))
 });
 
 const XMIN: Kernel = Kernel::typed(|ty, it, _| Ok(datum(ty, snapshot(&it[0]).xmin)));

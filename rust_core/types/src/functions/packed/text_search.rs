@@ -128,10 +128,14 @@ fn json_texts(document: &Datum, kinds: &[&str]) -> Result<Vec<String>> {
 
 fn to_tsvector(arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
     tsvector(match configured(arguments, cx)? {
-        (config, [Datum::Text(text)]) => vector::of_texts(config, [text], &cx.meter),
+        (config, [Datum::Text(text)]) => vector::of_texts(config, [text], false, &cx.meter),
+        (config, [Datum::Array(texts)]) => {
+            let texts: Vec<_> = (0..texts.len()).map(|at| texts.elements().datum(at)).collect();
+            vector::of_texts(config, texts.iter().filter_map(Datum::as_str), false, &cx.meter)
+        }
         (config, of) => {
             let kinds = of.get(1).map_or(Ok(vec!["string"]), json_kinds)?;
-            vector::of_texts(config, json_texts(&of[0], &kinds)?, &cx.meter)
+            vector::of_texts(config, json_texts(&of[0], &kinds)?, true, &cx.meter)
         }
     })
 }
@@ -324,6 +328,7 @@ pub(crate) const UNNEST: RowsFn = |types, arguments, _| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
+    function("phantom.texts_to_tsvector(regconfig, text[]) -> tsvector", Kernel::scalar(to_tsvector)).oid(9791).since(crate::Addition::Level(1)),
     function("ts_filter(tsvector, char[])", TSVECTOR_FILTER),
     function("setweight(tsvector, char, text[])", TSVECTOR_SETWEIGHT),
     function("ts_delete(tsvector, text)", TSVECTOR_DELETE),

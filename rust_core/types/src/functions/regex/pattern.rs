@@ -159,8 +159,12 @@ impl<'a> Matches<'a> {
                 self.starts = search.all_starts(&program.root)?;
             }
             let mut starts = (from..self.starts.len()).filter(|at| self.starts[*at]);
-if program.root.has_references { search.try_starts(starts)?; } else if let Some(start) = starts.next() { search.match_at(start, None)?; }
-}
+            if program.root.has_references {
+                search.try_starts(starts)?;
+            } else if let Some(start) = starts.next() {
+                search.match_at(start, None)?;
+            }
+        }
         search.settle()?;
         Ok(search.found[0].is_some().then(|| search.found.clone()))
     }

@@ -23,28 +23,32 @@ struct Choice {
 
 impl Search<'_> {
     /// Sets `found` to the first match at one of `starts`.
-///
-/// PostgreSQL tries starts in rounds, each up to the earliest proposed end, and begins no further round at the end
-/// of the text. So an empty match there can be missed.
-pub fn try_starts(&mut self, starts: impl Iterator<Item = usize>) -> Result<()> {
-let mut round_end = usize::MAX;
-for start in starts {
-if start > round_end {
-if self.text[round_end..].chars().nth(1).is_none() { break; }
-round_end = usize::MAX;
-}
-round_end = round_end.min(self.try_at(start)?);
-if self.found[0].is_some() { break; }
-}
-Ok(())
-}
+    ///
+    /// PostgreSQL tries starts in rounds, each up to the earliest proposed end, and begins no further round at the end
+    /// of the text. So an empty match there can be missed.
+    pub fn try_starts(&mut self, starts: impl Iterator<Item = usize>) -> Result<()> {
+        let mut round_end = usize::MAX;
+        for start in starts {
+            if start > round_end {
+                if self.text[round_end..].chars().nth(1).is_none() {
+                    break;
+                }
+                round_end = usize::MAX;
+            }
+            round_end = round_end.min(self.try_at(start)?);
+            if self.found[0].is_some() {
+                break;
+            }
+        }
+        Ok(())
+    }
 
-/// Sets `found` to the preferred match at `start`, if there is one. Returns the earliest proposed end.
-fn try_at(&mut self, start: usize) -> Result<usize> {
+    /// Sets `found` to the preferred match at `start`, if there is one. Returns the earliest proposed end.
+    fn try_at(&mut self, start: usize) -> Result<usize> {
         let root = &self.program.root;
         let held = self.meter.held();
         let mut choice = self.choice(root, start..self.text.len(), None)?;
-let earliest_end = choice.ends.iter().copied().min().unwrap_or(usize::MAX);
+        let earliest_end = choice.ends.iter().copied().min().unwrap_or(usize::MAX);
         while let Some(end) = choice.ends.pop().filter(|_| self.found[0].is_none()) {
             self.found[0] = self.try_span(root, start..end)?.then_some(start..end);
         }

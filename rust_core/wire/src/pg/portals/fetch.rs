@@ -1,10 +1,9 @@
 //! Sends a portal's rows to the client or a routine, for Execute, FETCH and MOVE.
 
 use phantom_base::Error;
-use phantom_sql::statement::SettingsRead;
+use phantom_sql::statement::{Prepared, SettingsRead};
 use phantom_types::Batch;
 
-use super::buffer::RowBuffer;
 use super::{Lifetime, Movement, Portal, Portals, SuspendedWork, UnsentRows};
 use crate::pg::activity::{Activity, After};
 use crate::pg::message::{Outcome, Request};
@@ -36,7 +35,8 @@ pub(in crate::pg) enum FetchCommand {
 
 impl Fetch {
     /// Moves through the buffered rows, until it has a batch to return.
-    fn advance(&mut self, rows: &mut RowBuffer) -> Result<Option<Batch>, Error> {
+    fn advance(&mut self, rest: &mut UnsentRows, query: &Prepared) -> Result<Option<Batch>, Error> {
+        let rows = &mut rest.rows;
         let is_move =
             matches!(self.by, FetchCommand::Move(_) | FetchCommand::Routine { is_move: true });
         let left = &mut self.movement;
@@ -58,7 +58,7 @@ impl Fetch {
         let count = batch.as_ref().map_or(0, Batch::len) as u64;
         self.got += count;
         left.taken = if left.is_backward && count == 0 { 0 } else { left.taken - count };
-        Ok(batch.filter(|_| !is_move))
+        Ok(batch.map(|it| rest.take_keys(it, query)).filter(|_| !is_move))
     }
 }
 
@@ -137,7 +137,7 @@ impl PgSession {
             *rest = UnsentRows::failed(&fetch.portal);
             return self.fail_fetch(&error, &fetch.by);
         }
-        match fetch.advance(&mut rest.rows) {
+        match fetch.advance(rest, &statement) {
             Ok(Some(batch)) if matches!(fetch.by, FetchCommand::Routine { .. }) => {
                 self.calls.add_row(&batch);
                 after_rows(self, fetch, Ok(()));

@@ -14,11 +14,13 @@
 //! views    `pg_cursors` and `pg_prepared_statements`
 //! candidates the keys of a cursor that locks rows as it fetches them
 //! prepared PREPARE, EXECUTE
+//! current  the row of WHERE CURRENT OF
 //! named    the map that holds statements or portals
 //! ```
 
 mod buffer;
 mod candidates;
+mod current;
 mod cursor;
 mod fetch;
 mod movement;
@@ -31,7 +33,7 @@ use std::sync::OnceLock;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_routines::{Continuation, failed_portal};
+use phantom_routines::{Continuation, CurrentRow, failed_portal};
 use phantom_sql::routine::Fields;
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared, SettingsRead};
@@ -50,8 +52,6 @@ pub(super) use named::ByName;
 pub(super) use prepared::Statements;
 pub use prepared::named_statements;
 pub use views::{cursor_rows, statement_rows};
-
-
 
 /// A session's portals.
 pub(super) type Portals = ByName<Box<Portal>>;
@@ -158,6 +158,8 @@ pub(super) struct UnsentRows {
     candidates: Option<Box<Candidates>>,
     /// The same for a query whose calls have effects.
     pub continuation: Option<Continuation>,
+    /// The last fetched row of a cursor that has keys.
+    current: Option<CurrentRow>,
 }
 
 impl UnsentRows {

@@ -7,7 +7,7 @@ use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared, Utility};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, format};
 
-use super::{Origin, Portals, ByName, Statement, SuspendedWork};
+use super::{ByName, Origin, Portals, Statement, SuspendedWork};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec::Frontend;
 use crate::pg::conversion::LARGE_BYTES;
@@ -37,36 +37,51 @@ fn read_literals(
 
 /// A session's prepared statements.
 pub(in crate::pg) struct Statements {
-all: ByName<Statement>,
-/// The named ones as they were first bound, shared with the parse pool.
-named: Arc<Map<String, Arc<Prepared>>>,
+    all: ByName<Statement>,
+    /// The named ones as they were first bound, shared with the parse pool.
+    named: Arc<Map<String, Arc<Prepared>>>,
 }
 
 /// The statements that an EXECUTE can name.
-pub fn named_statements(session: &PgSession) -> Arc<Map<String, Arc<Prepared>>> { Arc::clone(&session.statements.named) }
+pub fn named_statements(session: &PgSession) -> Arc<Map<String, Arc<Prepared>>> {
+    Arc::clone(&session.statements.named)
+}
 
 impl std::ops::Deref for Statements {
-type Target = ByName<Statement>;
+    type Target = ByName<Statement>;
 
-fn deref(&self) -> &Self::Target { &self.all }
+    fn deref(&self) -> &Self::Target {
+        &self.all
+    }
 }
 
 impl Statements {
-pub fn new() -> Self { Self { all: ByName::new(), named: Arc::default() } }
+    pub fn new() -> Self {
+        Self { all: ByName::new(), named: Arc::default() }
+    }
 
-pub fn get_mut(&mut self, name: &str) -> Option<&mut Statement> { self.all.get_mut(name) }
+    pub fn get_mut(&mut self, name: &str) -> Option<&mut Statement> {
+        self.all.get_mut(name)
+    }
 
-pub fn insert(&mut self, name: String, statement: Statement) {
-if !name.is_empty() { Arc::make_mut(&mut self.named).insert(name.clone(), Arc::clone(&statement.prepared)); }
-self.all.insert(name, statement);
-}
+    pub fn insert(&mut self, name: String, statement: Statement) {
+        if !name.is_empty() {
+            Arc::make_mut(&mut self.named).insert(name.clone(), Arc::clone(&statement.prepared));
+        }
+        self.all.insert(name, statement);
+    }
 
-pub fn remove(&mut self, name: &str) -> Option<Statement> {
-if !name.is_empty() { Arc::make_mut(&mut self.named).remove(name); }
-self.all.remove(name)
-}
+    pub fn remove(&mut self, name: &str) -> Option<Statement> {
+        if !name.is_empty() {
+            Arc::make_mut(&mut self.named).remove(name);
+        }
+        self.all.remove(name)
+    }
 
-pub fn clear(&mut self) { self.all.clear(); self.named = Arc::default(); }
+    pub fn clear(&mut self) {
+        self.all.clear();
+        self.named = Arc::default();
+    }
 
     /// The statement to revalidate before the named one is used: itself, or the one that it executes.
     pub(in crate::pg) fn outdated(
@@ -187,10 +202,17 @@ impl PgSession {
                     name,
                     Statement::new(prepared, catalog_version, Origin::of_command(self)),
                 );
-                if self.calls.is_running() { return self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, Activity::Calling); }
-self.command_done("PREPARE".into(), after);
+                if self.calls.is_running() {
+                    return self.answer_later(
+                        Outcome::Done { rows: 0, notices: Vec::new() },
+                        Activity::Calling,
+                    );
+                }
+                self.command_done("PREPARE".into(), after);
             }
-failed @ Outcome::Failed(_) if self.calls.is_running() => self.answer_later(failed, Activity::Calling),
+            failed @ Outcome::Failed(_) if self.calls.is_running() => {
+                self.answer_later(failed, Activity::Calling);
+            }
             // The error's position does not refer to the client's text.
             Outcome::Failed(error) => self.fail(&error.with_position(0), &after),
             outcome => panic!("PREPARE was answered with {outcome:?}"),

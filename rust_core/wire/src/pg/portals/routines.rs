@@ -15,7 +15,7 @@ use super::{Holder, Lifetime, Origin, Portal, Portals, UnsentRows, no_cursor};
 impl Portal {
     /// Gives a new cursor the rows that its routine has read.
     pub(in crate::pg) fn filled(mut self, mut rows: Rows) -> Self {
-        let types: Vec<_> = self.statement.columns.iter().map(|column| column.ty).collect();
+        let types = self.statement.row_types();
         let rest = self.rest.get_or_insert_default();
         rest.end = Some(Ok(rows.count));
         rest.continuation = rows.rest.take();

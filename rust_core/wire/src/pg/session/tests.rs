@@ -26,8 +26,14 @@ pub fn started() -> PgSession {
 pub fn prepared(session: &PgSession, text: &str) -> Arc<Prepared> {
     let (catalog, eval) = (CatalogSnapshot::default(), session.eval());
     let (settings, role) = (session.settings(), session.role());
-    let context =
-        Context { catalog: &catalog, settings, role, eval: &eval, session: None, ddl: phantom_sql::bind_ddl };
+    let context = Context {
+        catalog: &catalog,
+        settings,
+        role,
+        eval: &eval,
+        session: None,
+        ddl: phantom_sql::bind_ddl,
+    };
     Arc::new(prepare(text, &[], context).expect("it binds"))
 }
 

@@ -85,6 +85,9 @@ impl Steps {
         if let Some(owner) = &next.owner {
             self.replaced = Some(Box::new(settings.clone()));
             settings.enter_restricted(owner);
+            if let Some((name, oid)) = &next.database {
+                settings.enter_database(name, *oid);
+            }
         } else if let Some(schema) = &next.element_of {
             self.replaced = Some(Box::new(settings.clone()));
             let path: Vec<String> = [&schema.name]

@@ -42,7 +42,7 @@ enum Action {
 /// A session's channels, and its notifications in both directions.
 #[derive(Debug, Default)]
 pub(in crate::pg) struct Notifications {
-    channels: Set<Arc<str>>,
+    pub channels: Set<Arc<str>>,
     /// The actions that the open transaction performs when it commits.
     pending: Vec<Action>,
     /// The notifications among those, and their size.

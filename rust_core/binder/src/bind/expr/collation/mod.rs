@@ -103,6 +103,26 @@ pub(in crate::bind) fn common<'e>(
     Ok(common.collation())
 }
 
+/// Binds `COLLATION FOR (value)`.
+pub(super) fn name_for(binder: &mut Binder<'_>, mut value: Expr) -> Result<Expr> {
+    if !is_collatable(value.ty) {
+        let message =
+            format!("collations are not supported by type {}", binder.type_name(value.ty));
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+    }
+    let collation = match binder.assign(&mut value)? {
+        Derivation::Implicit(it, _) if value.ty != TypeId::UNKNOWN => it,
+        Derivation::Explicit(it, _) => it,
+        _ => return Ok(Expr::null(TypeId::TEXT)),
+    };
+    let mut name =
+        phantom_types::quoted(if collation.is_default() { "default" } else { collation.name() });
+    if !collation.is_default() && names::find(binder, &[collation.name()])? != Some(collation) {
+        name = format!("{}.{name}", phantom_types::quoted(collation.schema()));
+    }
+    Ok(Expr::constant(phantom_types::Datum::text(&name), TypeId::TEXT))
+}
+
 /// Gives a value an implicit collation.
 pub(in crate::bind) fn implicit(value: Expr, collation: Collation) -> Expr {
     let Expr { ty, typmod, .. } = value;

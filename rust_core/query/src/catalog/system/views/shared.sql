@@ -16,7 +16,7 @@ SELECT
     has_any_column_privilege(c.oid, 'SELECT, INSERT, UPDATE, REFERENCES')::bool AS may_use_columns
 FROM pg_class c
 JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE c.relkind NOT IN ('i', 'I') AND NOT pg_is_other_temp_schema(n.oid);
+WHERE c.relkind NOT IN ('i', 'I') AND NOT pg_is_other_temp_schema(n.oid) AND n.nspname <> 'pg_large_objects';
 
 -- Each type under its standard name.
 CREATE VIEW information_schema._types WITH (oid = 13701) AS

@@ -22,7 +22,8 @@ SELECT
     NULL::name AS default_character_set_catalog, NULL::name AS default_character_set_schema,
     NULL::name AS default_character_set_name, NULL::varchar AS sql_path
 FROM pg_namespace n
-WHERE has_schema_privilege(n.oid, 'USAGE, CREATE') OR pg_has_role(n.nspowner, 'USAGE');
+WHERE (has_schema_privilege(n.oid, 'USAGE, CREATE') OR pg_has_role(n.nspowner, 'USAGE'))
+    AND n.nspname <> 'pg_large_objects';
 
 CREATE VIEW information_schema.tables WITH (oid = 13425) AS
 SELECT

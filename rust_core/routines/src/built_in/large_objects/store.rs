@@ -6,10 +6,10 @@
 use std::ops::Range;
 
 use phantom_base::{Error, sqlstate};
-use phantom_types::{Array, Datum, TypeId};
+use phantom_types::{Datum, TypeId};
 
-use super::script::{Answer, Script};
-use crate::context::{Context, Step};
+use crate::built_in::{Answer, Pass, array, elements, oid};
+use crate::context::Step;
 
 /// The size of a page, as in PostgreSQL.
 const PAGE_BYTES: i64 = 2_048;
@@ -25,21 +25,9 @@ pub(super) struct Object {
     pub oid: u32,
     pub size: i64,
     pub version: Datum,
-    /// Whether the caller has the privileges of its owner.
-    pub is_owned: bool,
     pub owner: u32,
-}
-
-/// The statements of one call.
-pub(super) struct Store<'s, 'c> {
-    pub script: &'s mut Script,
-    pub cx: &'s mut Context<'c>,
-    /// The OID of the role that has made the call.
-    pub caller: u32,
-}
-
-fn oid(value: u32) -> (TypeId, Datum) {
-    (TypeId::OID, Datum::Oid(value))
+    /// Roles with the masks of their privileges; `None` until the first GRANT or REVOKE.
+    pub grants: Option<Vec<(u32, i32)>>,
 }
 
 fn bigint(value: i64) -> (TypeId, Datum) {
@@ -48,10 +36,6 @@ fn bigint(value: i64) -> (TypeId, Datum) {
 
 fn page_at(position: i64) -> (TypeId, Datum) {
     (TypeId::INT4, Datum::Int4((position / PAGE_BYTES) as i32))
-}
-
-fn array(ty: TypeId, elements: &[Datum]) -> (TypeId, Datum) {
-    (ty, Datum::Array(Array::of(ty, elements).into()))
 }
 
 fn length(bytes: i64) -> usize {
@@ -87,9 +71,9 @@ fn missing(object: u32) -> Error {
     Error::new(sqlstate::UNDEFINED_OBJECT, format!("large object {object} does not exist"))
 }
 
-impl Store<'_, '_> {
-    fn run(&mut self, text: &str, parameters: &[(TypeId, Datum)]) -> Step<Answer> {
-        self.script.run(text, parameters, self.cx)
+impl Pass<'_, '_> {
+    pub(super) fn run_all(&mut self, script: &str) -> Step {
+        script.split_terminator(";\n").try_for_each(|it| self.run(it, &[]).map(drop))
     }
 
     /// Runs a statement that returns one row if the object of its first parameter exists.
@@ -98,9 +82,19 @@ impl Store<'_, '_> {
         Ok(answer.and_then(|rows| rows.first().cloned()).ok_or_else(|| missing(object))?)
     }
 
-    pub fn object(&mut self, object: u32) -> Step<Object> {
-        let text = "SELECT owner, size, version FROM pg_large_objects.objects WHERE oid = $1";
-        let [Datum::Oid(owner), Datum::Int8(size), ref version] =
+    pub(super) fn object(&mut self, object: u32) -> Step<Object> {
+        self.object_with(object, "")
+    }
+
+    pub(super) fn locked_object(&mut self, object: u32) -> Step<Object> {
+        self.object_with(object, "FOR UPDATE")
+    }
+
+    fn object_with(&mut self, object: u32, lock: &str) -> Step<Object> {
+        let text = &format!(
+            "SELECT owner, size, version, grantees, rights FROM pg_large_objects.objects WHERE oid = $1 {lock}"
+        );
+        let [Datum::Oid(owner), Datum::Int8(size), ref version, ref roles, ref rights] =
             self.row_of(object, text, &[])?[..]
         else {
             return Err(Error::new(
@@ -109,27 +103,23 @@ impl Store<'_, '_> {
             )
             .into());
         };
-        let is_owned = owner == self.caller || {
-            let answer = self.run(
-                "SELECT 1 WHERE pg_has_role($1, $2, 'USAGE')",
-                &[oid(self.caller), oid(owner)],
-            )?;
-            answer.is_some_and(|rows| !rows.is_empty())
-                || self.cx.eval.format.names.is_superuser(self.caller)
-        };
-        Ok(Object { oid: object, size, version: version.clone(), is_owned, owner })
+        let grants =
+            elements(roles).into_iter().zip(elements(rights)).filter_map(|pair| match pair {
+                (Datum::Oid(role), Datum::Int4(rights)) => Some((role, rights)),
+                _ => None,
+            });
+        let grants = (!roles.is_null()).then(|| grants.collect());
+        Ok(Object { oid: object, size, version: version.clone(), owner, grants })
     }
 
     /// Creates an empty object. For 0 it draws an OID, above those of the catalog and within the range of `integer`.
-    pub fn create(&mut self, wanted: u32) -> Step<u32> {
+    pub(super) fn create(&mut self, wanted: u32) -> Step<u32> {
         let text = "INSERT INTO pg_large_objects.objects \
             VALUES (coalesce(nullif($1, 0::oid), (1e8 + random() * 2e9)::bigint::oid), $2, 0, gen_random_uuid()) \
             ON CONFLICT DO NOTHING RETURNING oid";
         loop {
             let Some(rows) = self.run(text, &[oid(wanted), oid(self.caller)])? else {
-                for statement in include_str!("schema.sql").split_terminator(";\n") {
-                    self.run(statement, &[])?;
-                }
+                self.run_all(include_str!("schema.sql"))?;
                 continue;
             };
             if let Some([Datum::Oid(created)]) = rows.first().map(Vec::as_slice) {
@@ -141,23 +131,24 @@ impl Store<'_, '_> {
         }
     }
 
-    pub fn unlink(&mut self, object: u32) -> Step {
+    pub(super) fn unlink(&mut self, object: u32) -> Step {
         self.row_of(
             object,
             "DELETE FROM pg_large_objects.objects WHERE oid = $1 RETURNING 1",
             &[],
         )?;
+        self.run("DELETE FROM pg_large_objects.comments WHERE oid = $1", &[oid(object)])?;
         self.run("DELETE FROM pg_large_objects.pg_largeobject WHERE loid = $1", &[oid(object)])
             .map(drop)
     }
 
-    pub fn set_owner(&mut self, object: u32, owner: u32) -> Step {
-        let text = "UPDATE pg_large_objects.objects SET owner = $2 WHERE oid = $1 RETURNING 1";
-        self.row_of(object, text, &[oid(owner)]).map(drop)
-    }
-
     /// Reads up to `wanted` bytes. Returns them with the version that they belong to.
-    pub fn read(&mut self, object: &Object, start: i64, wanted: i64) -> Step<(Vec<u8>, Datum)> {
+    pub(super) fn read(
+        &mut self,
+        object: &Object,
+        start: i64,
+        wanted: i64,
+    ) -> Step<(Vec<u8>, Datum)> {
         let count_within = |size: i64| match wanted.min(size - start) {
             count @ ..=READ_BYTES_MAX => Ok(length(count)),
             _ => Err(Error::new(
@@ -186,7 +177,7 @@ impl Store<'_, '_> {
         Ok((bytes, version))
     }
 
-    pub fn write(&mut self, object: u32, start: i64, bytes: &[u8]) -> Step {
+    pub(super) fn write(&mut self, object: u32, start: i64, bytes: &[u8]) -> Step {
         let end = end_of(start, bytes);
         if end > OBJECT_BYTES_MAX {
             let message = format!("invalid large object write request size: {}", bytes.len());
@@ -235,7 +226,7 @@ impl Store<'_, '_> {
     }
 
     /// Shortens or lengthens an object. As in PostgreSQL, its last page then ends at its size.
-    pub fn truncate(&mut self, object: u32, size: i64) -> Step {
+    pub(super) fn truncate(&mut self, object: u32, size: i64) -> Step {
         let text = "UPDATE pg_large_objects.objects SET size = $2, version = gen_random_uuid() \
             WHERE oid = $1 RETURNING 1";
         self.row_of(object, text, &[bigint(size)])?;

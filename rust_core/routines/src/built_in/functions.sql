@@ -1,0 +1,40 @@
+-- The built-in functions that are one query, by name. An omitted second argument is NULL.
+
+-- obj_description
+SELECT description FROM pg_catalog.pg_description
+WHERE objoid = $1 AND objsubid = 0
+    AND ($2 IS NULL OR classoid = to_regclass('pg_catalog.' || quote_ident($2)))
+
+-- pg_collation_actual_version
+SELECT collversion FROM pg_catalog.pg_collation WHERE oid = $1
+
+-- pg_database_collation_actual_version
+SELECT datcollversion FROM pg_catalog.pg_database WHERE oid = $1
+
+-- pg_indexam_has_property
+SELECT CASE lower($2)
+    WHEN 'can_order' THEN amname = 'btree'
+    WHEN 'can_unique' THEN amname = 'btree'
+    WHEN 'can_multi_col' THEN amname IN ('btree', 'brin', 'gin', 'gist')
+    WHEN 'can_exclude' THEN amname NOT IN ('brin', 'gin')
+    WHEN 'can_include' THEN amname IN ('btree', 'gist', 'spgist')
+END
+FROM pg_catalog.pg_am WHERE oid = $1 AND amtype = 'i'
+
+-- pg_index_has_property
+SELECT CASE lower($2)
+    WHEN 'clusterable' THEN amname IN ('btree', 'gist')
+    WHEN 'index_scan' THEN amname NOT IN ('brin', 'gin')
+    WHEN 'bitmap_scan' THEN amname NOT IN ('hnsw', 'ivfflat')
+    WHEN 'backward_scan' THEN amname IN ('btree', 'hash')
+END
+FROM pg_catalog.pg_class c JOIN pg_catalog.pg_am a ON a.oid = c.relam WHERE c.oid = $1 AND amtype = 'i'
+
+-- pg_isolation_test_session_is_blocked
+SELECT pg_blocking_pids($1) && $2
+
+-- pg_sleep_for
+SELECT pg_sleep(date_part('epoch', statement_timestamp() + $1 - statement_timestamp()))
+
+-- pg_sleep_until
+SELECT pg_sleep(seconds) FROM (SELECT date_part('epoch', $1) - date_part('epoch', clock_timestamp())) t (seconds)
