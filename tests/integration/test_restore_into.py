@@ -35,6 +35,7 @@ CREATE TABLE visits (
     host int REFERENCES customers, guest int REFERENCES customers);
 INSERT INTO visits (note, host, guest) VALUES ('quiet', 1, 2);
 CREATE TRIGGER shout BEFORE INSERT ON visits FOR EACH ROW EXECUTE FUNCTION shout();
+CREATE STATISTICS of_visits ON host, guest FROM visits;
 CREATE TABLE {ODD} (day int PRIMARY KEY) PARTITION BY RANGE (day);
 CREATE TABLE early PARTITION OF {ODD} FOR VALUES FROM (0) TO (10);
 CREATE TABLE late PARTITION OF {ODD} DEFAULT;
@@ -146,8 +147,9 @@ def test_a_table_comes_back_as_of_a_time_beside_the_live_one(site, restore):
 
 
 def test_only_the_old_name_gets_triggers_and_the_foreign_keys_that_still_hold(site, restore):
-    assert len(restore("--database=shop", "--table=visits", "--as=saved.visits")) == 3
+    assert len(restore("--database=shop", "--table=visits", "--as=saved.visits")) == 4
     [warning] = restore("--database=shop", "--table=visits")
+    assert column(site.shop, "SELECT stxrelid::regclass::text FROM pg_statistic_ext") == ["visits"]
     assert "visits_guest_fkey" in warning
     site.shop.execute("INSERT INTO saved.visits (note, host) VALUES ('new', 9)")
     site.shop.execute("INSERT INTO visits (note) VALUES ('new')")

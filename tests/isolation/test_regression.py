@@ -8,6 +8,7 @@ The statements that differ are written to `test-results/regression`.
 import os
 import tomllib
 from collections import Counter
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -35,9 +36,9 @@ pytestmark = [
 ]
 
 
-def explained_statements():
-    """Return the script and the line of each listed statement."""
-    scripts = (it for reason in REASONS.values() for it in reason["lines"].items())
+def statements_of(reasons):
+    """Return the script and the line of each statement that some reasons list."""
+    scripts = (it for reason in reasons for it in reason["lines"].items())
     return {(name, line) for name, lines in scripts for line in lines}
 
 
@@ -45,6 +46,10 @@ def run_script(name, ports, unseen):
     """Return a script's counts. Remove from `unseen` the statements that differ as listed."""
     lines = {line for script, line in unseen if script == name}
     verdicts = list(compare(statements(SCRIPTS, name), ports, lines))
+    drawn = statements_of(it for it in REASONS.values() if it.get("may_coincide"))
+    for at, it in enumerate(verdicts):
+        if it.kind == EQUAL and (name, it.statement.line) in drawn:
+            verdicts[at] = replace(it, kind=EXPLAINED)
     unseen -= {(name, it.statement.line) for it in verdicts if it.kind == EXPLAINED}
     differing = (str(it) for it in verdicts if it.kind != EQUAL)
     (REPORTS / f"{name}.sql").write_text("\n\n".join(differing))
@@ -60,7 +65,7 @@ def test_no_script_has_fewer_equal_results_or_more_wrong_ones(quiet_node):
     REPORTS.mkdir(parents=True, exist_ok=True)
     # After a refusal, `publication` leaves one for all tables, which would fail later updates.
     names = sorted(scheduled(SCRIPTS), key=lambda name: name == "publication")
-    unseen = explained_statements()
+    unseen = statements_of(REASONS.values())
     with (
         postgres(max_prepared_transactions="10") as reference,
         postgres(max_prepared_transactions="10") as shadow,
