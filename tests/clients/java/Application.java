@@ -187,7 +187,7 @@ public class Application {
   }
 
   static void metadata() {
-    // PhantomDB has no templates.
+    // PhantomDB has no template1.
     step("getCatalogs", db -> {
       ResultSet found = db.getMetaData().getCatalogs();
       while (found.next()) if (!found.getString(1).equals("template1")) say(row(found));
