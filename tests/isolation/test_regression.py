@@ -6,6 +6,7 @@ The statements that differ are written to `test-results/regression`.
 """
 
 import os
+import re
 import tomllib
 from collections import Counter
 from dataclasses import replace
@@ -20,7 +21,8 @@ ROOT = Path(__file__).parents[2]
 SCRIPTS = ROOT / ".venv" / "postgres-tests" / "regress"
 REPORTS = ROOT / "test-results" / "regression"
 COUNTS = Path(__file__).with_name("regression.toml")
-REASONS = tomllib.loads(Path(__file__).with_name("explained.toml").read_text())
+LIST = Path(__file__).with_name("explained.toml")
+REASONS = tomllib.loads(LIST.read_text())
 LEFT_OUT = {
     "psql": "tests the client",
     "psql_crosstab": "tests the client",
@@ -38,7 +40,7 @@ pytestmark = [
 
 def statements_of(reasons):
     """Return the script and the line of each statement that some reasons list."""
-    scripts = (it for reason in reasons for it in reason["lines"].items())
+    scripts = (it for reason in reasons for it in reason.get("lines", {}).items())
     return {(name, line) for name, lines in scripts for line in lines}
 
 
@@ -55,6 +57,16 @@ def run_script(name, ports, unseen):
     (REPORTS / f"{name}.sql").write_text("\n\n".join(differing))
     kinds = Counter(it.kind for it in verdicts)
     return [len(verdicts), kinds[EQUAL], *(kinds[it] for it in FAULTS)]
+
+
+def list_without(stale):
+    """Return the text of `explained.toml` without some statements."""
+
+    def shortened(entry):
+        kept = [it for it in map(int, entry[2].split(",")) if (entry[1], it) not in stale]
+        return f"lines.{entry[1]} = {kept}\n" if kept else ""
+
+    return re.sub(r"lines\.(\w+) = \[(.*)\]\n", shortened, LIST.read_text())
 
 
 def is_worse(found, listed):
@@ -75,6 +87,8 @@ def test_no_script_has_fewer_equal_results_or_more_wrong_ones(quiet_node):
 
     if os.environ.get("REWRITE"):
         COUNTS.write_text(HEADING + "".join(f'"{it}" = {found[it]}\n' for it in sorted(found)))
+        LIST.write_text(list_without(unseen))
+        unseen.clear()
     listed = tomllib.loads(COUNTS.read_text())
     assert found.keys() == listed.keys()
     assert {name: it for name, it in found.items() if is_worse(it, listed[name])} == {}

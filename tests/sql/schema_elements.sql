@@ -17,9 +17,13 @@ SELECT current_user, current_setting('search_path')
 
 SELECT relname, relkind, pg_get_userbyid(relowner), relacl::text FROM pg_class WHERE relnamespace = '"Se x"'::regnamespace ORDER BY 1
 
+SET ROLE se_role
+
 INSERT INTO "Se x".t (n) VALUES (1)
 
 SELECT * FROM "Se x".v
+
+RESET ROLE
 
 # A failure leaves nothing.
 CREATE SCHEMA se CREATE SEQUENCE public.s
