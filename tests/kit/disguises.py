@@ -209,7 +209,10 @@ class Partitions(WithHelpers):
         unvalidated = rf"ALTER TABLE {re.escape(name)} .*REFERENCES .*NOT VALID"
         if re.search(r"EXCLUDE (\(|USING)", self.script) or re.search(unvalidated, self.script):
             return "has a constraint that PostgreSQL refuses with partitions"
-        return None
+        compares_ctid = "WHERE ctid" in self.script
+        return (
+            "is found by ctid, which repeats in PostgreSQL's partitions" if compares_ctid else None
+        )
 
     def partition(self, table, sql):
         """Create a table again with partitions, or return why it cannot have any."""

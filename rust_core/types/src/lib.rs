@@ -63,11 +63,12 @@ pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone, zo
 pub use format::record;
 pub use functions::collation::encode_key_column;
 pub use functions::names::system::size_pretty;
+pub use functions::packed::identifiers::tid_of_row;
 pub use functions::packed::{extents::Extent, fold::Fold};
 pub use functions::tables::{partition_hash, partition_span};
 pub use kernel::{Argument, Kernel};
 pub use numeric::Numeric;
-pub use packed::identifiers::{key_of_tid, tid_of_row};
+pub use packed::identifiers::key_of_tid;
 pub use packed::{money::Money, vector_elements};
 pub use packed_rows::pack_rows;
 use phantom_datetime as datetime;

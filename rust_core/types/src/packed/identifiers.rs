@@ -46,18 +46,6 @@ pub fn key_of_tid(value: &Datum) -> Option<&[u8]> {
     bytes.get(POSITION_BYTES..bytes.len().checked_sub(size_of::<u64>())?)
 }
 
-/// The `ctid` of a row. A commit changes the row's timestamp, so its values identify its version instead.
-pub fn tid_of_row(key: &[u8], values: &[Datum]) -> Datum {
-    let mut bytes = Vec::new();
-    let mut hash = 0;
-    for (at, value) in (0..).zip(values).filter(|(_, it)| !it.is_null()) {
-        bytes.clear();
-        crate::format::write_binary(value, &mut bytes);
-        hash = xxhash_rust::xxh3::xxh3_64_with_seed(&bytes, hash ^ at);
-    }
-    Datum::packed(TypeId::TID, [&[0, 0, 0, 0, 0, 1], key, &hash.to_be_bytes()].concat())
-}
-
 /// Reads `(block,offset)`, or `(block,offset,key)` with a key in hexadecimal digits after an `x`.
 pub(crate) fn read_tid(text: &str) -> Result<Datum> {
     let read = || {

@@ -5,7 +5,7 @@ use phantom_base::Error;
 use crate::functions::definition::{Function, function, set_function};
 use crate::functions::sets::{RowsFn, Whole};
 use crate::packed::bytes_of;
-use crate::packed::identifiers::{POSITION_BYTES, Snapshot, number, tid_of_row};
+use crate::packed::identifiers::{POSITION_BYTES, Snapshot, number};
 use crate::{Addition, Column, Datum, Kernel, TypeId};
 
 fn id_of(value: &Datum) -> u64 {
@@ -28,6 +28,19 @@ kernels! {
         let Snapshot { xmax, running, .. } = snapshot(&it[1]);
         Ok(Datum::Bool(id_of(&it[0]) < xmax && !running.contains(&id_of(&it[0]))))
     };
+}
+
+/// The `ctid` of a row. A commit changes the row's timestamp, so its values identify its version instead.
+pub fn tid_of_row(key: &[u8], values: &[Datum]) -> Datum {
+    let mut bytes = Vec::new();
+    let mut hash = 0;
+    for (at, value) in (0_u64..).zip(values).filter(|(_, it)| !it.is_null()) {
+        bytes.clear();
+        bytes.extend(u64::to_be_bytes(hash ^ at));
+        crate::format::write_binary(value, &mut bytes);
+        hash = crate::codec::key::hash_encoded(&bytes);
+    }
+    Datum::packed(TypeId::TID, [&[0, 0, 0, 0, 0, 1], key, &hash.to_be_bytes()].concat())
 }
 
 /// The `ctid` of the row with a key and values.
