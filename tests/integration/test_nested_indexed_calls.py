@@ -47,8 +47,35 @@ def test_a_later_overload_does_not_change_the_entries(db):
 
 
 def test_the_index_keeps_the_inner_function(db):
-    for change in ["RENAME TO other", "VOLATILE", "STRICT"]:
+    for change in ["RENAME TO other", "VOLATILE", "STRICT", "SECURITY DEFINER"]:
         with pytest.raises(errors.FeatureNotSupported, match="index by_key uses it"):
             db.execute(f"ALTER FUNCTION inner_key {change}")
     with pytest.raises(errors.DependentObjectsStillExist):
         db.execute("DROP FUNCTION inner_key")
+    with pytest.raises(errors.FeatureNotSupported, match="index by_key uses it"):
+        db.execute("ALTER SCHEMA public RENAME TO other")
+
+
+def test_a_new_default_of_the_inner_function_rebuilds_the_index(db):
+    times = (
+        "CREATE OR REPLACE FUNCTION times(a int8, b int = {}) RETURNS int IMMUTABLE RETURN a * b"
+    )
+    db.execute(times.format(3))
+    db.execute(f"CREATE OR REPLACE {INNER.format('bigint', 'times(x)')}")
+    db.execute(times.format(6))
+    assert found(db, 6) == [1]
+
+
+def test_a_writer_whose_path_finds_another_function_is_refused(db):
+    db.execute("CREATE SCHEMA other; SET search_path = other, public")
+    db.execute(f"CREATE {INNER.format('bigint', '-x')}")
+    with pytest.raises(errors.FeatureNotSupported, match="outer_key"):
+        db.execute("INSERT INTO t VALUES (30, 30)")
+
+
+def test_only_writers_need_the_right_to_run_the_inner_function(db):
+    db.execute("REVOKE ALL ON FUNCTION inner_key FROM PUBLIC; SET ROLE pg_read_all_data")
+    assert db.execute("SELECT count(*) FROM t").fetchone() == (20,)
+    db.execute("SET ROLE pg_write_all_data")
+    with pytest.raises(errors.InsufficientPrivilege, match="inner_key"):
+        db.execute("INSERT INTO t VALUES (30, 30)")

@@ -15,6 +15,8 @@ MERGE INTO ap USING (VALUES (1), (5)) s (id) ON ap.id = s.id WHEN MATCHED THEN U
 
 UPDATE ap SET ps[2].n = 8.88, ps[1].tags[2] = 'z', p.tags = '{q}', p.n = (ps[1]).n WHERE id IN (2, 4)
 
+UPDATE ap SET ps[1].n = 1, ps[2].n = 2, ps[3].n = 3, ps[4].n = 4, ps[5].n = 5, ps[6].n = 6, ps[7].n = 7, ps[8].n = 8, ps[9].n = 9, ps[10].n = 10, ps[11].n = 11, ps[12].n = 12, ps[13].n = 13, ps[14].n = 14, ps[15].n = 15, ps[16].n = 16, ps[2].tags = '{w}' WHERE id = 4
+
 SELECT id, a, p::text, ps::text, j FROM ap ORDER BY id
 
 INSERT INTO ap (id, a, a[1]) VALUES (6, '{}', 1)

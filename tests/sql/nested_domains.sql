@@ -85,6 +85,14 @@ SELECT typname, typtype, typcategory, typelem::regtype, typarray::regtype, typba
 
 SELECT pg_typeof(x), pg_typeof(y) FROM (SELECT array_agg(a[1]), ARRAY(SELECT 1::nd_pos) FROM nd) s (x, y)
 
+SELECT a + 0 FROM (VALUES ('[{"a": 1}, {"a": 2}]'::json)) v (j), json_to_recordset(j) AS r (a nd_pos)
+
+SELECT a + 0 FROM json_to_recordset('[{"a": 0}]') AS r (a nd_pos)
+
+SELECT a::text FROM json_populate_record(NULL::nd, '{"a": [0]}')
+
+SELECT name::text FROM json_populate_recordset(NULL::nd_line, '[{"amount": 0, "name": "a"}]')
+
 CREATE TABLE nd_copy AS SELECT array_agg(id::nd_pos) AS ids FROM nd
 
 INSERT INTO nd_copy VALUES (ARRAY[0])

@@ -2,7 +2,7 @@
 
 import pytest
 from kit.databases import fresh_database
-from psycopg.errors import CheckViolation, FeatureNotSupported, ObjectInUse
+from psycopg.errors import CheckViolation, FeatureNotSupported, ObjectInUse, StatementTooComplex
 
 SCHEMA = """
 CREATE DOMAIN small AS int CHECK (VALUE < 10);
@@ -253,3 +253,20 @@ def test_the_current_row_must_have_kept_its_key(database, lock, change):
         db.execute(f"BEGIN; DECLARE c CURSOR FOR TABLE t {lock}; FETCH c; {change}")
         with pytest.raises(FeatureNotSupported, match="WHERE CURRENT OF"):
             db.execute("DELETE FROM t WHERE CURRENT OF c")
+
+
+def test_a_domain_whose_constraint_casts_to_it(database):
+    with database.connect() as db:
+        db.execute("CREATE DOMAIN cycle AS int; ALTER DOMAIN cycle ADD CHECK (VALUE::cycle > 0)")
+        with pytest.raises(StatementTooComplex):
+            db.execute("SELECT 1::cycle")
+
+
+def test_a_field_of_a_parameter_is_checked_when_it_is_stored(database):
+    with database.connect() as db:
+        db.execute("""
+            CREATE TYPE holder AS (v small);
+            PREPARE put(holder[]) AS INSERT INTO t (k, v) SELECT 9, v FROM unnest($1)
+        """)
+        with pytest.raises(CheckViolation):
+            db.execute("EXECUTE put('{(1000)}')")

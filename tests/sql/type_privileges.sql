@@ -39,6 +39,8 @@ SET ROLE tp_role
 
 CREATE TABLE tp.denied (m tp_mood[])
 
+CREATE TABLE tp.denied (n tp_count[])
+
 ALTER TABLE tp.earlier ADD other tp_mood
 
 ALTER TABLE tp.earlier ALTER n TYPE tp_count

@@ -426,6 +426,8 @@ def _with_routines(change: Change, request: Request, reached: tuple[Routine, ...
     types = request.types
     match change:
         case namespaces.RenameSchema(names=(old, new)):
+            for routine in (it for it in reached if it.schema == old):
+                routines.check_movable(routine, related)
             return WithMovedRoutines(change, old, new, reached)
         case ClearSchema():
             return WithRoutines(change, change, None, related, reached, (change.schema,), types)

@@ -22,9 +22,9 @@ class Formula:
         return cls(*fields[:2])
 
     @property
-    def indirect_calls(self) -> str:
-        """The comment at the end of `text`, which names the routines that its routines call."""
-        return self.text.rpartition(" /*")[2] if self.text.endswith("*/") else ""
+    def has_indirect_calls(self) -> bool:
+        """Whether `text` ends in a comment, which names the routines that its routines call."""
+        return self.text.endswith("*/")
 
 
 def columns_in(text: str) -> frozenset[int]:

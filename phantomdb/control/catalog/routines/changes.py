@@ -45,10 +45,18 @@ def _check_aggregates(old: Routine, new: Routine, routines: Sequence[Routine]) -
 
 def _check_unindexed(old: Routine, new: Routine, tables: Sequence[Table]) -> None:
     """Refuse to change the results of a function whose old results are index entries."""
-    behaviours = {(it.language, it.source, it.is_strict, it.settings) for it in (old, new)}
+    behaviours = {
+        (it.language, it.source, it.is_strict, it.is_security_definer, it.settings)
+        for it in (old, new)
+    }
     if len(behaviours) == 1 and new.volatility in ("i", old.volatility):
         return
     _refuse_indexed(old, tables, lambda formula: formula.text)
+
+
+def check_movable(routine: Routine, tables: Sequence[Table]) -> None:
+    """Refuse a new name or schema for the routines of an index, if they call each other by name."""
+    _refuse_indexed(routine, tables, lambda it: it.text if it.has_indirect_calls else "")
 
 
 def _refuse_indexed(old: Routine, tables: Sequence[Table], part: Callable[[Formula], str]) -> None:
@@ -160,8 +168,7 @@ class AlterRoutine:
                 if is_taken:
                     subject = f"function {name}({', '.join(input_types)})"
                     raise DuplicateFunction(f'{subject} already exists in schema "{schema}"')
-                # A body calls it by name, and every statement on the table binds that body.
-                _refuse_indexed(old, self.related, lambda formula: formula.indirect_calls)
+                check_movable(old, self.related)
                 return updated(replace(old, schema=schema, name=name))
             case SetOwner(owner):
                 return updated(replace(old, access=old.access.with_owner(owner)))

@@ -475,7 +475,9 @@ pub(in crate::bind) fn trust_domain_values(binder: &Binder<'_>, table: &Table, w
             Command::Insert(insert) if insert.update.is_none() && !write.from.is_empty() => {
                 let values = insert.rows.iter().map(|row| &row[usize::from(attnum) - 1]);
                 // Routines do not check the fields of the rows that they return, nor polymorphic inputs.
+                // A client's composite parameters are not checked either.
                 column.domain.is_some()
+                    && binder.dependencies.types.iter().all(|it| !it.ty().is_composite())
                     && !binder.routines.is_used
                     && binder.routines.parameter_domains.iter().all(Option::is_none)
                     && common_domain(binder, values) == column.domain

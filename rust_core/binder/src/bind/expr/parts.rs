@@ -126,8 +126,10 @@ impl Assignment<'_, '_> {
                     old = earlier[0].clone();
                 }
                 _ => {
-                    part.kind =
-                        ExprKind::Call(SUBSCRIPT, [vec![old.clone()], place.clone()].concat());
+                    part.kind = ExprKind::Call(
+                        SUBSCRIPT,
+                        [vec![before_other_elements(&old, &place).clone()], place.clone()].concat(),
+                    );
                 }
             }
         }
@@ -164,5 +166,24 @@ impl Assignment<'_, '_> {
         let message = format!("{subject} type {wanted} but expression is of type {found}");
         let error = binder.error(sqlstate::DATATYPE_MISMATCH, target.location, message);
         Err(error.with_hint("You will need to rewrite or cast the expression."))
+    }
+}
+
+/// An array without its last assignments, as far as they cannot concern the element at `place`.
+fn before_other_elements<'e>(mut array: &'e Expr, place: &[Expr]) -> &'e Expr {
+    let is_constant = |place: &[Expr]| place.iter().all(|it| matches!(it.kind, ExprKind::Const(_)));
+    loop {
+        array = match &array.kind {
+            ExprKind::Call(ASSIGN_ELEMENT, of)
+                if is_constant(place) && is_constant(&of[2..]) && of[2..] != *place =>
+            {
+                &of[0]
+            }
+            // The alternative is the empty array.
+            ExprKind::Coalesce(of) if matches!(of[0].kind, ExprKind::Call(ASSIGN_ELEMENT, _)) => {
+                &of[0]
+            }
+            _ => return array,
+        };
     }
 }

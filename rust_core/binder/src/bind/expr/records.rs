@@ -18,6 +18,7 @@ use crate::bind::query::citus_calls::name_of;
 use crate::bind::query::rows::{column, set_named};
 use crate::bind::routines::Resolved;
 use crate::bind::scope::RangeColumn;
+use crate::bind::stored::domain_rules::domain_named;
 use crate::bind::{Binder, inner, strings_of};
 use crate::routine::field;
 
@@ -144,6 +145,9 @@ impl Binder<'_> {
             }
             call
         } else {
+            if columns.iter().any(|it| it.domain.is_some()) {
+                return Err(Error::unsupported("a domain in the column definitions of a routine"));
+            }
             let fields = columns.iter().map(|it| field(&it.name, it.ty, it.typmod)).collect();
             let Some(Resolved::Rows { call, .. }) = self.routine_call(function, Some(fields))?
             else {
@@ -163,8 +167,11 @@ impl Binder<'_> {
         for definition in definitions {
             let Some(Node::ColumnDef(definition)) = inner(Some(definition)) else { continue };
             let (name, location) = (&definition.colname, definition.location);
-            let (ty, typmod) =
-                self.resolve_type(definition.type_name.as_ref().expect("a column has a type"))?;
+            let type_name = definition.type_name.as_ref().expect("a column has a type");
+            let ((ty, typmod), domain) = match domain_named(self, type_name) {
+                Some(it) => ((it.ty, it.typmod), it.domain),
+                None => (self.resolve_type(type_name)?, None),
+            };
             if ty.is_pseudo() || matches!(ty, TypeId::VOID | TypeId::UNKNOWN) {
                 let message = format!("column \"{name}\" has pseudo-type {}", self.type_name(ty));
                 return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
@@ -176,7 +183,7 @@ impl Binder<'_> {
                 let message = format!("column name \"{name}\" specified more than once");
                 return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
             }
-            columns.push(column(name, ty, typmod));
+            columns.push(RangeColumn { domain, ..column(name, ty, typmod) });
         }
         Ok(columns)
     }

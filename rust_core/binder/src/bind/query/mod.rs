@@ -9,6 +9,7 @@ mod grouping_sets;
 pub(super) mod level;
 mod locking;
 pub mod nested;
+mod populated;
 mod postponed;
 pub(super) mod recursive;
 pub(super) mod rows;

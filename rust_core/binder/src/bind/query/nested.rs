@@ -128,6 +128,7 @@ impl Binder<'_> {
             }
         }
         let name = alias.map_or("", |alias| alias.aliasname.as_str());
+        let rows = super::populated::checked(self, rows, &columns)?;
         let derived = self.derived(name, rows, columns);
         let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
         let scope = Scope::of(derived.relation, range, true);

@@ -73,6 +73,8 @@ pub struct Routines {
     pub indirect: Set<u32>,
     /// While an index's stored text is bound: the only routines that names in bodies can mean.
     pub pinned: Option<Set<u32>>,
+    /// The number of constraints of domains that are being bound inside each other.
+    pub domain_depth: usize,
     /// See `Prepared::absent_routines`.
     pub absent: Set<crate::schema::TableName>,
     /// The calls in the statement's own text, by location: the number of words in the name, and the routine's OID.

@@ -111,6 +111,9 @@ impl TableRows {
         }
 
         self.restore_names(binder, &mut columns);
+        for (column, field) in columns.iter_mut().zip(self.fields.iter()) {
+            column.domain = field.domain;
+        }
         let has_ordinality = columns.len() > self.fields.len();
         let (tree, mut scope) = binder.range_of(rows, columns, Some(&alias))?;
         scope.visible.drain(added.clone());

@@ -25,6 +25,9 @@ use crate::bind::{Binder, strings_of};
 /// The value's name while a stored condition is bound. It is a Unicode noncharacter, so no variable has it.
 const VALUE: &str = "\u{FDD1}";
 
+/// The limit on constraints that cast to further domains. It ends a cycle of them.
+const DEPTH_MAX: usize = 8;
+
 /// A table whose only column stands for a domain's value.
 pub fn table_of(base: &Column, name: &str) -> Arc<Table> {
     let columns = vec![Column { name: name.to_owned(), ..base.clone() }];
@@ -86,16 +89,22 @@ fn domain_arguments(binder: &mut Binder<'_>, value: Expr, domain: &UserType) -> 
         text(&domain.name),
         Expr::constant(Datum::Bool(is_not_null), TypeId::BOOL),
     ];
+    if binder.routines.domain_depth == DEPTH_MAX {
+        let message = format!("constraints of domains can nest at most {DEPTH_MAX} deep");
+        return Err(Error::new(phantom_base::sqlstate::STATEMENT_TOO_COMPLEX, message));
+    }
     for check in checks {
         let stored = check.text_over(&quoted(VALUE), false);
         // The stored text is no part of the statement's, so its positions must not be recorded.
         let around =
             (std::mem::take(&mut binder.first_use), binder.notes.take(), binder.unqualified.len());
+        binder.routines.domain_depth += 1;
         let bound = bind_stored(binder, &stored, |binder, node| {
             row_scope::over_table(binder, &table_of(base, VALUE), |it| {
                 it.condition(node, "CHECK", WHERE)
             })
         });
+        binder.routines.domain_depth -= 1;
         (binder.first_use, binder.notes) = (around.0, around.1);
         binder.unqualified.truncate(around.2);
         let mut condition = bound?;

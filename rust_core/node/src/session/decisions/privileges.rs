@@ -60,10 +60,10 @@ pub(super) fn check_types(
 /// The users' types in an object's columns or signature, each after its position.
 fn declared_types(object: &Object) -> Set<(usize, u32)> {
     let of_column =
-        |it: &Column| it.domain.or_else(|| Some(it.ty.user_type()?.0)).filter(|_| !it.is_dropped);
+        |it: &Column| it.declared_type().user_type().map(|ty| ty.0).filter(|_| !it.is_dropped);
     let of_declared = |declared| match declared {
         Declared::Scalar(ty) => ty.user_type().map(|it| it.0),
-        Declared::Domain(oid) => Some(oid),
+        Declared::Domain(oid) => phantom_types::TypeId(oid).user_type().map(|it| it.0),
         _ => None,
     };
     let types: Vec<Option<u32>> = match object {

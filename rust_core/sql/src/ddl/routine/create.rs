@@ -231,7 +231,9 @@ pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStm
     let overloads: Vec<_> = overloads.cloned().collect();
     let same = overloads.iter().filter(|it| it.unique_name() == routine.unique_name());
     let targets: Vec<_> = same.cloned().collect();
-    let changed = targets.first().filter(|it| create.replace && it.source != routine.source);
+    let changed = targets.first().filter(|it| {
+        create.replace && (it.source != routine.source || it.parameters != routine.parameters)
+    });
     let rebuilt = changed.map(|old| rebuilding(binder, old.oid)).transpose()?;
     let consulted: Consulted = vec![((routine.schema.clone(), routine.name.clone()), overloads)];
 

@@ -171,9 +171,26 @@ impl Binder<'_> {
     ) -> Option<Expr> {
         let routine = callee.routine()?;
         let zone = Some(zone).filter(|_| is_stored || routine.volatility == Volatility::Immutable);
-        in_own_binder(self, routine, is_stored, zone, |inner| {
-            inner.whole_body(callee, routine, arguments)
-        })
+        let bind = |binder: &mut Self, is_stored| {
+            let around = std::mem::take(&mut binder.routines.indirect);
+            let call = in_own_binder(binder, routine, is_stored, zone, |inner| {
+                inner.whole_body(callee, routine, arguments)
+            });
+            let reached = std::mem::replace(&mut binder.routines.indirect, around);
+            call.map(|it| (it, reached))
+        };
+        let (call, mut reached) = bind(self, is_stored)?;
+
+        // A session that defines an index or computes a column must reach the same routines by its own path and rights.
+        if is_stored
+            && !reached.is_empty()
+            && self.routines.pinned.is_none()
+            && bind(self, false)?.1 != reached
+        {
+            return None;
+        }
+        self.routines.indirect.append(&mut reached);
+        Some(call)
     }
 
     /// Binds a call in a binder of its own.
