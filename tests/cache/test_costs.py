@@ -189,6 +189,69 @@ def test_a_repeated_write_of_a_small_key_is_one_statement(cache_node, raw):
         assert min(counts) == 1
 
 
+def test_a_renewed_time_to_live_is_one_statement_and_starts_anew(cache_node, raw):
+    raw("HSET", "h", "f", 1)
+    counts = []
+    for seconds in (500, 100, 400, 200, 300):
+        before = metric(cache_node, "phantomdb_statements_total")
+        assert raw("EXPIRE", "h", seconds) == ":1"
+        counts.append(metric(cache_node, "phantomdb_statements_total") - before)
+        expires = raw("PEXPIRETIME", "h")
+        raw("HINCRBY", "h", "f", 1)
+        assert raw("PEXPIRETIME", "h") == expires
+        assert seconds - 50 < int(raw("TTL", "h")[1:]) <= seconds
+    assert min(counts) == 1
+
+
+@pytest.mark.parametrize(
+    ("later", "seconds"),
+    [
+        ("APPEND s b", 900),
+        ("SET s b KEEPTTL", 900),
+        ("EXPIRE s 100 NX", 900),
+        ("EXPIRE s 1000 GT", 1_000),
+        ("EXPIRE s 100", 100),
+        ("PERSIST s", -1),
+        ("GETEX s PERSIST", -1),
+        ("GETSET s b", -1),
+        ("GETDEL s", -2),
+    ],
+)
+def test_a_later_command_of_its_transaction_sees_that_time_to_live(raw, later, seconds):
+    for earlier in (["APPEND", "s", "a"], ["GETDEL", "s"]):
+        raw(*earlier), raw(*earlier)  # The first may find that another test has left its row.
+        raw.pipeline(
+            [["MULTI"], ["APPEND", "s", "a"], ["EXPIRE", "s", 900], later.split(), ["EXEC"]]
+        )
+        assert int(raw("TTL", "s")[1:]) == pytest.approx(seconds, abs=20 * (seconds > 0))
+
+
+def test_a_write_that_seems_to_change_nothing_checks_the_stored_row(raw, db):
+    for change in ("DELETE FROM kv.keys0", "UPDATE kv.keys0 SET expires = 1"):
+        assert [raw("SADD", "t", 1) for _ in range(3)][1:] == [":0", ":0"]
+        db.execute(change)
+        assert raw("SADD", "t", 1) == ":1"
+
+    # This row has no version.
+    assert [raw("LPOP", "s") for _ in range(2)] == ["$-1"] * 2
+    db.execute("INSERT INTO kv.keys0 VALUES (phantom.kv_id('s'), 1, 'old')")
+    assert all(raw("LPOP", "s").startswith("-WRONGTYPE") for _ in range(2))
+    db.execute("DELETE FROM kv.keys0")
+    assert raw("APPEND", "s", "a") == ":1"
+
+
+@pytest.mark.parametrize(("keys", "statements"), [(16, 1), (17, 2)])
+def test_a_write_after_a_transaction_wastes_no_attempt(cache_node, raw, keys, statements):
+    counts = []
+    for _ in range(5):
+        raw("RPUSH", 0, 1), raw("RPUSH", 0, 1)
+        raw.pipeline([["MULTI"], *(["RPUSH", key, 1] for key in range(keys)), ["EXEC"]])
+        before = metric(cache_node, "phantomdb_statements_total")
+        raw("RPUSH", 0, 1)
+        counts.append(metric(cache_node, "phantomdb_statements_total") - before)
+    assert min(counts) == statements
+
+
 def test_a_few_keys_are_locked_by_one_statement_and_written_by_another(cache_node, raw):
     counts = []
     for _ in range(5):

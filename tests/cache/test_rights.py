@@ -45,6 +45,16 @@ def test_a_script_has_no_more_rights_than_its_client(cache_node, raw):
         assert raw("PING") == [b"pong", b""]
 
 
+def test_a_reader_cannot_run_a_write_that_would_change_nothing(cache_node, raw, db):
+    raw("SADD", "t", 1)
+    with login_role(cache_node) as login, Raw(cache_node.resp.port) as reader:
+        role = login["username"]
+        db.execute(f"GRANT USAGE ON SCHEMA kv TO {role}; GRANT SELECT ON kv.keys0 TO {role}")
+        assert [authenticate(reader, role), reader("SCARD", "t")] == ["+OK", ":1"]
+        assert raw("SADD", "t", 1) == ":0"
+        assert reader("SADD", "t", 1).startswith("-NOPERM")
+
+
 def test_a_script_of_a_member_publishes(member, raw):
     raw("SUBSCRIBE", "orders")
     assert member[1]("EVAL", "return redis.call('publish', 'orders', 'x')", 0) == ":1"

@@ -69,9 +69,10 @@ async def _on_keys(db: Keyspace, command: Command[Keyspace], named: Args, args: 
     )
     if followed and command.writes and command.group not in _ON_STRINGS:
         raise ReplyError("ERR a key that follows a table can only hold a string")
-    await db.load(named)
+    if len(named) != 1 or named[0] not in db.entries:
+        await db.load(named)
     if not command.writes or command.name == "getex":
-        hits = [db[key].exists for key in named].count(True)
+        hits = [db.entries[key].exists for key in named].count(True)
         store.counts.hits += hits
         store.counts.misses += len(named) - hits
         for key in followed:

@@ -35,8 +35,8 @@ def field_of(name: bytes) -> bytes:
 
 async def fields_of(names: Sequence[bytes], prefix: bytes = b"") -> list[bytes]:
     """Return the fields for many names."""
-    if len(names) == 1:
-        return [prefix + field_of(names[0])]
+    if len(names) <= SLICE:
+        return [prefix + field_of(name) for name in names]
     return [prefix + field_of(name) async for some in Slices(names) for name in some]
 
 

@@ -2,7 +2,7 @@
 
 from operator import add
 
-from phantomdb.core.pacing import Slices
+from phantomdb.core.pacing import SLICE, Slices
 from phantomdb.server.redis.commands import hashed
 from phantomdb.server.redis.commands.arguments import (
     added,
@@ -34,11 +34,11 @@ async def _hset(db: Keyspace, args: Args, *, command: str = "hset", event: str =
     if len(names) != len(values):
         raise wrong_arity(command)
     items = db.items(key, Kind.HASH)
-    if len(names) == 1 and sum(map(len, args)) <= KEY_BYTES_MAX:  # No limit can apply.
-        await items.get(field := field_of(names[0]))
-        was_missing = items.put(field, values[0])
+    if len(names) <= SLICE and sum(map(len, args)) <= KEY_BYTES_MAX:  # No limit can apply.
+        await items.get_many(fields := list(map(field_of, names)))
+        added = sum(map(items.put, fields, values))
         db.notify(event, key)
-        return int(was_missing) if command == "hset" else OK
+        return added if command == "hset" else OK
     check_fields(db, key, names)
     check_values(values)
     if max(map(len, names)) > KEY_BYTES_MAX:

@@ -29,6 +29,7 @@ from phantomdb.server.redis.patterns import matcher
 from phantomdb.server.redis.replies import OK, Reply, ReplyError, shown
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, PAGE_ROWS, Kind
+from phantomdb.server.redis.store.transaction import Access
 
 TABLE = Table[Keyspace]("keyspace")
 #: The row IDs and kinds of keys.
@@ -70,6 +71,10 @@ async def _expire(db: Keyspace, args: Args, *, command: str) -> Reply:
     options = _expire_options(args[2:])
     given_ms = integer(args[1]) * (1 if command.startswith("p") else 1_000)
     clock = db.store.clock
+    is_plain = not options and not command.endswith("at") and 0 < given_ms < INT_MAX // 2
+    if is_plain and db.transaction.access is Access.OPTIMISTIC:
+        return _expire_after_commit(db, args[0], clock.expiry_in(0, given_ms))
+
     expires = (clock.expiry_at if command.endswith("at") else clock.expiry_in)(db.now_ms, given_ms)
     if given_ms < INT_MIN or max(given_ms, expires) > INT_MAX:
         raise ReplyError(f"ERR invalid expire time in '{command}' command")
@@ -88,6 +93,14 @@ async def _expire(db: Keyspace, args: Args, *, command: str) -> Reply:
     else:
         entry.expire(expires)
         db.notify("expire", args[0])
+    return 1
+
+
+def _expire_after_commit(db: Keyspace, key: bytes, ttl_ms: int) -> Reply:
+    if not db[key].exists:
+        return 0
+    db[key].expire_after_commit(ttl_ms)
+    db.notify("expire", key)
     return 1
 
 

@@ -46,6 +46,8 @@ class Command(Generic[_C]):
     #: The number of words with the name; negative for "at least".
     arity: int
     flags: frozenset[str]
+    #: Whether the command may change keys.
+    writes: bool
     positions: Positions
     #: The position of an argument that counts further keys, which follow it; 0 for none.
     counted_at: int
@@ -57,11 +59,6 @@ class Command(Generic[_C]):
     def has_movable_keys(self) -> bool:
         """Whether `positions` do not name all keys."""
         return bool(self.counted_at or self.find_keys)
-
-    @property
-    def writes(self) -> bool:
-        """Whether the command may change keys."""
-        return WRITE in self.flags
 
     def accepts(self, words: Sequence[bytes]) -> bool:
         """Whether the number of words is right."""
@@ -112,6 +109,7 @@ class Table(Generic[_C]):
                 self._group,
                 arity,
                 frozenset(flags.split()),
+                WRITE in flags.split(),
                 positions or self._positions,
                 counted_at,
                 partial(run, **options),  # type: ignore[arg-type]

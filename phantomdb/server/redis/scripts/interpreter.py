@@ -39,9 +39,12 @@ _COMPILED_MAX = 256
 _HEADROOM_BYTES = 1 << 20
 #: A string of up to this size is passed to Lua under the limit, while half of that is free.
 _DIRECT_BYTES_MAX = 1 << 20
+#: The same for a flat table of up to this many values, whose strings share that size.
+_DIRECT_VALUES_MAX = 32
 #: The second result of a call from Lua, if the first is not its plain value; as in `sandbox.lua`.
 _BOXED, _FAILED, _STOPPED = 1, 2, 3
 _SCALARS = frozenset({int, float, bool, type(None)})
+_PLAIN = _SCALARS | {bytes}
 _OUT_OF_MEMORY = f"script exceeded {SCRIPT_MEMORY_BYTES_MAX >> 20} MiB of memory"
 
 
@@ -64,6 +67,20 @@ class Host(Protocol):
 @cache
 def _source(name: str) -> bytes:
     return files(__package__).joinpath(name).read_bytes()
+
+
+def _is_small_table(reply: Value) -> bool:
+    """Whether a reply is a status, or a short list of scalars and short strings."""
+    elements = list(reply.values()) if type(reply) is dict and b"ok" in reply else reply
+    if type(elements) is not list or len(elements) > _DIRECT_VALUES_MAX:
+        return False
+    size_bytes = 0
+    for it in elements:
+        if type(it) is bytes:
+            size_bytes += len(it)
+        elif type(it) not in _SCALARS:
+            return False
+    return size_bytes <= _DIRECT_BYTES_MAX
 
 
 def _deny(*_: object) -> NoReturn:
@@ -150,11 +167,13 @@ class Interpreter:
                 value = self._host.call(arguments)
             except ReplyError as error:
                 return self._copied({b"err": error.text}), _FAILED
-            is_small = (
-                len(value) <= _DIRECT_BYTES_MAX if type(value) is bytes else type(value) in _SCALARS
-            )
-            if is_small and self._lua.get_memory_used() <= SCRIPT_MEMORY_BYTES_MAX // 2:
-                return value
+            if self._lua.get_memory_used() <= SCRIPT_MEMORY_BYTES_MAX // 2:
+                if type(value) in _SCALARS or (
+                    type(value) is bytes and len(value) <= _DIRECT_BYTES_MAX
+                ):
+                    return value
+                if _is_small_table(value):
+                    return self._lua.table_from(value)
             if isinstance(value, (list, dict)):
                 return self._copied(value)
             return self._copied([value]), _BOXED
@@ -225,7 +244,7 @@ class Interpreter:
         self._count(len(values), sum(lengths), depth)
         if len(lengths) == len(values):
             return values
-        return [it if type(it) is bytes else self._to_lua(it, depth + 1) for it in values]
+        return [it if type(it) in _PLAIN else self._to_lua(it, depth + 1) for it in values]
 
     def _from_lua(self, value: Any, depth: int) -> Value:
         if type(value) is bytes:

@@ -14,7 +14,13 @@ import cbor2
 
 from phantomdb.base.budget import charge
 from phantomdb.core.pacing import Slices
-from phantomdb.server.redis.limits import ELEMENT_BYTES, ELEMENTS_MAX, KEY_BYTES_MAX, READ_BYTES_MAX
+from phantomdb.server.redis.limits import (
+    ELEMENT_BYTES,
+    ELEMENTS_MAX,
+    INT_MAX,
+    KEY_BYTES_MAX,
+    READ_BYTES_MAX,
+)
 from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.store.item_rows import RUN_ROWS_MAX, Item, ItemRows
 from phantomdb.server.redis.store.ranks import BUCKET_ROWS_MAX, ORDER, Ranks
@@ -49,6 +55,8 @@ class Entry:
         self.value = b""
         #: Milliseconds by the cluster's clock.
         self.expires: int | None = None
+        #: A time to live that starts with an optimistic commit. Until then, `expires` is unknown.
+        self.ttl_ms: int | None = None
         #: As it was read; 0 for a missing key.
         self.version = 0
         #: For a collection in the table `items`.
@@ -108,13 +116,19 @@ class Entry:
         """Replace the value; by default, delete the key."""
         self.is_changed |= self.exists or kind is not Kind.NONE
         self.kind, self.value, self.expires = kind, value, expires
-        self.generation = self.items = self.follows = None
+        self.generation = self.items = self.follows = self.ttl_ms = None
         self.count = self.items_bytes = self.head = 0
 
     def expire(self, expires: int | None) -> None:
         """Set or remove the time of expiry."""
         self.expires = expires
+        self.ttl_ms = None
         self.is_changed = True
+
+    def expire_after_commit(self, ttl_ms: int) -> None:
+        """Set a time to live without the current time. Commands that need that time restart."""
+        self.expire(INT_MAX)
+        self.ttl_ms = ttl_ms
 
 
 class Items:
@@ -165,7 +179,7 @@ class Items:
 
     async def get(self, field: bytes) -> bytes | None:
         """Return the value of a field."""
-        if self.rows is None:
+        if self.rows is None or field in self._sought:
             return self._known.get(field)
         [value] = await self.get_many([field])
         return value
@@ -179,7 +193,7 @@ class Items:
                 self._charge_read(sum(map(len, chain.from_iterable(found))), len(found))
                 known.update(found)
                 self._sought.update(some)
-        return [known.get(field) for field in fields]
+        return list(map(known.get, fields))
 
     def unread(self, fields: Sequence[bytes]) -> list[bytes]:
         """Return those fields of a large collection whose values would take a statement."""

@@ -6,7 +6,7 @@ missing row. Commands then change entries in memory, and the changes are written
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cache, partial
 from itertools import chain
 from typing import Protocol, TypeAlias, cast
 
@@ -47,7 +47,6 @@ _EFFECTS_AT_ONCE = 128
 _STORED = ("kind", "value", "expires", "version", "generation", "count", "bytes", "head")
 _READ = f"id, {', '.join(_STORED)}, phantom.clock()"
 _OVERWRITE = ", ".join(f"{column} = excluded.{column}" for column in _STORED)
-_ASSIGNMENTS = ", ".join(f"{column} = ${at}" for at, column in enumerate(_STORED, 2))
 #: How long the commands of one transaction, which may need no I/O, run without a pause.
 _SLICE_S = 0.02
 
@@ -61,6 +60,22 @@ def check_keys(keys: list[bytes]) -> None:
     """Refuse keys that do not fit a row."""
     if max(map(len, keys)) > KEY_BYTES_MAX:
         raise ReplyError(f"ERR key is longer than {KEY_BYTES_MAX} bytes")
+
+
+@cache
+def _conditional_write(table: str, *, is_update: bool) -> str:
+    """Return a statement that takes a row, a time to live or NULL, and an update's old version."""
+    new = {column: f"${at}" for at, column in enumerate(_STORED, 2)}
+    new["expires"] = f"coalesce(phantom.clock() + $10::int8, {new['expires']}::int8)"
+    if is_update:
+        assignments = ", ".join(map(" = ".join, new.items()))
+        condition = f"id = $1 AND version = $11 AND {LIVE}"
+        return f"UPDATE {table} SET {assignments} WHERE {condition} RETURNING expires"
+
+    # The update never happens. It makes the statement need the rights that a lock does.
+    never = "ON CONFLICT (id) DO UPDATE SET kind = k.kind WHERE k.id IS NULL"
+    row = ", ".join(new.values())
+    return f"INSERT INTO {table} AS k VALUES ($1, {row}) {never} RETURNING expires"
 
 
 @dataclass(slots=True)
@@ -342,7 +357,7 @@ class Keyspace:
 
     async def end_command(self) -> None:
         """Delete the collections that a command has left empty."""
-        for key in sorted(self.absent):
+        for key in sorted(self.absent) if self.absent else ():
             if self.entries[key].kind is Kind.STRING or self.entries[key].count:
                 self.notify("new", key)  # It was created without an event of its own.
         self.absent.clear()
@@ -416,21 +431,17 @@ class Keyspace:
         [entry] = self.entries.values()
         assumed = entry.version
         if not entry.is_changed or not (assumed or entry.exists):
-            raise Restart(Access.WRITE)  # Without a write, nothing would validate the replies.
-        statement: Statement
-        if not entry.exists:
+            # FOR UPDATE refuses a role that may only read.
+            text = f"SELECT version FROM {self.table} WHERE id = $1 AND {LIVE} FOR UPDATE"
+            await self.transaction.confirm((text, (entry.id,)), [[assumed]] if assumed else [])
+        elif not entry.exists:
             text = f"DELETE FROM {self.table} WHERE id = $1 AND version = $2 AND {LIVE}"
-            statement = text, (entry.id, assumed)
-        elif assumed:
-            condition = f"id = $1 AND version = $10 AND {LIVE}"
-            row = await self._row(entry, self.store.draw())
-            statement = f"UPDATE {self.table} SET {_ASSIGNMENTS} WHERE {condition}", (*row, assumed)
+            await self.transaction.commit_if((text, (entry.id, assumed)))
         else:
-            # The update never happens. It makes the statement need the rights that a lock does.
-            never = "ON CONFLICT (id) DO UPDATE SET kind = k.kind WHERE k.id IS NULL"
-            text = f"INSERT INTO {self.table} AS k VALUES {values_list(1, 9)} {never}"
-            statement = text, await self._row(entry, self.store.draw())
-        await self.transaction.commit_if(statement)
+            row = await self._row(entry, self.store.draw())
+            text = _conditional_write(self.table, is_update=bool(assumed))
+            parameters = (*row, entry.ttl_ms, assumed) if assumed else (*row, entry.ttl_ms)
+            [[entry.expires]] = (await self.transaction.commit_if((text, parameters))).rows
 
     def _loading(self, ids: list[bytes]) -> list[Statement]:
         if self.transaction.writes:

@@ -5,6 +5,7 @@ stored row has the same version. Nothing is ever answered from here without that
 """
 
 from collections import OrderedDict
+from collections.abc import Collection
 
 from phantomdb.server.redis.store.entry import INLINE_BYTES_MAX, Entry, EntryState
 from phantomdb.server.redis.store.keyspace import Key
@@ -21,11 +22,20 @@ class RecentRows:
     def remember(self, number: int, entry: Entry) -> None:
         """Keep a committed row, if it is small and holds the whole value."""
         self._rows.pop((number, entry.key), None)
-        if entry.generation is None and entry.follows is None:
+        has_version = entry.version or not entry.exists  # SQL may insert a row without one.
+        if has_version and entry.generation is None and entry.follows is None:
             if len(entry.value) <= INLINE_BYTES_MAX:
                 self._rows[number, entry.key] = entry.state()
             if len(self._rows) > ROWS_MAX:
                 self._rows.popitem(last=False)
+
+    def forget(self, number: int, keys: Collection[bytes]) -> None:
+        """Drop the rows of keys that were written, since each would cost a failed attempt."""
+        if len(keys) > ROWS_MAX:
+            self._rows.clear()
+            return
+        for key in keys:
+            self._rows.pop((number, key), None)
 
     def take(self, key: Key) -> EntryState | None:
         """Remove and return a key's row."""

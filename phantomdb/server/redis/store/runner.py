@@ -48,7 +48,7 @@ SCRIPT_LOCK_TIMEOUT_MS = 1_000
 #: A request that names more keys, counting repeats, would hold up the others of its shard.
 _SHARED_KEYS_MAX = 2_048
 #: The rows of a larger batch are not remembered: its clients share their round trips anyway.
-_REMEMBERED_MAX = 8
+_REMEMBERED_MAX = 16
 #: How long conflicts are retried.
 RETRY_S = 10.0
 #: A table or the schema was dropped.
@@ -226,6 +226,8 @@ class Runner:
             if len(db.entries) <= _REMEMBERED_MAX:
                 for entry in db.entries.values():
                     self._recent.remember(number, entry)
+            else:
+                self._recent.forget(number, db.entries)
 
     async def _attempt(
         self, session: SqlSession, access: Access, jobs: Sequence[Job], assumed: EntryState | None

@@ -31,7 +31,7 @@ class Access(Enum):
     WRITE = "BEGIN ISOLATION LEVEL READ COMMITTED"
     #: The same, and reads of bound tables are validated at the commit.
     SERIALIZABLE = "BEGIN ISOLATION LEVEL SERIALIZABLE"
-    #: One conditional write of a remembered row. Any other statement needs a `Restart`.
+    #: One conditional write or check of a remembered row. Any other statement needs a `Restart`.
     OPTIMISTIC = None
 
 
@@ -136,10 +136,17 @@ class Transaction:
         """Commit. Raises `UnknownOutcome` unless an error proves that nothing was written."""
         await self._end_with([*self.take_queued(), ("COMMIT", ())])
 
-    async def commit_if(self, statement: Statement) -> None:
+    async def commit_if(self, statement: Statement) -> Result:
         """Commit by a conditional write of one row, or else restart. Errors are as in `commit`."""
         [result] = await self._end_with([statement])
         if not result.count:
+            raise Outdated(Access.WRITE)
+        return result
+
+    async def confirm(self, statement: Statement, rows: list[list[int]]) -> None:
+        """End an optimistic transaction without a write if a query has some rows, or restart."""
+        [result] = await self._session.execute_many([statement])
+        if result.rows != rows:
             raise Outdated(Access.WRITE)
 
     async def _end_with(self, statements: list[Statement]) -> list[Result]:

@@ -79,6 +79,8 @@ class _Trim:
         length = stream.header.length + (new_id is not None)
         last = ID_MAX if self.least_id is None else self.least_id - 1
         most = self._whole_steps(max(0, length - (self.length or 0)), length)
+        if not most:
+            return []
         found = await stream.ids(0, last, most)
         if new_id is not None and new_id <= last and len(found) < most:
             found.append(new_id)

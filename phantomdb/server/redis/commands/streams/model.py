@@ -199,6 +199,8 @@ class Stream:
 
     async def delete(self, numbers: Sequence[int]) -> list[int]:
         """Delete entries, and return the IDs of those that existed."""
+        if not numbers:
+            return []
         fields = [_id_field(_ENTRY, it) for it in numbers]
         await self.items.get_many(fields)
         slices = Slices(fields)
