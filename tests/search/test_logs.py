@@ -219,6 +219,26 @@ def test_pages_of_overlapping_indexes_have_every_line_once_and_in_order(request,
 
 
 @pytest.mark.slow
+def test_a_page_of_replicated_indexes_by_a_number_or_a_score_has_the_best_lines(search_cluster):
+    node, prefix, lines = search_cluster.nodes[0], new_name(), []
+    for day, count in enumerate((300, 1, 80, 300, 150, 20)):
+        numbers = [it * (day + 1) // 2 for it in range(count)]
+        settings = {"number_of_shards": 1 + day % 2}
+        create(node, f"{prefix}-{day}", [{"n": it} for it in numbers], settings=settings)
+        lines += [(it, f"{prefix}-{day}", f"{at:03}") for at, it in enumerate(numbers)]
+
+    by_score = {"query": {"function_score": {"field_value_factor": {"field": "n"}}}}
+    for order, sign in (({"sort": "n"}, 1), (by_score, -1), ({"sort": "_doc"}, 0)):
+        body = {"from": 30, "size": 170, "aggs": {"n": {"value_count": {"field": "n"}}}, **order}
+        reply = ok(node, "POST", f"/{prefix}-*/_search", body)
+        assert reply["hits"]["total"]["value"] == reply["aggregations"]["n"]["value"] == len(lines)
+        found = [
+            (sign * it["_source"]["n"], it["_index"], it["_id"]) for it in reply["hits"]["hits"]
+        ]
+        assert found == sorted((sign * n, *rest) for n, *rest in lines)[30:200]
+
+
+@pytest.mark.slow
 def test_indexes_that_share_groups_keep_their_own_documents_and_owners(tmp_path):
     def count(path, body=None):
         return ok(node, "POST", path, body)["hits"]["total"]["value"]

@@ -217,9 +217,11 @@ class Coordinator:
         try:
             if search.size or search.min_score is not None:
                 await self._blend(search, calls, compiled, began, pin)
-            if not pin and pruning.is_worthwhile(search, indexes):
+            if not pin and (depth := pruning.probe_depth(search, indexes)):
                 page_of = partial(_first_hits, search, compiled, round_)
-                calls = await pruning.run_pruned(search, calls, self._executor, deadline, page_of)
+                calls = await pruning.run_pruned(
+                    search, calls, self._executor, deadline, page_of, depth
+                )
             else:
                 await self._executor.run(calls, deadline)
             return await self._merge(search, indexes, calls + misfits, compiled, round_, pin=pin)
@@ -460,7 +462,7 @@ async def _first_hits(
         if len(hits) > max(count, HITS_AT_ONCE):
             await search.order.sort(hits, round_.pacer)
             del hits[count:]
-    if round_.shard_count > 1 and hits:
+    if len(calls) > 1 and hits:
         await search.order.sort(hits, round_.pacer)
     return hits[:count]
 

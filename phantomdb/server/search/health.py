@@ -2,11 +2,13 @@
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
+from operator import itemgetter
 
 import trio
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.core.search import IndexStatus
 from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.shards.topology import Topology
 from phantomdb.server.search.values import Json
@@ -14,6 +16,16 @@ from phantomdb.server.search.values import Json
 #: A node that does not answer within this time counts as absent.
 ANSWER_S = 2.0
 COLOURS = ("green", "yellow", "red")
+#: A node of a later release may send further members.
+_index_members = itemgetter(*(it.name for it in fields(IndexStatus)))
+
+
+@dataclass(frozen=True, slots=True)
+class NodeStatus:
+    """A node's answer. `address` is that of its search listener, or empty."""
+
+    address: str
+    indexes: list[IndexStatus]
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,13 +68,15 @@ def worst(shards: Sequence[Shard]) -> str:
     return max((it.colour for it in shards), key=COLOURS.index, default="green")
 
 
-async def ask_nodes(topology: Topology) -> dict[int, Json]:
+async def ask_nodes(topology: Topology) -> dict[int, NodeStatus]:
     """Return the status of each node that answers, by id."""
     answers = {}
 
     async def ask(node: int) -> None:
         with suppress(PhantomError):
-            answers[node] = await topology.call(node, "status", {})
+            answer = await topology.call(node, "status", {})
+            indexes = [IndexStatus(*_index_members(it)) for it in answer["indexes"]]
+            answers[node] = NodeStatus(answer["address"], indexes)
 
     with trio.move_on_after(ANSWER_S):
         async with trio.open_nursery() as nursery:
@@ -71,9 +85,11 @@ async def ask_nodes(topology: Topology) -> dict[int, Json]:
     return dict(sorted(answers.items()))
 
 
-def shards_of(topology: Topology, indexes: Sequence[Index], nodes: dict[int, Json]) -> list[Shard]:
+def shards_of(
+    topology: Topology, indexes: Sequence[Index], nodes: dict[int, NodeStatus]
+) -> list[Shard]:
     """Return the state of all shards of some indexes."""
-    local = {(n, it["group"], it["table"]): it for n, own in nodes.items() for it in own["indexes"]}
+    local = {(n, it.group, it.table): it for n, own in nodes.items() for it in own.indexes}
     shards = []
     for index in indexes:
         for number, group in enumerate(index.groups):
@@ -81,8 +97,8 @@ def shards_of(topology: Topology, indexes: Sequence[Index], nodes: dict[int, Jso
             wanted, holders = set(topology.wanted(group)), set(topology.holders(group))
             for node in wanted | holders:
                 status = local.get((node, group, index.oid))
-                if status and status["is_ready"]:
-                    sizes = status["documents"], status["deleted"], status["size_bytes"]
+                if status and status.is_ready:
+                    sizes = status.documents, status.deleted, status.size_bytes
                     replicas.append(Replica(node, "STARTED", node == leader, *sizes))
                 else:
                     state = "INITIALIZING" if node in nodes else "UNASSIGNED"

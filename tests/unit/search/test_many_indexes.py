@@ -1,7 +1,9 @@
 """The work of a search over 90 daily indexes, with scripted answers in place of three nodes."""
 
 from collections import Counter
+from random import Random
 
+import pytest
 import trio
 
 from phantomdb.base.errors import NoLeader
@@ -64,6 +66,47 @@ class Days:
         coordinator = Coordinator(QueryExecutor(self, SearchMetrics()), SearchMetrics(), int)
         indexes = [index_of(it) for it in range(DAYS)]
         return await coordinator.search(Search.read(body, {}), indexes, trio.current_time())
+
+
+class ScoredDays(Days):
+    """The lines have drawn scores, which are `bonus` higher than those of the day before."""
+
+    def __init__(self, bonus):
+        super().__init__()
+        draw = Random(1)
+        self.scores = [
+            sorted((day * bonus + draw.random() for _ in range(LINES)), reverse=True)
+            for day in range(DAYS)
+        ]
+
+    def reply(self, day, request):
+        scores = self.scores[day][: request["size"]]
+        self.counts["documents"] += len(scores)
+        hits = [[str(at), it, [it], 1, 1, "{}"] for at, it in enumerate(scores)]
+        return {"total": LINES, "max_score": scores[0], "hits": hits, "aggs": []}
+
+
+@pytest.mark.parametrize(
+    ("bonus", "requests", "documents"), [(0, 3, 1_350), (0.02, 12, 5_350), (1, 4, 1_850)]
+)
+async def test_the_best_lines_take_a_few_pages_of_documents(bonus, requests, documents):
+    days = ScoredDays(bonus)
+    result = await days.search({"from": 100, "size": 400})
+    best = sorted((it for own in days.scores for it in own), reverse=True)
+    assert [it.score for it in result.hits] == best[100:500]
+    assert days.counts <= Counter(requests=requests, documents=documents)
+
+
+async def test_a_node_with_a_copy_of_every_index_asks_itself_once(autojump_clock):
+    del autojump_clock
+    days = Days()
+    days.own = 1
+    days.holders = lambda _group: [1, 2, 3]
+    await days.search(NEWEST)
+    assert days.counts["requests"] == 1 + 1
+
+    days.silent_node = days.own
+    assert (await days.search(NEWEST)).body["_shards"]["successful"] == DAYS
 
 
 async def test_the_newest_lines_take_one_compilation_and_one_page_of_documents(monkeypatch):

@@ -67,7 +67,7 @@ async def _health(call: Call) -> list[Row]:
 async def _nodes(call: Call) -> list[Row]:
     topology, rows = call.services.topology, []
     for node, status in (await health.ask_nodes(topology)).items():
-        address = status["address"] or None
+        address = status.address or None
         host = address and address.rpartition(":")[0].strip("[]")
         mark = "*" if node == topology.leader(SYSTEM_GROUP) else "-"
         rows.append((node, host, address, "dm", mark, mark, topology.name_of(node)))

@@ -192,7 +192,7 @@ async def _nodes(call: Call) -> Json:
     answers, nodes = await health.ask_nodes(topology), {}
     for node, status in answers.items():
         _, peer_address = call.services.node.members.get(node, ("", ""))
-        host = (status["address"] or peer_address).rpartition(":")[0].strip("[]")
+        host = (status.address or peer_address).rpartition(":")[0].strip("[]")
         own: Json = {
             "name": topology.name_of(node),
             "version": COMPATIBLE_VERSION,
@@ -203,7 +203,7 @@ async def _nodes(call: Call) -> Json:
             **_BUILD,
             **_NODE_DETAILS,
         }
-        if address := status["address"]:
+        if address := status.address:
             own["http"] = {
                 "bound_address": [address],
                 "publish_address": address,

@@ -6,6 +6,7 @@
 - A node that loses to a hedge is asked last for a while.
 - Shards whose first choice is the same other node go there in one request, and that node merges
   the replies of each index. If it fails or is slow, each shard is asked for by itself.
+  This node takes many indexes that way too, which saves a hedge's tasks and timer for each.
 
 This module knows nothing of queries, and of replies only their size.
 """
@@ -47,6 +48,8 @@ _UNSERVED = "0A000"
 _UNSERVED_S = 60.0
 #: The share of the time that the shards of a batch get. The rest is for merging those that answer.
 _BATCH_SHARE = 0.9
+#: The fewest indexes of a search whose shards on this node form a batch.
+_OWN_BATCH_MIN = 4
 #: The reply of a shard whose documents are counted in that of another.
 _MERGED: Json = {"total": 0, "max_score": None, "hits": []}
 HITS_TOO_LARGE = "hits_too_large_exception"
@@ -169,12 +172,14 @@ class QueryExecutor:
         """
         shards, now = self._shards, trio.current_time()
         batches: defaultdict[tuple[int, bool], list[ShardCall]] = defaultdict(list)
+        has_many_indexes = len({it.table for it in calls}) >= _OWN_BATCH_MIN
         for call in calls:
             holders = () if call.node or "pin" in call.request else shards.holders(call.group)
             usable = (it for it in holders if self._shunned_until.get(it, -math.inf) <= now)
             node = next(usable, 0)
             is_batched = (
-                node not in (0, shards.own)
+                node
+                and (node != shards.own or (has_many_indexes and len(holders) > 1))
                 and self._unbatched_until.get(node, -math.inf) <= now
                 and shards.is_reachable(node)
                 and (call.staleness_ms or shards.has_quorum(call.group))
