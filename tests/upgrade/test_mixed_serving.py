@@ -17,6 +17,7 @@ COMMANDS = [
 UNSIZED = {"mappings": {"properties": {"v": {"type": "dense_vector"}}}}
 BODIES = {
     "/unsized": UNSIZED,
+    "/logs": {"mappings": {"properties": {"line": {"type": "match_only_text"}}}},
     # No node could create an index that one of these applied to.
     "/_template/unsized": {"index_patterns": "a*", **UNSIZED},
     "/_index_template/unsized": {"index_patterns": "b*", "template": UNSIZED},

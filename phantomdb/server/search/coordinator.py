@@ -411,7 +411,7 @@ def _compile(
         "track_scores": search.tracks_scores,
         "aggs": compile_all(search.aggregations, compiler, round_),
     }
-    search.fetch.columns(fields)
+    search.fetch.columns(definition)
     if index and search.collapse:
         field = fields.get(search.collapse.field)
         if field is None or not field.has_column or field.type in ("date", "boolean"):

@@ -31,6 +31,23 @@ def test_a_date_format_needs_level_1_if_earlier_releases_refuse_it(format_, is_n
     assert any(Definition.empty({}).with_mappings(mappings).parts_of_level_1()) == is_new
 
 
+@pytest.mark.parametrize(
+    "field",
+    [
+        {"type": "wildcard"},
+        {"type": "keyword", "fields": {"text": {"type": "match_only_text"}}},
+        {"properties": {"inner": {"type": "text", "fielddata": True}}},
+        {"type": "binary", "doc_values": True},
+    ],
+)
+def test_the_types_and_options_of_log_templates_need_level_1(field):
+    for mappings in (
+        {"properties": {"a": field}},
+        {"dynamic_templates": [{"a": {"mapping": field}}]},
+    ):
+        assert any(Definition.empty({}).with_mappings(mappings).parts_of_level_1())
+
+
 def test_one_walk_of_a_document_measures_all_of_its_vectors(monkeypatch):
     monkeypatch.setattr(writer, "leaves_of", walk := Mock(wraps=writer.leaves_of))
     lengths = {f"v{it}": it for it in range(1, 10)}

@@ -97,7 +97,7 @@ async def test_a_damaged_search_is_answered_or_refused():
             values.dumps(
                 [compiler.compile(search.query), compile_all(search.aggregations, compiler, round_)]
             )
-            search.fetch.columns(DEFINITION.fields)
+            search.fetch.columns(DEFINITION)
             answered += bool(values.dumps(await reduce_all(search.aggregations, [], round_)))
     assert 100 < answered < 2_900
 

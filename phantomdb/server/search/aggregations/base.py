@@ -223,7 +223,8 @@ class OfField(Aggregation):
         if round_ is not self._round:  # A search runs again if its mappings were outdated.
             self._round, self.field, self._unmapped = round_, None, set()
         self.now_ms = compiler.now_ms
-        field = compiler.fields.get(self.field_name)
+        binary = compiler.definition.binary_fields
+        field = compiler.fields.get(self.field_name) or binary.get(self.field_name)
         children = {"aggs": self.compile_children(compiler, round_)}
         if field is None:
             self._unmapped.add(compiler.index)

@@ -9,7 +9,7 @@ from phantomdb.server.search import values
 from phantomdb.server.search.analysis import parts
 from phantomdb.server.search.analysis.options import Options
 from phantomdb.server.search.analysis.parts import LOWERCASE
-from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.errors import illegal, unsupported
 from phantomdb.server.search.values import Json
 
 #: The core knows these by their names.
@@ -45,6 +45,18 @@ class Analyzer:
             return self._core.tokens(text, most)
         except ValueError as error:
             raise illegal(str(error)) from None
+
+    def words(self, text: str, most: int, subject: str) -> list[list[str]]:
+        """Return those terms by position, for a `subject` that matches each position by itself."""
+        tokens = self.tokens(text, most)
+        words: dict[int, list[str]] = {}
+        for token in tokens:
+            words.setdefault(token.position, []).append(token.term)
+        if any(it["type"] == "synonyms" for it in self.spec["filters"]):
+            places = {(it.position, it.start, it.end) for it in tokens}
+            if not len(words) == len(places) == len({it[1:] for it in places}):
+                raise unsupported(f"[{subject}] with a synonym of several words")
+        return list(words.values())
 
     @cached_property
     def _normalizer(self) -> "Analyzer":

@@ -2,7 +2,7 @@
 
 from phantomdb.server.search import values
 from phantomdb.server.search.analysis.analyzers import Analysis
-from phantomdb.server.search.date_patterns import check_readable
+from phantomdb.server.search.date_patterns import check_readable, needs_level_1
 from phantomdb.server.search.dates import DEFAULT_FORMAT, date_format
 from phantomdb.server.search.errors import bad_mapping, illegal
 from phantomdb.server.search.values import Json
@@ -10,21 +10,29 @@ from phantomdb.server.search.values import Json
 DIMENSIONS_MAX = 4_096
 _COPIES_MAX = 32
 _BITS = {"long": 64, "integer": 32, "short": 16, "byte": 8}
+#: The types in which every matching term scores 1, and the types that the core indexes them as.
+UNSCORED = {"match_only_text": "text", "wildcard": "keyword"}
 _CORE_TYPES = dict.fromkeys(_BITS, "long") | {
+    **UNSCORED,
     "ip": "keyword",
     "scaled_float": "double",
     "dense_vector": "vector",
     "knn_vector": "vector",
 }
 #: Parameters that are accepted only with the value that describes the core's behaviour.
-_FIXED = {"coerce": True, "fielddata": False, "ignore_z_value": True}
+_FIXED = {"coerce": True, "ignore_z_value": True}
 #: The parameters of all types that the core indexes.
-OF_INDEXED = ("fields", "index", "doc_values", "store", "eager_global_ordinals", "copy_to", *_FIXED)
+OF_INDEXED = (
+    *("fields", "index", "doc_values", "store", "eager_global_ordinals", "copy_to", "fielddata"),
+    *_FIXED,
+)
 _OF_VALUES = ("null_value", "ignore_malformed")
 #: The further parameters of each.
 PARAMETERS = {
     "text": ("analyzer", "search_analyzer", "position_increment_gap"),
     "keyword": ("ignore_above", "null_value", "normalizer"),
+    "match_only_text": (),
+    "wildcard": ("ignore_above", "null_value"),
     "date": ("format", *_OF_VALUES),
     **dict.fromkeys((*_BITS, "double", "float", "boolean", "ip", "geo_point"), _OF_VALUES),
     "scaled_float": ("scaling_factor", *_OF_VALUES),
@@ -52,12 +60,13 @@ INERT: dict[str, dict[str, tuple[str, ...]]] = {
     },
 }
 #: The parameters of the types that it does not index.
-UNINDEXED = {"binary": ("store",), "alias": ("path",)}
+UNINDEXED = {"binary": ("store", "doc_values"), "alias": ("path",)}
 _FLAGS = (
     "index",
     "doc_values",
     "store",
     "eager_global_ordinals",
+    "fielddata",
     "ignore_malformed",
     "norms",
     "index_phrases",
@@ -119,6 +128,18 @@ def awaits_dimensions(mapping: Json) -> bool:
     return mapping.get("type") == "dense_vector" and "dims" not in mapping
 
 
+def parameter_of_level_1(mapping: Json) -> str | None:
+    """Return a parameter of a field that a node below release level 1 would misread or refuse."""
+    kind = str(mapping.get("type"))
+    is_new = {
+        "type": kind in UNSCORED,
+        "format": kind == "date" and needs_level_1(str(mapping.get("format", ""))),
+        "doc_values": kind == "binary" and "doc_values" in mapping,
+        "fielddata": str(mapping.get("fielddata")).lower() == "true",
+    }
+    return next(filter(is_new.get, is_new), None)
+
+
 def vector_options(mapping: Json) -> Json:
     """Return the core's options of a `dense_vector` or a `knn_vector`. Raises a 400."""
     if mapping["type"] == "dense_vector":
@@ -159,7 +180,7 @@ def for_core(path: str, mapping: Json, analysis: Analysis) -> Json:
         own |= date_format(own.pop("format", DEFAULT_FORMAT.source)).for_core()
     if "normalizer" in own:
         own["normalizer"] = analysis.normalizer(own["normalizer"]).spec
-    if kind == "text" and analysis.defines("default"):
+    if core_type(kind) == "text" and analysis.defines("default"):
         own.setdefault("analyzer", "default")
     if kind == "scaled_float" and "scaling_factor" not in own:
         raise bad_mapping(f"Field [{path}] requires [scaling_factor]")

@@ -22,7 +22,7 @@ from datetime import UTC, tzinfo
 from functools import cached_property
 from typing import Any
 
-from phantomdb.server.search import date_patterns, geo, values
+from phantomdb.server.search import geo, values
 from phantomdb.server.search.analysis.analyzers import Analyzer, analysis_of
 from phantomdb.server.search.dates import DEFAULT_FORMAT, DateFormat, date_format
 from phantomdb.server.search.errors import SearchError, bad_mapping, illegal, misfit, unsupported
@@ -79,9 +79,14 @@ class Field:
         return self.is_string and not self.is_address
 
     @property
+    def has_scores(self) -> bool:
+        """Whether its terms are scored by BM25, rather than with 1."""
+        return self.mapping.get("type") not in field_types.UNSCORED
+
+    @property
     def has_column(self) -> bool:
         """Whether it can be sorted and aggregated."""
-        return self.type not in ("text", "geo_point", "vector")
+        return self.type not in ("text", "geo_point", "vector", "binary")
 
     @property
     def is_searchable(self) -> bool:
@@ -231,6 +236,15 @@ class Definition:
         settings = self.settings | dict.fromkeys((CREATED, ORIGINATED, ROLLED_OVER))
         stored = self._stored | {"settings": sorted(settings.items())}
         return hashlib.sha256(values.dumps(stored)).digest()
+
+    @cached_property
+    def binary_fields(self) -> dict[str, Field]:
+        """The fields of type `binary`. The core lacks them, so they are not among `fields`."""
+        return {
+            name: Field(name, -1, "binary", path=path, mapping=it, sources=(path,))
+            for name, (path, it) in self.properties.items()
+            if it.get("type") == "binary"
+        }
 
     @cached_property
     def lenient_fields(self) -> dict[str, list[tuple[Field, bytes]]]:
@@ -385,14 +399,12 @@ class Definition:
         for name in self.unsized_vectors:
             yield f"the vector field [{name}] without [dims]"
         for name, (_, it) in self.properties.items():
-            if date_patterns.needs_level_1(it.get("format", "")):
-                yield f"the [format] of [{name}]"
+            if key := field_types.parameter_of_level_1(it):
+                yield f"the [{key}] of [{name}]"
         for named in self.mappings.get("dynamic_templates", ()):
             [(name, template)] = named.items()
-            own = template["mapping"]
-            format_ = str(own.get("format", ""))
-            if own.get("type") == "date" and date_patterns.needs_level_1(format_):
-                yield f"the [format] of the dynamic template [{name}]"
+            for key in filter(None, map(field_types.parameter_of_level_1, dynamic.parts(template))):
+                yield f"the [{key}] of the dynamic template [{name}]"
 
     def with_values(self, unmapped: Mapping[str, Scalar]) -> "Definition":
         """Return it with a field for each wanted path."""
@@ -526,6 +538,8 @@ def _merged_field(old: Json | None, given: Json, name: str) -> Json:
     for key in given.keys() & inert:
         values.choice(given[key], key, inert[key])
     new = {key: read_parameter(key, value) for key, value in given.items() if key != "fields"}
+    if new.get("fielddata") and kind != "text":
+        raise illegal(f"[fielddata] needs a text field, but [{name}] is [{kind}]")
     if new.get("null_value") is not None:
         _check_null_value(name, new)
     if old and kind == "dense_vector" and (dims := old.get("dims", new.get("dims"))):

@@ -1,11 +1,12 @@
 """The settings of an index. They are stored by their flat names, with strings as values."""
 
+import re
 from collections.abc import Callable, Iterator
 from functools import partial
 
 from phantomdb.server.search import values
 from phantomdb.server.search.analysis.options import WORDS_MAX
-from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.errors import illegal, unsupported
 from phantomdb.server.search.values import Json
 
 SHARDS_MAX = 256
@@ -24,6 +25,12 @@ _DEFAULT_FIELDS_MAX = 1_000
 
 def _integer(least: int, most: int, value: object, name: str) -> str:
     return str(values.integer(value, name, least, most))
+
+
+def _fixed_limit(least: int, value: object, name: str) -> str:
+    if (limit := values.integer(value, name)) < least:
+        raise unsupported(f"lowering [index.{name}] below {least}")
+    return str(limit)
 
 
 def _flag(value: object, name: str) -> str:
@@ -51,6 +58,12 @@ def _no_time(value: object, name: str) -> str:
     return values.choice(value, name, ("0", "0s", "0ms"))
 
 
+def _replica_range(value: object, name: str) -> str:
+    if not re.fullmatch(r"false|[0-9]+-([0-9]+|all)", text := _word(value, name)):
+        raise illegal(f"[index.{name}] must be false or a range such as 0-1, but is [{text}]")
+    return text
+
+
 #: Settings that tune Lucene's files, caches and logs. They change no result, and are only kept.
 _TUNING = """codec priority store.type compound_format translog.durability translog.sync_interval
     translog.flush_threshold_size merge.scheduler.max_thread_count merge.scheduler.max_merge_count
@@ -58,7 +71,24 @@ _TUNING = """codec priority store.type compound_format translog.durability trans
     merge.policy.floor_segment merge.policy.deletes_pct_allowed search.idle.after
     unassigned.node_left.delayed_timeout write.wait_for_active_shards max_refresh_listeners
     soft_deletes.retention_lease.period indexing.slowlog.source number_of_routing_shards
-    translog.retention.size translog.retention.age"""
+    translog.retention.size translog.retention.age translog.generation_threshold_size
+    merge.policy.expunge_deletes_allowed shard.check_on_startup allocation.max_retries
+    search.slowlog.level indexing.slowlog.level routing.allocation.include._tier_preference"""
+#: Limits that are fixed here. A value below Elasticsearch's default would not be enforced.
+_LIMITS = {
+    "max_docvalue_fields_search": 100,
+    "max_inner_result_window": 100,
+    "max_terms_count": 65_536,
+    "max_regex_length": 1_000,
+    "analyze.max_token_count": 10_000,
+    "highlight.max_analyzed_offset": 1_000_000,
+    "mapping.nested_objects.limit": 10_000,
+    # The features that these limit are absent.
+    "max_script_fields": 0,
+    "max_rescore_window": 1,
+    "max_shingle_diff": 0,
+    "max_slices_per_scroll": 1,
+}
 _SWITCHES = """requests.cache.enable queries.cache.enabled soft_deletes.enabled
     load_fixed_bitset_filters_eagerly merge.scheduler.auto_throttle"""
 _SLOW_LOGS = [
@@ -73,6 +103,8 @@ _READERS: dict[str, Callable[[object, str], object]] = {
     **dict.fromkeys(_SLOW_LOGS, _interval),
     **dict.fromkeys((POLICY_NAME, ROLLOVER_ALIAS), _word),
     **dict.fromkeys((CREATED, ORIGINATED), partial(_integer, 0, values.LONG_MAX)),
+    **{name: partial(_fixed_limit, least) for name, least in _LIMITS.items()},
+    "auto_expand_replicas": _replica_range,
     "gc_deletes": _no_time,
     "mapping.nested_fields.limit": partial(_integer, 0, values.INT_MAX),
     "mapping.depth.limit": partial(_integer, 1, values.INT_MAX),

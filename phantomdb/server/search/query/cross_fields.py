@@ -4,8 +4,7 @@ Only fields with the same analyzer split a text alike, so each such group is a q
 """
 
 from phantomdb.server.search import values
-from phantomdb.server.search.analysis.analyzers import Analyzer
-from phantomdb.server.search.errors import illegal, unsupported
+from phantomdb.server.search.errors import illegal
 from phantomdb.server.search.query.blending import Term
 from phantomdb.server.search.query.leaves import (
     CLAUSES_MAX,
@@ -38,7 +37,7 @@ def compile_group(leaves: Leaves, boosts: dict[str, float], options: Json) -> Js
     """Match the words of a text in one such group."""
     text = checked_text(options["query"])
     analyzer = next(filter(None, (leaves.analyzer_of(it, options) for it in boosts)), None)
-    words = _words_of(analyzer, text) if analyzer else [[text]]
+    words = analyzer.words(text, CLAUSES_MAX + 1, "cross_fields") if analyzer else [[text]]
     leaves.count(len(boosts) * sum(map(len, words)))
     queries = [_in_any_field(leaves, it, boosts, options) for it in words]
     if len(queries) <= 1:
@@ -46,19 +45,6 @@ def compile_group(leaves: Leaves, boosts: dict[str, float], options: Json) -> Js
     operator = values.choice(options.get("operator", "or"), "operator", ("or", "and"))
     occur = "must" if operator == "and" else "should"
     return boolean({occur: queries}, options.get("minimum_should_match"))
-
-
-def _words_of(analyzer: Analyzer, text: str) -> list[list[str]]:
-    """Return the terms at each position."""
-    tokens = analyzer.tokens(text, CLAUSES_MAX + 1)
-    words: dict[int, list[str]] = {}
-    for token in tokens:
-        words.setdefault(token.position, []).append(token.term)
-    if any(it["type"] == "synonyms" for it in analyzer.spec["filters"]):
-        places = {(it.position, it.start, it.end) for it in tokens}
-        if not len(words) == len(places) == len({it[1:] for it in places}):
-            raise unsupported("[cross_fields] with a synonym of several words")
-    return list(words.values())
 
 
 def _in_any_field(

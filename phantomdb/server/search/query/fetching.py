@@ -15,7 +15,7 @@ from phantomdb.server.search import geo, values
 from phantomdb.server.search.dates import DateFormat, date_format
 from phantomdb.server.search.errors import SearchError, misfit, unsupported
 from phantomdb.server.search.indexes import routing
-from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Field
+from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Definition, Field
 from phantomdb.server.search.query.sorting import check_has_column
 from phantomdb.server.search.values import Json
 
@@ -62,9 +62,10 @@ class Fetch:
             raise unsupported(f"[{routing.FIELD}] in [docvalue_fields]", "each hit shows it anyway")
         return cls(tuple(wanted))
 
-    def columns(self, fields: Mapping[str, Field]) -> dict[str, Column]:
+    def columns(self, definition: Definition) -> dict[str, Column]:
         """Return what to show for one index, by name. Raises a 400."""
         found = {}
+        fields = definition.fields | definition.binary_fields if self.wanted else {}
         for key, pattern, format_ in self.wanted:
             for name in values.select([pattern], fields):
                 field = fields[name]
@@ -133,8 +134,8 @@ def _indexed(field: Field, given: object) -> Any:
     with suppress(SearchError):
         if field.type == "geo_point":
             return {"type": "Point", "coordinates": [*geo.point(value, field.name).values()][::-1]}
-        if field.type == "vector":
-            return value if isinstance(value, list) else None
+        if field.type in ("vector", "binary"):
+            return value if isinstance(value, list if field.type == "vector" else str) else None
         if field.type == "date":
             is_exact = field.mapping.get("ignore_malformed", False)
             return field.format.parse(values.scalar(value, field.name), is_exact=is_exact)

@@ -14,7 +14,7 @@ from datetime import UTC
 from phantomdb.server.search import values
 from phantomdb.server.search.analysis.analyzers import Analyzer
 from phantomdb.server.search.dates import date_format, zone_of
-from phantomdb.server.search.errors import Misfit, SearchError, illegal, misfit
+from phantomdb.server.search.errors import Misfit, SearchError, illegal, misfit, unsupported
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Definition, Field, address_span
 from phantomdb.server.search.query import metadata, patterns
@@ -30,6 +30,8 @@ _BOOST_MAX = 1e30
 
 ALL: Json = {"type": "all"}
 NONE: Json = {"type": "none"}
+#: The analyzer of a text that is one term already.
+_AS_GIVEN = {"tokenizer": {"type": "keyword"}}
 _MINIMUM = re.compile(r"(-?)([0-9]{1,6})(%?)")
 #: Literal text with escapes, and the stars that end it.
 _PREFIX_PATTERN = re.compile(r"((?:[^*?\\]|\\.)*+)(\**)", re.DOTALL)
@@ -120,6 +122,7 @@ class Leaves:
         """Match the documents with a value in a field, or in any field of an object."""
         if pattern in metadata.ALWAYS_PRESENT:
             return ALL
+        self._refuse_binary(pattern)
         fields = self.matching(pattern) or self.matching(f"{pattern}.*")
         if not fields:
             is_ignored = pattern == metadata.IGNORED
@@ -127,6 +130,14 @@ class Leaves:
         self.count(max(len(fields) - 1, 0))
         tests = [{"type": "exists", "field": it.position} for it in fields if it.is_searchable]
         return tests[0] if len(tests) == 1 else constant(either(tests))
+
+    def _refuse_binary(self, pattern: str) -> None:
+        """Raise a 400 for a `binary` field whose presence Elasticsearch would have indexed."""
+        binary = self.definition.binary_fields
+        self.count(len(binary) // 64)
+        for name in values.select([pattern, f"{pattern}.*"], binary):
+            if binary[name].mapping.get("doc_values") or binary[name].mapping.get("store"):
+                raise unsupported(f"[exists] on the binary field [{name}]")
 
     def _malformed(self, is_wanted: Callable[[str], bool]) -> Json:
         """Match the documents whose `_ignored` has a wanted name."""
@@ -187,13 +198,14 @@ class Leaves:
         if (field := self._with_terms(name, "fuzzy")) is None:
             return NONE
         own = {"field": field.position, "text": field.convert(word, int), "fuzziness": fuzziness}
-        return {"type": "fuzzy", "analyzer": {"tokenizer": {"type": "keyword"}}, **own}
+        return _scored(field, {"type": "fuzzy", "analyzer": _AS_GIVEN, **own})
 
     def equal(self, name: str, value: object) -> Json:
         """Match one value. A date stands for all instants that begin with it."""
         field = self.searched(name)
         if field and field.has_terms:
-            return {"type": "term", "field": field.position, "value": field.convert(value, int)}
+            term = {"type": "term", "field": field.position, "value": field.convert(value, int)}
+            return _scored(field, term)
         if field and field.type == "date":
             return self.between(name, {"gte": value, "lte": value}, {})
         return self.any_of(name, [value])
@@ -336,8 +348,28 @@ class Leaves:
             if fuzziness:
                 self.count(len(analyzer.tokens(text, CLAUSES_MAX)))
                 compiled |= {"type": kind.replace("match", "fuzzy"), "fuzziness": fuzziness}
-            return compiled | {"field": self.fields[name].position, "analyzer": analyzer.for_core}
+            field = self.fields[name]
+            compiled |= {"field": field.position, "analyzer": analyzer.for_core}
+            if field.has_scores or kind.startswith("phrase"):
+                return _scored(field, compiled)
+            words = analyzer.words(text, CLAUSES_MAX + 1, field.mapping["type"])
+            return self._count_words(words, compiled)
         return leniently(options, self._one_value, kind, name, options)
+
+    def _count_words(self, words: list[list[str]], whole: Json) -> Json:
+        """Match as the core's query of a `whole` text does, but score 1 for each word."""
+        self.count(sum(map(len, words)))
+        queries = []
+        for number, terms in enumerate(words, 1):
+            one = whole | {"analyzer": _AS_GIVEN}
+            if number < len(words):  # Only the last word can be a prefix.
+                one["type"] = "fuzzy" if "fuzziness" in whole else "match"
+            queries.append(constant(either([one | {"text": it} for it in terms])))
+        if len(queries) <= 1:
+            return queries[0] if queries else NONE
+        if whole["all"]:
+            return boolean({"must": queries})
+        return boolean({"should": queries}, whole.get("minimum"))
 
     def _one_value(self, kind: str, name: str, options: Json) -> Json:
         """Match a text in a field without an analyzer."""
@@ -356,6 +388,10 @@ class Leaves:
         if options.get("time_zone") and field and field.type == "date":
             return self.between(name, {"gte": text, "lte": text}, options)
         return self.equal(name, options["query"])
+
+
+def _scored(field: Field, query: Json) -> Json:
+    return query if field.has_scores else constant(query)
 
 
 def _expansions(options: Json) -> int:

@@ -81,7 +81,7 @@ class Page:
                 own["_source"] = await self.source.apply(hit.source)
             if hit.source is not None and self.fetch.wanted:
                 if name not in columns:
-                    columns[name] = self.fetch.columns(definition.fields)
+                    columns[name] = self.fetch.columns(definition)
                 if columns[name] and (
                     found := await fetching.fetch(hit.source, columns[name], pacer)
                 ):

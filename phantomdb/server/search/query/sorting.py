@@ -138,7 +138,7 @@ class SortKey:
         """Return the core's form, or `None` if the index lacks the field."""
         if not self.is_field:
             return {"by": self.name[1:], "desc": self.is_descending}
-        field = compiler.fields.get(self.name)
+        field = compiler.fields.get(self.name) or compiler.definition.binary_fields.get(self.name)
         if field is None:
             if self.unmapped:
                 return None
@@ -164,6 +164,8 @@ def _id_of(value: object) -> str:
 
 def check_has_column(field: Field) -> None:
     """Raise a 400 for a field that cannot be sorted or aggregated."""
+    if field.mapping.get("fielddata"):
+        raise misfit(f"reading the [fielddata] of [{field.name}] is not supported; use a keyword")
     if field.type == "text":
         raise misfit(
             f"Text fields cannot be sorted or aggregated. Use a keyword field instead of "
