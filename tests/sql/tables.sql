@@ -120,10 +120,6 @@ CREATE TABLE clauses (a int) ON COMMIT PRESERVE ROWS
 
 CREATE TABLE clauses (a int)
 
-CREATE TABLE clauses (a text COMPRESSION pglz)
-
-CREATE TABLE clauses (a text STORAGE external)
-
 CREATE TABLE clauses (a int NOT NULL NO INHERIT)
 
 CREATE TABLE clauses (a int PRIMARY KEY USING INDEX TABLESPACE pg_default)
@@ -136,7 +132,7 @@ ALTER ROLE nobody_at_all SET work_mem = '5MB'
 
 SHOW shared_buffers
 
-SET geqo_effort = 6
+SET commit_delay = 6
 
 SELECT 'a'::aclitem
 

@@ -375,7 +375,8 @@ def drop_expressions(
     columns = list(table.columns)
     for at, column in enumerate(columns):
         if isinstance(column.default, str) and stored_name in column.default:
-            yield f"default value for column {column.name} of table {shown(table)}", description
+            described = f"{table.kind} {shown(table)}"
+            yield f"default value for column {column.name} of {described}", description
             columns[at] = replace(column, default=None)
     checks = [check for check in table.checks if stored_name in check.condition]
     for check in checks:

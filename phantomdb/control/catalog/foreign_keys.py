@@ -347,7 +347,8 @@ def drop_dependent_defaults(
             for at, column in enumerate(columns):
                 is_named = isinstance(column.default, str) and literal in column.default
                 if is_named or column.default == (relation.oid, SERIAL):
-                    description = f"default value for column {column.name} of table {shown(table)}"
+                    described = f"{table.kind} {shown(table)}"
+                    description = f"default value for column {column.name} of {described}"
                     released.append((description, f"{relation.kind} {shown(relation)}"))
                     columns[at] = replace(column, default=None)
             if tuple(columns) != table.columns:

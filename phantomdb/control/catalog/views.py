@@ -46,7 +46,9 @@ class CreateView:
             raise DuplicateTable(f'relation "{name}" already exists')
         if existing.kind != "view" or existing.name != name:
             raise WrongObjectType(f'"{name}" is not a view')
-        made = replace(existing, columns=view.columns, view=view.view, hints=view.hints)
+        defaults = {it.name: it.default for it in existing.columns}
+        columns = tuple(replace(it, default=defaults.get(it.name)) for it in view.columns)
+        made = replace(existing, columns=columns, view=view.view, hints=view.hints)
         return Decision({made.oid: replace(made, version=existing.version + 1)}, notices)
 
 

@@ -115,6 +115,16 @@ impl<'t> Editor<'t> {
         Some(first..self.tokens.len())
     }
 
+    /// The token after the parenthesis that closes the one at `open`.
+    pub fn after_brackets(&self, open: usize) -> usize {
+        let mut depth = 0;
+        let close = (open..self.tokens.len()).find(|token| {
+            depth += i32::from(self.word(*token) == "(") - i32::from(self.word(*token) == ")");
+            depth == 0
+        });
+        close.map_or(self.tokens.len(), |it| it + 1)
+    }
+
     /// Replaces some tokens.
     pub fn replace(&mut self, tokens: Range<usize>, new: String) {
         if let Some([first, .., last] | [first @ last]) = self.tokens.get(tokens) {

@@ -59,7 +59,7 @@ pub(super) fn parse(text: &str) -> Result<protobuf::ParseResult> {
         let position = u32::try_from(cursor).unwrap_or(0);
         // PostgreSQL 15 reports these errors without a position, unlike newer versions.
         let position = if is_of_marks(&message) { 0 } else { position };
-        let error = Error::new(sqlstate_of(&message), message).with_position(position);
+        let error = Error::new(sqlstate_of(&message, text), message).with_position(position);
         Err(error.with_routine("scanner_yyerror"))
     };
     // SAFETY: `result` came from the library, and nothing borrowed from it is used after this.
@@ -69,17 +69,21 @@ pub(super) fn parse(text: &str) -> Result<protobuf::ParseResult> {
 
 /// Derives an error's SQLSTATE from its message, since the library returns no code. Errors that
 /// quote the text are `42601`, as are all that match none of these patterns.
-fn sqlstate_of(message: &str) -> phantom_base::SqlState {
+fn sqlstate_of(message: &str, text: &str) -> phantom_base::SqlState {
     let begins = |with: &[&str]| with.iter().any(|start| message.starts_with(start));
     if begins(&["memory exhausted", "stack depth", "parse tree is nested too deeply"]) {
         sqlstate::STATEMENT_TOO_COMPLEX
     } else if message.contains(" at or near ") || begins(&["LIMIT #,#"]) {
         sqlstate::SYNTAX_ERROR
-    } else if begins(&["invalid Unicode escape"]) {
+    } else if begins(&["invalid Unicode escape"]) && !text.contains("&'") && !text.contains("&\"") {
         sqlstate::INVALID_ESCAPE_SEQUENCE
     } else if begins(&["invalid byte sequence"]) {
         sqlstate::CHARACTER_NOT_IN_REPERTOIRE
-    } else if begins(&["precision for type float", "unrecognized partitioning strategy"]) {
+    } else if begins(&[
+        "precision for type float",
+        "unrecognized partitioning strategy",
+        "column number must be",
+    ]) {
         sqlstate::INVALID_PARAMETER_VALUE
     } else if begins(&["frame "]) {
         sqlstate::WINDOWING_ERROR
@@ -87,8 +91,14 @@ fn sqlstate_of(message: &str) -> phantom_base::SqlState {
         sqlstate::RESERVED_NAME
     } else if message.ends_with("hash partition provided more than once") {
         sqlstate::DUPLICATE_OBJECT
-    } else if begins(&["current database cannot be changed", "CREATE SCHEMA IF NOT EXISTS cannot"])
-        || ["not supported", "not yet implemented"].iter().any(|part| message.contains(part))
+    } else if begins(&[
+        "current database cannot be changed",
+        "CREATE SCHEMA IF NOT EXISTS cannot",
+        "a column list with",
+        "constraints cannot be altered",
+    ]) || ["not supported", "not yet implemented"]
+        .iter()
+        .any(|part| message.contains(part))
         || is_of_marks(message)
     {
         sqlstate::FEATURE_NOT_SUPPORTED

@@ -327,7 +327,7 @@ fn errors_name_the_unsupported_feature() {
             "the text of type double precision in an index expression",
         ),
         ("create index on flights using spgist (flight)", "an index USING spgist"),
-        ("drop text search parser p", "DROP TEXT SEARCH PARSER"),
+        ("drop language sql", "DROP LANGUAGE of a built-in name"),
         ("create type t as range (subtype = int4)", "CREATE TYPE .. AS RANGE"),
         (
             "execute p (repeat('x', 1000000))",
@@ -335,7 +335,7 @@ fn errors_name_the_unsupported_feature() {
         ),
         ("select * from pg_catalog.pg_statistic", "system catalog pg_catalog.pg_statistic"),
         ("select xmin from flights", "system column \"xmin\""),
-        ("explain select 1 into made", "EXPLAIN SELECT INTO"),
+        ("explain analyze select 1 into made", "EXPLAIN SELECT INTO"),
         ("explain (format yaml) select 1", "EXPLAIN (FORMAT YAML)"),
         (
             "copy flights (day) from stdin where flight > 0",

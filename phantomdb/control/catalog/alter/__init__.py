@@ -111,8 +111,8 @@ def _require_alterable(name: str, table: Table | None, kinds: set[str]) -> Table
             "set_column_hint",
         }:
             return table
-        if table.view is not None and kinds == {"set_default"}:
-            raise NotSupported("a DEFAULT of a view's column is not supported")
+        if table.kind == "view" and kinds == {"set_default"}:
+            return table
     return _require_table(name, table)
 
 

@@ -44,6 +44,27 @@ fn check_explainable(node: &Node) -> Result<()> {
     Ok(())
 }
 
+/// The query of a statement that would declare a cursor, or fill a new table.
+fn enclosed_query(
+    text: &str,
+    node: &Node,
+    parameter_types: &[u32],
+    context: Context<'_>,
+) -> Result<Option<Node>> {
+    let (query, into) = match node {
+        Node::DeclareCursorStmt(it) => (inner(it.query.as_deref()).cloned(), None),
+        Node::CreateTableAsStmt(it) => (inner(it.query.as_deref()).cloned(), it.into.as_ref()),
+        Node::SelectStmt(it) if it.into_clause.is_some() => {
+            let query = protobuf::SelectStmt { into_clause: None, ..(**it).clone() };
+            (Some(Node::SelectStmt(Box::new(query))), it.into_clause.as_ref())
+        }
+        _ => return Ok(None),
+    };
+    let Some(range) = into.and_then(|it| it.rel.as_ref()) else { return Ok(query) };
+    let binder = Binder::new(text, parameter_types, context)?;
+    Ok(query.filter(|_| binder.relation(&range.schemaname, &range.relname).is_none()))
+}
+
 /// Prepares an EXPLAIN.
 ///
 /// # Errors
@@ -56,6 +77,9 @@ pub(super) fn explain(
 ) -> Result<Prepared> {
     let options = options(text, &explain.options)?;
     let node = inner(explain.query.as_deref()).expect("EXPLAIN has a statement");
+    let query =
+        if options.analyzes { None } else { enclosed_query(text, node, parameter_types, context)? };
+    let node = query.as_ref().unwrap_or(node);
     check_explainable(node)?;
 
     // Prepare the explained statement. It fires triggers only if it runs.

@@ -14,6 +14,7 @@ mod constraints;
 mod current_of;
 pub mod cursor;
 mod dml;
+mod estimates;
 mod execute;
 mod explain;
 pub mod expr;
@@ -33,6 +34,7 @@ pub mod scope;
 mod shape;
 pub mod stored;
 mod system_columns;
+mod table_locks;
 pub mod temporary;
 mod user_types;
 pub mod utility;
@@ -206,6 +208,7 @@ pub enum Bound {
 pub type BoundStatement = (Bound, Vec<ResultColumn>);
 
 /// The state of binding one statement.
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Binder<'a> {
     /// The statement's text.
     pub text: &'a str,
@@ -232,6 +235,8 @@ pub struct Binder<'a> {
     grouping_arguments: Vec<(Expr, i32)>,
     /// The working tables of recursive queries, as referenced inside them.
     working: Set<u16>,
+    /// Their columns from SEARCH and CYCLE, which `*` leaves out.
+    unstarred: Vec<Expr>,
     /// The enclosing query levels, innermost last.
     outer: Vec<QueryLevel>,
     /// The query that is being bound.
@@ -265,6 +270,8 @@ pub struct Binder<'a> {
     seen: needs::Seen,
     /// How the names in a view resolve, if it is bound in order to print it.
     notes: Option<RefCell<view::Notes>>,
+    /// Whether the statement is CREATE VIEW.
+    pub defines_view: bool,
     /// The table that CREATE TABLE defines.
     pub creating: Option<TableName>,
     /// Aggregates that subqueries have moved to outer queries, by placeholder relation: the depth
@@ -312,6 +319,7 @@ impl<'a> Binder<'a> {
             no_writes_in_with: Some(with::NOT_AT_TOP),
             grouping_arguments: Vec::new(),
             working: Set::new(),
+            unstarred: Vec::new(),
             outer: Vec::new(),
             level: QueryLevel::default(),
             first_use: Map::new(),
@@ -328,6 +336,7 @@ impl<'a> Binder<'a> {
             copied: 0,
             seen: needs::Seen::default(),
             notes: None,
+            defines_view: false,
             creating: None,
             outer_aggregates: Map::new(),
             sublink_depths: Vec::new(),
@@ -404,7 +413,8 @@ impl<'a> Binder<'a> {
             Node::AlterSystemStmt(alter) => return self.alter_system(alter),
             Node::InsertStmt(_) | Node::UpdateStmt(_) | Node::DeleteStmt(_) => {
                 let write = self.write(node)?;
-                return Ok(self.outermost(write));
+                let estimates = estimates::overriding(self, &write.query)?;
+                return Ok(estimates.unwrap_or_else(|| self.outermost(write)));
             }
             Node::MergeStmt(merge) => return dml::merge::merge_statement(self, merge),
             Node::CallStmt(call) => {
@@ -418,7 +428,7 @@ impl<'a> Binder<'a> {
             Node::ExecuteStmt(execute) => Body::Utility(cursor::execute_statement(self, execute)?),
             Node::ConstraintsSetStmt(set) => return constraints::set_constraints(self, set),
             Node::VacuumStmt(vacuum) => return vacuum::vacuum(self, vacuum),
-            Node::LockStmt(lock) => Body::Lock(utility::lock_tables(self, lock)?),
+            Node::LockStmt(lock) => Body::Lock(table_locks::bind(self, lock)?),
             Node::CopyStmt(copy) => copy::copy_statement(self, copy)?,
             other => {
                 return (self.context.ddl)(self, other)?

@@ -30,8 +30,10 @@ pub(super) fn bare(binder: &Binder<'_>, name: &str) -> Result<Option<Expr>> {
 
 /// The value of an item's system column; `None` if it has none here.
 pub(super) fn value(binder: &Binder<'_>, item: &Item, name: &str) -> Option<Expr> {
-    let table = item.table.as_ref().filter(|_| !binder.is_kept() && binder.views.is_empty())?;
-    if matches!(binder.origin, super::Origin::Definition(_)) {
+    let table = item.table.as_ref().filter(|_| !binder.is_kept())?;
+    let is_new = matches!(binder.origin, super::Origin::Definition(_));
+    let is_stored = !binder.views.is_empty();
+    if (is_new || is_stored) && !(name == "ctid" && (is_stored || binder.defines_view)) {
         return None;
     }
     if table.colocation == NO_COLOCATION {
@@ -55,6 +57,8 @@ pub(super) fn value(binder: &Binder<'_>, item: &Item, name: &str) -> Option<Expr
             })
         }
         "ctid" if !level.has_new_rows => {
+            // In a view, the item has only the columns from its creation.
+            let table = binder.context.catalog.table_by_oid(table.oid).unwrap_or(table);
             let values = hashed_columns(binder.context.catalog, table, relation)?;
             Some(Expr::call(
                 TID_OF_KEY,

@@ -8,39 +8,7 @@ use phantom_types::{TypeId, quoted};
 
 use super::access::check_checkpoint;
 use super::{Binder, Bound, BoundStatement, inner, words};
-use crate::statement::{
-    Body, Discard, LockTables, ResultColumn, TableLockMode, TransactionVerb, TwoPhaseVerb, Utility,
-};
-
-/// The modes of LOCK TABLE, which the parser numbers from 1.
-const LOCK_MODES: [TableLockMode; 8] = [
-    TableLockMode::AccessShare,
-    TableLockMode::RowShare,
-    TableLockMode::RowExclusive,
-    TableLockMode::ShareUpdateExclusive,
-    TableLockMode::Share,
-    TableLockMode::ShareRowExclusive,
-    TableLockMode::Exclusive,
-    TableLockMode::AccessExclusive,
-];
-
-/// Binds LOCK TABLE.
-pub(super) fn lock_tables(
-    binder: &mut Binder<'_>,
-    lock: &protobuf::LockStmt,
-) -> Result<LockTables> {
-    let mode = usize::try_from(lock.mode - 1).ok().and_then(|at| LOCK_MODES.get(at));
-    let mode = *mode.ok_or_else(|| Error::internal("LOCK TABLE has an unknown mode"))?;
-    let mut tables = Vec::with_capacity(lock.relations.len());
-    for relation in &lock.relations {
-        let Some(Node::RangeVar(range)) = inner(Some(relation)) else { continue };
-        let table = binder.look_up(range).map_err(|error| error.with_position(0))?;
-        let all = binder.context.catalog.family(&table).into_iter();
-        tables.extend(all.filter(|it| range.inh || it.oid == table.oid).cloned());
-    }
-    binder.dependencies.relations.extend(tables.iter().cloned());
-    Ok(LockTables { tables, mode, waits: !lock.nowait })
-}
+use crate::statement::{Body, Discard, ResultColumn, TransactionVerb, TwoPhaseVerb, Utility};
 
 pub(super) fn utility_statement(binder: &mut Binder<'_>, node: &Node) -> Result<BoundStatement> {
     let utility = match node {

@@ -8,7 +8,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, VacuumStmt};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Severity, sqlstate};
-use phantom_query::bound::{Command, Query};
+use phantom_query::bound::{Command, Query, Survey};
 use phantom_query::catalog::{BY_OID, NO_COLOCATION, Table};
 use phantom_types::is_temporary;
 
@@ -170,6 +170,7 @@ fn analyze(
     if options.skips_locked {
         binder.dependencies.is_single_use = true;
         let lock = LockTables {
+            checked: vec![super::table_locks::need(&table)],
             tables: vec![table],
             mode: TableLockMode::ShareUpdateExclusive,
             waits: false,
@@ -181,7 +182,7 @@ fn analyze(
     }
     let relations = std::mem::take(&mut binder.relations);
     let columns = columns.iter().filter_map(|column| column.parse().ok()).collect();
-    let command = Command::Analyze(columns);
+    let command = Command::Analyze(Survey::Columns(columns));
     let query = Query { command, relations, ..Query::select(Vec::new(), Vec::new()) };
     (Bound::Query(Box::new(query)), Vec::new())
 }

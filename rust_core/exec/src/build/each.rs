@@ -24,16 +24,22 @@ impl Builder<'_> {
         needed: &Set<Source>,
     ) -> Result<Built> {
         let mut below = Source::of_all(conditions.iter().copied());
-        below.extend(Source::of_all(read_by(derived)));
         below.extend(needed);
+        let only_arguments = &Source::of_all(read_by(derived)) - &below;
+        below.extend(&only_arguments);
         let built = self.rows(input, &below)?;
-        self.each_of(built, (derived, &exported_by(derived, needed)), (conditions, keeps_unmatched))
+        self.each_of(
+            built,
+            (derived, &exported_by(derived, needed)),
+            (conditions, keeps_unmatched),
+            &only_arguments,
+        )
     }
 
     /// Builds functions or a subquery whose arguments read no other relation.
     pub(super) fn for_one_row(&self, derived: &Derived, exported: &[Source]) -> Result<Built> {
         let one_row: Built = (Box::new(OneRow::default()), Shape::default());
-        self.each_of(one_row, (derived, exported), (&[], false))
+        self.each_of(one_row, (derived, exported), (&[], false), &Set::new())
     }
 
     fn each_of(
@@ -41,8 +47,10 @@ impl Builder<'_> {
         built: Built,
         (derived, exported): (&Derived, &[Source]),
         (conditions, keeps_unmatched): (&[&Expr], bool),
+        only_arguments: &Set<Source>,
     ) -> Result<Built> {
-        let (mut input, mut shape) = self.with_subqueries(read_by(derived), built)?;
+        let width = built.1.types().len();
+        let (mut input, whole) = self.with_subqueries(read_by(derived), built)?;
         let needs_single_rows = self.inputs.session.is_some()
             && match &derived.rows {
                 Rows::Calls { of, .. } => {
@@ -58,12 +66,23 @@ impl Builder<'_> {
         if needs_single_rows {
             input = Box::new(RowByRow::new(input));
         }
+        let maker = self.maker(derived, exported, &whole)?;
+
+        // Repeating an array for each of its elements would take quadratic time and memory.
+        let mut shape = Shape::default();
+        let mut passed = Vec::new();
+        for (at, (source, ty)) in whole.columns().enumerate().take(width) {
+            if !only_arguments.contains(&source) {
+                shape.push(source, ty);
+                passed.push(at);
+            }
+        }
         let left_types = shape.types().to_vec();
-        let maker = self.maker(derived, exported, &shape)?;
         push_columns(derived, exported, &mut shape);
         let types = shape.types().iter().skip(left_types.len()).copied().collect();
         let conditions = self.conditions(conditions, &shape)?;
-        let parts = LateralParts { input, maker, left_types, types, conditions, keeps_unmatched };
+        let parts =
+            LateralParts { input, maker, passed, left_types, types, conditions, keeps_unmatched };
         Ok((Box::new(LateralJoin::new(parts, Memory::new(&self.inputs.memory))), shape))
     }
 

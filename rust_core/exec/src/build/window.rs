@@ -3,7 +3,7 @@
 use phantom_agg::{Phase, States};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::FrameMode;
-use phantom_query::bound::{Expr, FrameEnd, SortKey, Window, WindowCall};
+use phantom_query::bound::{Expr, ExprKind, FrameEnd, SortKey, Window, WindowCall};
 use phantom_query::equality::same_form;
 use phantom_query::window_functions::WINDOW_FUNCTIONS;
 use phantom_types::{Batch, TypeId};
@@ -42,7 +42,7 @@ impl Builder<'_> {
         let mut calls = Vec::with_capacity(window.calls.len());
         for call in &window.calls {
             let start = first(programs.len());
-            programs.extend(self.compiler().compile_all(call.arguments.iter(), &shape)?);
+            programs.extend(self.compiler().compile_all(&guarded_arguments(call), &shape)?);
             let arguments = start..first(programs.len());
             let mut filter = None;
             if let Some(condition) = &call.filter {
@@ -100,6 +100,16 @@ impl Builder<'_> {
             Some(offset) => Ok(Edge::Count(if precedes { -offset } else { offset })),
         }
     }
+}
+
+/// The arguments of a call, as NULL for the rows that fail its filter. Computing them there could raise an error.
+fn guarded_arguments(call: &WindowCall) -> Vec<Expr> {
+    let guarded = |argument: &Expr| match (&argument.kind, &call.filter) {
+        (ExprKind::Column { .. } | ExprKind::Const(_), _) => argument.clone(),
+        (_, Some(filter)) if !filter.is_volatile() => argument.clone().only_if(filter.clone()),
+        _ => argument.clone(),
+    };
+    call.arguments.iter().map(guarded).collect()
 }
 
 /// Resolves a window call, and checks its types.

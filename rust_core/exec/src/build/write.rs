@@ -41,7 +41,7 @@ impl Builder<'_> {
         let writer = match &query.command {
             _ if query.has_writes_in_with() => builder.several_writes(query, hidden_keys)?,
             Command::Enforce(rules) => builder.enforce(self.target()?, rules)?,
-            Command::Analyze(columns) => Box::new(Analyze::new(self.target()?, tables, columns)),
+            Command::Analyze(survey) => Box::new(Analyze::new(self.target()?, tables, survey)),
             Command::Settle(_) => {
                 Box::new(References::settling(query, (tables, formulas), locked.clone()))
             }

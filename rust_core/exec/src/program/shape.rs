@@ -75,11 +75,16 @@ impl Shape {
 
     /// Appends the columns of another shape.
     pub fn append(&mut self, other: &Self) {
-        let mut columns: Vec<_> = other.places.iter().map(|(source, at)| (*at, *source)).collect();
-        columns.sort_unstable();
-        for ((_, source), ty) in columns.into_iter().zip(&other.types) {
-            self.push(source, *ty);
+        for (source, ty) in other.columns() {
+            self.push(source, ty);
         }
+    }
+
+    /// The columns, in order.
+    pub fn columns(&self) -> impl Iterator<Item = (Source, TypeId)> {
+        let mut sources: Vec<_> = self.places.iter().map(|(source, at)| (*at, *source)).collect();
+        sources.sort_unstable();
+        sources.into_iter().map(|(at, source)| (source, self.types[at]))
     }
 
     /// The columns' types.

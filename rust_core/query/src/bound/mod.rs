@@ -20,6 +20,7 @@ mod pure;
 mod release;
 mod shown;
 mod sort_key;
+mod survey;
 mod vector_key;
 mod walk;
 mod window;
@@ -38,6 +39,7 @@ pub use nested::{
 pub use phantom_agg::Phase;
 pub use pure::{Pure, PureOp, PureTrigger};
 pub use shown::{Names, is_call, shown};
+pub use survey::Survey;
 pub use vector_key::converted_vector;
 pub use window::{Exclusion, Frame, FrameEnd, FrameMode, Window, WindowCall};
 
@@ -142,9 +144,8 @@ pub enum Command {
     /// Checks deferred foreign keys, given by their OIDs.
     /// A foreign key is listed twice in a row if older rows may reference parents that the transaction has written.
     Settle(Vec<u32>),
-    /// Computes and stores the statistics of these columns of relation 0, or of all if the list is
-    /// empty.
-    Analyze(Vec<u32>),
+    /// Stores new statistics of relation 0.
+    Analyze(Survey),
 }
 
 /// The rows and the conflict handling of an INSERT.
@@ -608,7 +609,7 @@ impl Command {
         match self {
             Self::Select => format!("SELECT {rows}"),
             Self::Insert(_) => format!("INSERT 0 {rows}"),
-            Self::Update { .. } => format!("UPDATE {rows}"),
+            Self::Update { .. } | Self::Analyze(Survey::Given { .. }) => format!("UPDATE {rows}"),
             Self::Delete => format!("DELETE {rows}"),
             Self::Enforce(_) => "ALTER TABLE".to_owned(),
             Self::Settle(_) => "SET CONSTRAINTS".to_owned(),

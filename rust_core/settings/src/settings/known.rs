@@ -16,6 +16,8 @@ pub(super) enum Kind {
     Integer(i64, i64, Unit),
     /// A real number in an inclusive range.
     Real(f64, f64),
+    /// Milliseconds with a fraction, up to this many.
+    Delay(f64),
     Text,
     /// Text of at most this many bytes.
     Short(usize),
@@ -217,11 +219,13 @@ const ISOLATIONS: &[&str] =
 #[rustfmt::skip] // A line a setting, in the order of SHOW ALL.
 pub(super) static SETTINGS: &[Setting] = &[
     reported("application_name", Kind::Text, ""),
+    setting("backend_flush_after", Kind::Integer(0, 256, Unit::Pages), "0"),
     setting("backslash_quote", Kind::Word(&["safe_encoding", "on"]), "safe_encoding"),
     setting("bytea_output", Kind::Word(&["hex", "escape"]), "hex"),
     setting("check_function_bodies", Kind::Bool, "on"),
     reported("client_encoding", Kind::Word(&["UTF8", "SQL_ASCII", "LATIN1", "WIN1252"]), "UTF8"),
     setting("client_min_messages", Kind::Word(&["debug5", "debug4", "debug3", "debug2", "debug1", "log", "info", "notice", "warning", "error"]), "notice"),
+    setting("commit_siblings", Kind::Integer(0, 1000, Unit::None), "5"),
     setting("constraint_exclusion", Kind::Word(&["partition", "on", "off"]), "partition"),
     setting("cpu_index_tuple_cost", Kind::Real(0.0, f64::MAX), "0.005"),
     setting("cpu_operator_cost", Kind::Real(0.0, f64::MAX), "0.0025"),
@@ -240,6 +244,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("effective_cache_size", Kind::Integer(1, INT_MAX, Unit::Pages), "524288"),
     // Always off since PostgreSQL 12, but older clients still send it.
     hidden(setting("default_with_oids", Kind::Off, "off")),
+    setting("effective_io_concurrency", Kind::Integer(0, 1000, Unit::None), "1"),
     setting("enable_async_append", Kind::Bool, "on"),
     setting("enable_bitmapscan", Kind::Bool, "on"),
     setting("enable_gathermerge", Kind::Bool, "on"),
@@ -265,7 +270,13 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("force_parallel_mode", Kind::Word(&["off", "on", "regress"]), "off"),
     setting("from_collapse_limit", Kind::Integer(1, INT_MAX, Unit::None), "8"),
     setting("geqo", Kind::Bool, "on"),
+    setting("geqo_effort", Kind::Integer(1, 10, Unit::None), "5"),
+    setting("geqo_generations", Kind::Integer(0, INT_MAX, Unit::None), "0"),
+    setting("geqo_pool_size", Kind::Integer(0, INT_MAX, Unit::None), "0"),
+    setting("geqo_seed", Kind::Real(0.0, 1.0), "0"),
+    setting("geqo_selection_bias", Kind::Real(1.5, 2.0), "2"),
     setting("geqo_threshold", Kind::Integer(2, 2_147_483_647, Unit::None), "12"),
+    setting("gin_pending_list_limit", Kind::Integer(64, INT_MAX, Unit::Kilobytes), "4096"),
     setting("hash_mem_multiplier", Kind::Real(1.0, 1000.0), "2"),
     setting("idle_in_transaction_session_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
     setting("idle_session_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
@@ -275,8 +286,10 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(reported("is_superuser", Kind::Fixed, "on")),
     setting("jit", Kind::Bool, "on"),
     setting("jit_above_cost", Kind::Real(-1.0, f64::MAX), "100000"),
+    setting("jit_expressions", Kind::Bool, "on"),
     setting("jit_inline_above_cost", Kind::Real(-1.0, f64::MAX), "500000"),
     setting("jit_optimize_above_cost", Kind::Real(-1.0, f64::MAX), "500000"),
+    setting("jit_tuple_deforming", Kind::Bool, "on"),
     setting("join_collapse_limit", Kind::Integer(1, INT_MAX, Unit::None), "8"),
     setting("lc_collate", Kind::Fixed, "C"),
     setting("lc_ctype", Kind::Fixed, "C.UTF-8"),
@@ -285,6 +298,8 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("lc_numeric", Kind::Text, "C"),
     setting("lc_time", Kind::Text, "C"),
     setting("lock_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
+    setting("logical_decoding_work_mem", Kind::Integer(64, INT_MAX, Unit::Kilobytes), "65536"),
+    setting("maintenance_io_concurrency", Kind::Integer(0, 1000, Unit::None), "10"),
     setting("maintenance_work_mem", Kind::Integer(1024, INT_MAX, Unit::Kilobytes), "65536"),
     setting(MAX_CONNECTIONS, Kind::Fixed, "20000"),
     setting("max_identifier_length", Kind::Fixed, "63"),
@@ -358,6 +373,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("quote_all_identifiers", Kind::Bool, "off"),
     setting("random_page_cost", Kind::Real(0.0, f64::MAX), "4"),
     hidden(setting("role", Kind::Role, "none")),
+    setting("recursive_worktable_factor", Kind::Real(0.001, 1_000_000.0), "10"),
     setting("row_security", Kind::Bool, "on"),
     setting("search_path", Kind::Path, "\"$user\", public"),
     setting("seq_page_cost", Kind::Real(0.0, f64::MAX), "1"),
@@ -376,13 +392,26 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("tcp_keepalives_idle", Kind::Integer(0, INT_MAX, Unit::None), "0"),
     setting("tcp_keepalives_interval", Kind::Integer(0, INT_MAX, Unit::None), "0"),
     setting("tcp_user_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
+    setting("temp_buffers", Kind::Integer(100, INT_MAX / 2, Unit::Pages), "1024"),
     setting("temp_tablespaces", Kind::Word(&[""]), ""),
     reported("TimeZone", Kind::TimeZone, "UTC"),
     setting("transaction_deferrable", Kind::Bool, "off"),
     setting("transaction_isolation", Kind::Word(ISOLATIONS), "read committed"),
     setting("transaction_read_only", Kind::Bool, "off"),
     setting("transaction_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
+    setting("vacuum_cost_delay", Kind::Delay(100.0), "0"),
+    setting("vacuum_cost_limit", Kind::Integer(1, 10_000, Unit::None), "200"),
+    setting("vacuum_cost_page_dirty", Kind::Integer(0, 10_000, Unit::None), "20"),
+    setting("vacuum_cost_page_hit", Kind::Integer(0, 10_000, Unit::None), "1"),
+    setting("vacuum_cost_page_miss", Kind::Integer(0, 10_000, Unit::None), "2"),
+    setting("vacuum_failsafe_age", Kind::Integer(0, 2_100_000_000, Unit::None), "1600000000"),
+    setting("vacuum_freeze_min_age", Kind::Integer(0, 1_000_000_000, Unit::None), "50000000"),
+    setting("vacuum_freeze_table_age", Kind::Integer(0, 2_000_000_000, Unit::None), "150000000"),
+    setting("vacuum_multixact_failsafe_age", Kind::Integer(0, 2_100_000_000, Unit::None), "1600000000"),
+    setting("vacuum_multixact_freeze_min_age", Kind::Integer(0, 1_000_000_000, Unit::None), "5000000"),
+    setting("vacuum_multixact_freeze_table_age", Kind::Integer(0, 2_000_000_000, Unit::None), "150000000"),
     setting("wal_level", Kind::Fixed, "logical"),
+    setting("wal_skip_threshold", Kind::Integer(0, INT_MAX, Unit::Kilobytes), "2048"),
     setting("work_mem", Kind::Integer(64, INT_MAX, Unit::Kilobytes), "4096"),
     setting("xmloption", Kind::Word(&["content", "document"]), "content"),
 ];
@@ -404,22 +433,22 @@ const FOREIGN: &str = "
     autovacuum_max_workers autovacuum_multixact_freeze_max_age autovacuum_naptime
     autovacuum_vacuum_cost_delay autovacuum_vacuum_cost_limit autovacuum_vacuum_insert_scale_factor
     autovacuum_vacuum_insert_threshold autovacuum_vacuum_scale_factor autovacuum_vacuum_threshold
-    autovacuum_work_mem backend_flush_after backtrace_functions bgwriter_delay bgwriter_flush_after
+    autovacuum_work_mem backtrace_functions bgwriter_delay bgwriter_flush_after
     bgwriter_lru_maxpages bgwriter_lru_multiplier block_size bonjour bonjour_name
     checkpoint_completion_target checkpoint_flush_after checkpoint_timeout checkpoint_warning
-    client_connection_check_interval cluster_name commit_delay commit_siblings
+    client_connection_check_interval cluster_name commit_delay
     composite_type_mismatch compute_query_id
     config_file data_checksums data_directory data_sync_retry db_user_namespace
     deadlock_timeout debug_assertions debug_discard_caches debug_pretty_print debug_print_parse
     debug_print_plan debug_print_rewritten
     dynamic_library_path dynamic_shared_memory_type
-    effective_io_concurrency event_source exit_on_error extension_destdir external_pid_file
-    fsync full_page_writes geqo_effort geqo_generations geqo_pool_size geqo_seed
-    geqo_selection_bias gin_fuzzy_search_limit gin_pending_list_limit hba_file
+    event_source exit_on_error extension_destdir external_pid_file
+    fsync full_page_writes
+    gin_fuzzy_search_limit hba_file
     hot_standby hot_standby_feedback huge_page_size huge_pages ident_file ignore_checksum_failure
     ignore_invalid_pages ignore_system_indexes jit_debugging_support jit_dump_bitcode
-    jit_expressions jit_profiling_support jit_provider
-    jit_tuple_deforming krb_caseins_users krb_server_keyfile listen_addresses lo_compat_privileges
+    jit_profiling_support jit_provider
+    krb_caseins_users krb_server_keyfile listen_addresses lo_compat_privileges
     local_preload_libraries log_autovacuum_min_duration log_checkpoints log_connections
     log_destination log_directory log_disconnections log_duration log_error_verbosity
     log_executor_stats log_file_mode log_filename log_hostname log_line_prefix log_lock_waits
@@ -428,7 +457,7 @@ const FOREIGN: &str = "
     log_recovery_conflict_waits log_replication_commands log_rotation_age log_rotation_size
     log_startup_progress_interval log_statement log_statement_sample_rate log_statement_stats
     log_temp_files log_timezone log_transaction_sample_rate log_truncate_on_rotation
-    logging_collector logical_decoding_work_mem maintenance_io_concurrency
+    logging_collector
     max_files_per_process max_function_args max_locks_per_transaction
     max_logical_replication_workers max_pred_locks_per_page max_pred_locks_per_relation
     max_pred_locks_per_transaction
@@ -439,7 +468,7 @@ const FOREIGN: &str = "
     pre_auth_delay primary_conninfo primary_slot_name promote_trigger_file recovery_end_command
     recovery_init_sync_method recovery_min_apply_delay recovery_prefetch recovery_target
     recovery_target_action recovery_target_inclusive recovery_target_lsn recovery_target_name
-    recovery_target_time recovery_target_timeline recovery_target_xid recursive_worktable_factor
+    recovery_target_time recovery_target_timeline recovery_target_xid
     remove_temp_files_after_crash restart_after_crash restore_command
     restrict_nonsystem_relation_kind seed segment_size session_preload_libraries shared_buffers
     shared_memory_size shared_memory_size_in_huge_pages shared_memory_type shared_preload_libraries
@@ -447,18 +476,17 @@ const FOREIGN: &str = "
     ssl_ecdh_curve ssl_key_file ssl_library ssl_max_protocol_version ssl_min_protocol_version
     ssl_passphrase_command ssl_passphrase_command_supports_reload ssl_prefer_server_ciphers
     stats_fetch_consistency synchronous_standby_names syslog_facility
-    syslog_ident syslog_sequence_numbers syslog_split_messages temp_buffers temp_file_limit
+    syslog_ident syslog_sequence_numbers syslog_split_messages temp_file_limit
     timezone_abbreviations trace_notify trace_recovery_messages trace_sort track_activities
     track_activity_query_size track_commit_timestamp track_counts track_functions track_io_timing
     track_wal_io_timing transform_null_equals unix_socket_directories unix_socket_group
-    unix_socket_permissions update_process_title vacuum_cost_delay vacuum_cost_limit
-    vacuum_cost_page_dirty vacuum_cost_page_hit vacuum_cost_page_miss vacuum_defer_cleanup_age
-    vacuum_failsafe_age vacuum_freeze_min_age vacuum_freeze_table_age vacuum_multixact_failsafe_age
-    vacuum_multixact_freeze_min_age vacuum_multixact_freeze_table_age wal_block_size wal_buffers
+    unix_socket_permissions update_process_title
+    vacuum_defer_cleanup_age
+    wal_block_size wal_buffers
     wal_compression wal_consistency_checking wal_decode_buffer_size wal_init_zero wal_keep_size
     wal_log_hints wal_receiver_create_temp_slot wal_receiver_status_interval
     wal_receiver_timeout wal_recycle wal_retrieve_retry_interval wal_segment_size wal_sender_timeout
-    wal_skip_threshold wal_sync_method wal_writer_delay wal_writer_flush_after xmlbinary
+    wal_sync_method wal_writer_delay wal_writer_flush_after xmlbinary
     zero_damaged_pages
 ";
 
@@ -489,12 +517,13 @@ pub fn facts() -> impl Iterator<Item = Facts> {
             Kind::Bool | Kind::Off => ("bool", None, None),
             Kind::Integer(min, max, _) => ("integer", Some(min.to_string()), Some(max.to_string())),
             Kind::Real(min, max) => ("real", Some(min.to_string()), Some(max.to_string())),
+            Kind::Delay(max) => ("real", Some("0".to_owned()), Some(max.to_string())),
             Kind::Word(words) if words.len() > 1 => ("enum", None, None),
             Kind::Fixed if known.default.parse::<u32>().is_ok() => ("integer", None, None),
             _ => ("string", None, None),
         };
         let unit = match known.kind {
-            Kind::Integer(_, _, Unit::Milliseconds) => Some("ms"),
+            Kind::Integer(_, _, Unit::Milliseconds) | Kind::Delay(_) => Some("ms"),
             Kind::Integer(_, _, Unit::Kilobytes) => Some("kB"),
             Kind::Integer(_, _, Unit::Megabytes) => Some("MB"),
             Kind::Integer(_, _, Unit::Pages) => Some("8kB"),

@@ -229,7 +229,9 @@ impl Settings {
         let lower = name.to_ascii_lowercase();
         match (self.transaction.show(&lower), self.values.get(&lower), find(&lower)) {
             (Some(value), ..) => Ok(value),
-            (None, Some(value), Some(known)) if matches!(known.kind, Kind::Integer(..)) => {
+            (None, Some(value), Some(known))
+                if matches!(known.kind, Kind::Integer(..) | Kind::Delay(_)) =>
+            {
                 Ok(value.clone())
             }
             (None, None, Some(known)) if matches!(known.kind, Kind::Integer(..)) => {

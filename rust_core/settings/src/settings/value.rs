@@ -20,6 +20,7 @@ pub(super) fn read(known: &Setting, value: &str, format: &SessionFormat) -> Resu
         },
         Kind::Integer(from, to, unit) => integer(known, value, *from, *to, *unit),
         Kind::Real(from, to) => real(known, value, *from, *to),
+        Kind::Delay(max) => delay(known, value, *max),
         Kind::Short(bytes_max) if value.len() > *bytes_max => {
             let detail = format!("It can have at most {bytes_max} bytes.");
             Err(invalid(known, value).with_detail(detail))
@@ -155,7 +156,7 @@ fn units(unit: Unit) -> &'static [(&'static str, f64)] {
 
 /// Parses a number with an optional unit into base units, like PostgreSQL's `parse_int`. It accepts
 /// hexadecimal, octal and fractions, and rounds a fraction to the next smaller unit.
-fn integer(known: &Setting, value: &str, from: i64, to: i64, unit: Unit) -> Result<String> {
+fn in_base_units(known: &Setting, value: &str, unit: Unit) -> Result<f64> {
     let (number, suffix) = leading_number(value).ok_or_else(|| invalid(known, value))?;
     let suffix = suffix.trim();
     let number = if suffix.is_empty() {
@@ -171,9 +172,32 @@ fn integer(known: &Setting, value: &str, from: i64, to: i64, unit: Unit) -> Resu
             None => number * size,
         }
     };
+    Ok(number)
+}
 
+fn delay(known: &Setting, value: &str, max: f64) -> Result<String> {
+    let number = match value.trim().parse::<f64>() {
+        Ok(number) if number.is_nan() => return Err(invalid(known, value)),
+        Ok(number) => number,
+        Err(_) => in_base_units(known, value, Unit::Milliseconds)?,
+    };
+    if !(0.0..=max).contains(&number) {
+        let name = known.name;
+        let message =
+            format!("{number} ms is outside the valid range for parameter \"{name}\" (0 .. {max})");
+        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    }
+    Ok(six_digits(number).to_string())
+}
+
+/// Rounds to the significant digits that SHOW prints.
+fn six_digits(number: f64) -> f64 {
+    format!("{number:.5e}").parse().unwrap_or(number)
+}
+
+fn integer(known: &Setting, value: &str, from: i64, to: i64, unit: Unit) -> Result<String> {
     // The value must fit 32 bits, and then the setting's own range.
-    let number = number.round_ties_even();
+    let number = in_base_units(known, value, unit)?.round_ties_even();
     if number.abs() > f64::from(i32::MAX) {
         return Err(invalid(known, value).with_hint("Value exceeds integer range."));
     }
@@ -350,6 +374,15 @@ fn date_style_text(output: DateOutput, order: DateOrder) -> String {
 
 /// A value as SHOW prints it, in the largest unit that divides it.
 pub(super) fn printed(known: &Setting, value: &str) -> String {
+    if let (Kind::Delay(_), Ok(number)) = (&known.kind, value.parse::<f64>())
+        && number > 0.0
+    {
+        return if value.contains('.') {
+            format!("{}us", six_digits(number * 1e3))
+        } else {
+            format!("{value}ms")
+        };
+    }
     let Kind::Integer(_, _, unit) = known.kind else { return value.to_owned() };
     let Ok(number) = value.parse::<i64>() else { return value.to_owned() };
     let units: &[(i64, &str)] = match unit {

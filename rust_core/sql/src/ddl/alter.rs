@@ -10,7 +10,7 @@ use pg_query::protobuf::{self, AlterTableType, ConstrType, DropBehavior, ObjectT
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{Column, ColumnDefault, Deferral, Hint, Table};
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::format;
+use phantom_types::{Addition, format};
 
 use super::column::{self, Constraints};
 use super::{
@@ -258,6 +258,9 @@ fn action(
     Ok(match command.subtype() {
         At::AtDropColumn => Action::DropColumn { name: name(), if_exists, cascades },
         At::AtColumnDefault => {
+            if table.is_view() {
+                binder.dependencies.additions |= Addition::Level(1).bit();
+            }
             let column = table.attnum(&command.name).and_then(|attnum| table.column(attnum));
             // The catalog reports a missing column when the change runs.
             let Some((value, column)) = inner(command.def.as_deref()).zip(column) else {
@@ -337,8 +340,21 @@ fn add_column(
     });
     let inheriting = domain_rules::with_domain_default(binder, &column);
     let missing = missing_value(binder, &inheriting)?;
+    let hints =
+        hints::of_definition(binder, definition, column.ty)?.into_iter().map(|(name, letter)| {
+            Action::SetHint(
+                HintTarget::Column(definition.colname.clone()),
+                name.to_owned(),
+                Some(letter),
+            )
+        });
     let add = Action::AddColumn { column, missing, if_not_exists };
-    Ok([add].into_iter().chain(drawn).chain(key_actions(binder, found, table)).collect())
+    Ok([add]
+        .into_iter()
+        .chain(hints)
+        .chain(drawn)
+        .chain(key_actions(binder, found, table))
+        .collect())
 }
 
 /// An added column's value in existing rows; `None` if it is NULL, or differs by row.

@@ -107,14 +107,8 @@ pub(super) fn column_definition(
             return Err(binder.error(sqlstate::DATATYPE_MISMATCH, collate.location, message));
         }
     }
-    let absent = match definition {
-        _ if !definition.compression.is_empty() => "COMPRESSION",
-        _ if !definition.storage_name.is_empty() => "STORAGE",
-        _ if !definition.fdwoptions.is_empty() => "OPTIONS of a column",
-        _ => "",
-    };
-    if !absent.is_empty() {
-        return Err(binder.unsupported(definition.location, absent));
+    if !definition.fdwoptions.is_empty() {
+        return Err(binder.unsupported(definition.location, "OPTIONS of a column"));
     }
     with_constraints(binder, defined, definition, table, found)
 }

@@ -5,10 +5,11 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{Hint, Table};
+use phantom_types::TypeId;
 
 use super::table_options::is_own;
 use crate::bind::{Binder, inner, strings_of};
-use crate::schema::{Action, HintTarget};
+use crate::schema::{Action, CreateTable, HintTarget};
 
 fn word_of(value: Option<&protobuf::Node>) -> Option<String> {
     Some(match inner(value)? {
@@ -105,6 +106,57 @@ pub(super) fn of_column(binder: &Binder<'_>, command: &AlterTableCmd, table: &Ta
         word: word_of(command.def.as_deref()).unwrap_or_else(|| "default".to_owned()),
         fixed_type: ty.filter(|ty| ty.length() != -1).map(|ty| binder.type_name(ty)),
     }
+}
+
+/// The hints from STORAGE and COMPRESSION in the definition of a column: their names and letters.
+pub(super) fn of_definition(
+    binder: &Binder<'_>,
+    definition: &protobuf::ColumnDef,
+    ty: TypeId,
+) -> Result<Vec<(&'static str, String)>> {
+    let mut all = Vec::new();
+    for (name, word) in
+        [(Hint::STORAGE, &definition.storage_name), (Hint::COMPRESSION, &definition.compression)]
+    {
+        let (subject, limit) = match name {
+            Hint::STORAGE => ("storage type", "can only have storage PLAIN"),
+            _ => ("compression method", "does not support compression"),
+        };
+        let letter = match (name, word.as_str()) {
+            (_, "" | "default") => continue,
+            (Hint::STORAGE, "extended") => "x",
+            (Hint::STORAGE, "plain" | "external" | "main")
+            | (Hint::COMPRESSION, "pglz" | "lz4") => &word[..1],
+            _ => {
+                return Err(Error::new(
+                    sqlstate::INVALID_PARAMETER_VALUE,
+                    format!("invalid {subject} \"{word}\""),
+                ));
+            }
+        };
+        if ty.length() != -1 && word != "plain" {
+            let message = format!("column data type {} {limit}", binder.type_name(ty));
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        all.push((name, letter.to_owned()));
+    }
+    Ok(all)
+}
+
+/// Gives the column at an index of a new table one of those hints. Its parents and its definition must agree.
+pub(super) fn merge(table: &mut CreateTable, at: usize, name: &str, value: String) -> Result<()> {
+    let column = u16::try_from(at + 1).expect("a table has few columns");
+    match table.hints.iter().find(|it| it.column == column && it.name == name) {
+        None => table.hints.push(Hint { of: Hint::TABLE, column, name: name.to_owned(), value }),
+        Some(known) if known.value == value => {}
+        Some(_) => {
+            let subject =
+                if name == Hint::STORAGE { "storage parameter" } else { "compression method" };
+            let message = format!("column \"{}\" has a {subject} conflict", table.columns[at].name);
+            return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+        }
+    }
+    Ok(())
 }
 
 /// Binds REPLICA IDENTITY.

@@ -22,6 +22,7 @@ use super::{alter, hnsw, inverted};
 use crate::bind::expr::collation::{self, is_collatable};
 use crate::bind::expr::location_of;
 use crate::bind::names::key_name;
+use crate::bind::rewrite::bounds::KEY_CLAUSE;
 use crate::bind::stored::formulas::{self, EXPRESSIONS, PREDICATES};
 use crate::bind::stored::row_scope;
 use crate::bind::{Binder, inner, strings_of, words};
@@ -223,7 +224,7 @@ pub(super) fn index_formula(
         let message = format!("functions in {one} must be marked IMMUTABLE");
         return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
     }
-    if settled.ty == TypeId::RECORD {
+    if settled.ty == TypeId::RECORD && clause != KEY_CLAUSE {
         let message = format!("{one} has pseudo-type record");
         return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
@@ -276,6 +277,13 @@ pub(super) fn known<'t>(
     table.ok_or_else(|| Error::new(sqlstate::UNDEFINED_TABLE, message()))
 }
 
+/// Whether an operator class orders a type as its default class does.
+pub(super) fn is_usual_class(name: &str, ty: TypeId) -> bool {
+    let name = if name == "varchar_ops" { "text_ops" } else { name };
+    TypeId::operator_classes()
+        .any(|(of, it)| it.name == name && (of == ty || of.is_text() && ty.is_text()))
+}
+
 /// Checks the operator class of a B-tree's key, and returns its position if it is a class for patterns.
 fn pattern_class(
     element: &protobuf::IndexElem,
@@ -293,9 +301,7 @@ fn pattern_class(
             format!("nondeterministic collations are not supported for operator class \"{name}\"");
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
-    let is_usual = TypeId::operator_classes()
-        .any(|(of, it)| it.name == name && (of == ty || of.is_text() && ty.is_text()));
-    if position.is_none() && !is_usual && name != "citext_pattern_ops" {
+    if position.is_none() && !is_usual_class(name, ty) && name != "citext_pattern_ops" {
         return Err(Error::unsupported(format!("operator class {name}")));
     }
     Ok(position.map(|at| at as u8))

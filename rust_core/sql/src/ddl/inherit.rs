@@ -147,6 +147,13 @@ pub(crate) fn steps(
             Family { catalog, names: &binder.context.eval.format.names, table, text: binder.text };
         found.get_or_insert_default().extend(match (change, node) {
             (SchemaChange::Drop(drop @ Drop { kind: Kind::Index, .. }), _) => {
+                if drop.is_concurrent
+                    && table.partitioning.is_some()
+                    && !phantom_types::is_temporary(schema)
+                {
+                    let message = format!("cannot drop partitioned index \"{name}\" concurrently");
+                    return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+                }
                 family.drop_index(name, drop)
             }
             _ if at > 0 || table.name != *name => Vec::new(),

@@ -224,16 +224,20 @@ impl Like {
     ///
     /// # Errors
     /// `42710` if the name of a constraint is taken.
-    pub(super) fn add_rules(&self, table: &mut CreateTable) -> Result<()> {
+    pub(super) fn add_rules(&self, table: &mut CreateTable, is_partition: bool) -> Result<()> {
         for check in self.source.checks.iter().filter(|_| self.has(Including::Constraints)) {
-            if table.checks.iter().any(|other| other.name == check.name) {
+            let copy = check.renumbered(&|attnum| self.number(attnum));
+            if let Some(own) = table.checks.iter().find(|other| other.name == check.name) {
+                if is_partition && own.condition == copy.condition && !own.is_no_inherit {
+                    continue;
+                }
                 let message = format!(
                     "constraint \"{}\" for relation \"{}\" already exists",
                     check.name, table.name.1
                 );
                 return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
             }
-            table.checks.push(check.renumbered(&|attnum| self.number(attnum)));
+            table.checks.push(copy);
             table.comments.extend(self.comment((CONSTRAINTS, check.oid, 0), table.checks.len()));
         }
         for index in self.source.indexes.iter().filter(|_| self.has(Including::Indexes)) {

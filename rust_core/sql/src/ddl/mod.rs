@@ -1,5 +1,6 @@
 //! Binds the statements that change the catalog.
 
+mod absent;
 mod alter;
 mod check;
 mod children;
@@ -66,6 +67,11 @@ fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
         && statement.relation.is_none()
     {
         return reindex::table_by_table(binder, statement).map(Some);
+    }
+    if let Node::DropStmt(drop) = node
+        && let Some(body) = absent::drop(binder, drop)?
+    {
+        return Ok(Some(body));
     }
     let Some(body) = schema_statement(binder, node)? else { return Ok(None) };
     binder.partition_steps = inherit::steps(binder, node, &body)?;

@@ -5,7 +5,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, RangeVar};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{Column, Table};
+use phantom_query::catalog::{Column, Hint, Table};
 use phantom_types::{FIRST_USER_OID, is_temporary};
 
 use super::generated::INVALID_COLUMN_DEFINITION;
@@ -54,6 +54,11 @@ impl Parents {
             let number = |attnum| own.column_like(parent, attnum).expect("the column is inherited");
             for (attnum, column) in (1..).zip(&parent.columns).filter(|(_, it)| !it.is_dropped) {
                 let at = usize::from(number(attnum)) - 1;
+                for name in [Hint::STORAGE, Hint::COMPRESSION] {
+                    if let Some(letter) = parent.hint((Hint::TABLE, attnum), name) {
+                        super::hints::merge(table, at, name, letter.to_owned())?;
+                    }
+                }
                 let generated = column.generated.as_ref().map(|it| it.renumbered(&number));
                 let default = like::copied_default(column)
                     .filter(|_| !specifies_default(elements, &column.name));
@@ -72,6 +77,12 @@ impl Parents {
                     }
                     Some((_, it)) if it.condition == check.condition && !it.is_no_inherit => {
                         continue;
+                    }
+                    Some((_, it)) if it.condition == check.condition => {
+                        let message = format!(
+                            "constraint \"{name}\" conflicts with inherited constraint on relation \"{of}\""
+                        );
+                        return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
                     }
                     Some((at, _)) if at < own_checks => {
                         format!("constraint \"{name}\" for relation \"{of}\" already exists")

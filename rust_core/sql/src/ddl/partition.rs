@@ -1,21 +1,25 @@
 //! PARTITION BY, FOR VALUES, and the checks of ATTACH and DETACH PARTITION.
 
+use pg_query::NodeRef;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, PartitionBoundSpec, PartitionStrategy};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::{
-    BoundValue, Hint, KeyExpression, Partition, PartitionBound, Partitioning, Strategy, Table,
+    BoundValue, Collation, Hint, KeyExpression, Partition, PartitionBound, Partitioning, Strategy,
+    Table,
 };
 use phantom_query::partition_map::PartitionMap;
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::{NO_TYPMOD, format, is_temporary, quoted};
+use phantom_types::{NO_TYPMOD, TypeId, format, is_temporary, quoted};
 
 use super::table::{check_order, check_width};
 use super::{alter, index, trigger};
 use crate::bind::expr::coerce::{Context, can_coerce};
+use crate::bind::expr::collation;
 use crate::bind::expr::location_of;
+use crate::bind::names::SYSTEM_COLUMNS;
 use crate::bind::rewrite::bounds::KEY_CLAUSE;
 use crate::bind::stored::{formulas, parsed};
 use crate::bind::{Binder, inner, objects, strings_of};
@@ -54,26 +58,17 @@ pub(super) fn partitioning(
     let (table, mut keys) = (Arc::new(table), Vec::new());
     for element in &spec.part_params {
         let Some(Node::PartitionElem(element)) = inner(Some(element)) else { continue };
-        let (name, at) = (&element.name, element.location);
-        if !element.collation.is_empty() || !element.opclass.is_empty() {
-            return Err(
-                binder.unsupported(at, "a collation or an operator class in a partition key")
-            );
-        }
-        let node = match inner(element.expr.as_deref()) {
-            Some(node) => node.clone(),
-            None if table.attnum(name).is_some() => parsed(&quoted(name))?,
-            None => {
-                return Err(binder.error(
-                    sqlstate::UNDEFINED_COLUMN,
-                    at,
-                    format!("column \"{name}\" named in partition key does not exist"),
-                ));
-            }
-        };
+        let at = element.location;
+        let node = binder.at(at, key_node(element, &table))?;
         let over = index::index_formula(binder, &table, &node, KEY_CLAUSE)
             .map_err(|it| it.with_position(0))?;
         let (ty, read) = (over.expr.ty, over.formula.columns());
+        if ty == TypeId::RECORD {
+            return Err(invalid_bound(format!(
+                "partition key column {} has pseudo-type record",
+                keys.len() + 1
+            )));
+        }
         if read.is_empty() {
             return Err(invalid("cannot use constant expression as partition key"));
         }
@@ -100,12 +95,56 @@ pub(super) fn partitioning(
         keys.push(KeyExpression {
             name: String::new(),
             ty,
-            collation: over.collation,
+            collation: key_collation(binder, element, ty, over.collation)?,
             formula: over.formula,
             is_call: over.is_call,
         });
     }
     Ok(Partitioning { strategy, keys, partitions: Vec::new() })
+}
+
+/// The expression of a part of the key.
+fn key_node(element: &protobuf::PartitionElem, table: &Table) -> Result<Node> {
+    let name = element.name.as_str();
+    match inner(element.expr.as_deref()) {
+        Some(node) => Ok(node.clone()),
+        None if table.attnum(name).is_some() => parsed(&quoted(name)),
+        None if SYSTEM_COLUMNS.contains(&name) => {
+            Err(invalid(format!("cannot use system column \"{name}\" in partition key")))
+        }
+        None => Err(Error::new(
+            sqlstate::UNDEFINED_COLUMN,
+            format!("column \"{name}\" named in partition key does not exist"),
+        )),
+    }
+}
+
+/// Checks the operator class and the COLLATE of a key whose value has the collation `own`. Keys compare as bytes.
+fn key_collation(
+    binder: &mut Binder<'_>,
+    element: &protobuf::PartitionElem,
+    ty: TypeId,
+    own: Collation,
+) -> Result<Collation> {
+    if let Some(name) =
+        strings_of(&element.opclass).pop().filter(|it| !index::is_usual_class(it, ty))
+    {
+        return Err(binder
+            .unsupported(element.location, format!("operator class {name} in a partition key")));
+    }
+    if element.collation.is_empty() {
+        return Ok(own);
+    }
+    let named = collation::named(binder, &strings_of(&element.collation))?;
+    if !collation::is_collatable(ty) {
+        let message = format!("collations are not supported by type {}", binder.type_name(ty));
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+    }
+    match collation::resolved(binder, named) {
+        same if same == own => Ok(own),
+        Collation::C | Collation::Posix => Ok(named),
+        _ => Err(Error::unsupported(format!("COLLATE \"{}\" in a partition key", named.name()))),
+    }
 }
 
 /// FOR VALUES of a partition `name`, which must not overlap the others of `parent`.
@@ -213,6 +252,12 @@ fn bound_value(
     table: &Table,
 ) -> Result<BoundValue> {
     let node = inner(Some(node)).expect("the grammar gives a value");
+    if let Some((NodeRef::ColumnRef(column), ..)) =
+        node.nodes().into_iter().find(|it| matches!(it.0, NodeRef::ColumnRef(_)))
+    {
+        let message = "cannot use column reference in partition bound expression";
+        return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, column.location, message));
+    }
     let (value, at) = (formulas::over_row(binder, node, "partition bound")?, location_of(node));
     let mut is_open = |it: &Expr| {
         matches!(it.kind, ExprKind::Subquery(_) | ExprKind::Param(_))
@@ -292,8 +337,14 @@ pub(super) fn attach_index(
     parent: &Table,
     index: &str,
 ) -> Result<Action> {
+    if command.bound.is_some() {
+        return Err(invalid(format!("\"{index}\" is not a partitioned table")));
+    }
     let (schema, name) =
         alter::changed_name(binder, command.name.as_ref().expect("the grammar names an index"))?;
+    if binder.context.catalog.table(&schema, &name).is_some() {
+        return Err(invalid(format!("\"{name}\" is not an index")));
+    }
     let child = objects::indexed_table(binder, &[&schema, &name])?;
     let message = format!("cannot attach index \"{name}\" as a partition of index \"{index}\"");
     if child.partition.as_ref().is_none_or(|it| it.parent != parent.oid) {
@@ -362,6 +413,10 @@ fn check_attachable(child: &Table, parent: &Table) -> Result<()> {
             format!("\"{name}\" is not a table")
         }
         () if child.partition.is_some() => format!("\"{name}\" is already a partition"),
+        () if !child.inheritance.parents.is_empty() => {
+            "cannot attach inheritance child as partition".to_owned()
+        }
+        () if child.has_children() => "cannot attach inheritance parent as partition".to_owned(),
         () if lifetime(child) != lifetime(parent)
             || is_temporary(&child.schema) && child.schema != parent.schema =>
         {
@@ -405,7 +460,10 @@ pub(super) fn check_definition(child: &Table, parent: &Table) -> Result<()> {
                 format!("child table \"{table}\" has different type for column \"{name}\"")
             }
             Some(it) if it.collation != wanted.collation => {
-                format!("child table \"{table}\" has different collation for column \"{name}\"")
+                let message = format!(
+                    "child table \"{table}\" has different collation for column \"{name}\""
+                );
+                return Err(Error::new(sqlstate::COLLATION_MISMATCH, message));
             }
             Some(it) if wanted.not_null && !it.not_null => {
                 format!("column \"{name}\" in child table must be marked NOT NULL")

@@ -25,6 +25,14 @@ pub(super) fn bind(binder: &mut Binder<'_>, statement: &protobuf::ReindexStmt) -
         statement.relation.as_ref().filter(|_| statement.kind() == Kind::ReindexObjectIndex);
 
     let tables = tables_of(binder, statement)?;
+    let is_of_system = statement.kind() == Kind::ReindexObjectSystem
+        || statement.relation.is_some() && tables.iter().any(|it| it.oid < FIRST_USER_OID);
+    if bound.is_concurrent && is_of_system {
+        return Err(Error::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "cannot reindex system catalogs concurrently",
+        ));
+    }
     let command = if only_index.is_some() { "REINDEX INDEX" } else { "REINDEX TABLE" };
     bound.of_partitioned = tables.first().filter(|it| it.partitioning.is_some()).map(|_| command);
     let mut names: Map<u32, &str> = Map::new();

@@ -3,7 +3,7 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType, DropBehavior, ObjectType};
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::catalog::{
     Column, Deferral, Hint, Identity, Inheritance, Referential, Sequence,
 };
@@ -86,7 +86,7 @@ fn table_definition(
     }
     let inherited = if create.partbound.is_some() { &[][..] } else { &create.inh_relations };
     let parents = Parents::add_to(binder, table, inherited)?;
-    table_elements(binder, table, &elements)?;
+    table_elements(binder, table, &elements, create.partbound.is_some())?;
     if create.partbound.is_some() {
         // Its parent's owner needs no SELECT.
         table.like.clear();
@@ -105,13 +105,18 @@ fn table_elements(
     binder: &mut Binder<'_>,
     table: &mut CreateTable,
     elements: &[protobuf::Node],
+    is_partition: bool,
 ) -> Result<()> {
     let mut found = Constraints::default();
     let (mut generations, mut copies) = (Vec::new(), Vec::new());
+    let mut constrained = Set::new();
     for element in elements {
         match inner(Some(element)) {
             Some(Node::ColumnDef(definition)) if definition.type_name.is_none() => {
                 let name = &definition.colname;
+                if !constrained.insert(name) {
+                    return Err(repeated_column(name));
+                }
                 let column =
                     table.columns.iter_mut().find(|it| it.name == *name).ok_or_else(|| {
                         Error::new(
@@ -131,6 +136,11 @@ fn table_elements(
                 let defined =
                     column::column_definition(binder, definition, &table.name.1, &mut found)?;
                 let at = add_column(table, defined.column, defined.sequence)?;
+                for (name, letter) in
+                    hints::of_definition(binder, definition, table.columns[at].ty)?
+                {
+                    hints::merge(table, at, name, letter)?;
+                }
                 generations.extend(defined.generation.map(|node| (at, node)));
             }
             Some(Node::TableLikeClause(like)) => {
@@ -164,7 +174,7 @@ fn table_elements(
         table.indexes.push(super::exclusion::index_of(binder, constraint, &described)?);
     }
     table.checks = check::new_checks(binder, &described, &found.checks)?;
-    copies.iter().try_for_each(|copy| copy.add_rules(table))?;
+    copies.iter().try_for_each(|copy| copy.add_rules(table, is_partition))?;
     refuse_check_named_like_key(table)
 }
 
@@ -383,14 +393,17 @@ pub(super) fn add_column(
     Ok(at)
 }
 
+fn repeated_column(name: &str) -> Error {
+    Error::new(sqlstate::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once"))
+}
+
 pub(super) fn append_column(table: &mut CreateTable, column: Column) -> Result<usize> {
     if table.columns.len() >= COLUMNS_MAX {
         let message = format!("tables can have at most {COLUMNS_MAX} columns");
         return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
     }
     if table.columns.iter().any(|known| known.name == column.name) {
-        let message = format!("column \"{}\" specified more than once", column.name);
-        return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+        return Err(repeated_column(&column.name));
     }
     table.columns.push(column);
     Ok(table.columns.len() - 1)

@@ -127,7 +127,7 @@ fn analyze(database: &mut Database, storage: Option<&dyn Storage>, name: &str) -
     let table = database.catalog.table("public", name).unwrap().clone();
     database.rows.entry(place_of(&table).0.oid).or_default();
     let relations = vec![Relation { table: table.oid, version: table.version }];
-    let command = Command::Analyze(Vec::new());
+    let command = Command::Analyze(phantom_query::bound::Survey::Columns(Vec::new()));
     let query = Query { command, relations, ..Query::select(Vec::new(), Vec::new()) };
     let fragment = Fragment::new(FragmentInput {
         query: Arc::new(query),

@@ -6,7 +6,7 @@
 use phantom_base::{Map, Set};
 use phantom_query::bound::Command;
 use phantom_query::bound::ROW_KEY;
-use phantom_query::bound::{Expr, ExprKind, Query};
+use phantom_query::bound::{Expr, ExprKind, JoinTree, Query};
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_types::Right;
 use phantom_types::catalog::TID_OF_KEY;
@@ -22,6 +22,10 @@ pub struct ColumnUses {
     pub inserted: Set<(u32, u16)>,
     /// Likewise.
     pub updated: Set<(u32, u16)>,
+    /// Likewise, those that an INSERT fills with the DEFAULT of a view above them.
+    pub defaulted: Set<(u32, u16)>,
+    /// The table's column behind each column of a TABLESAMPLE, both as in `read`.
+    pub sampled: Map<(u16, u16), (u16, u16)>,
     reads_ctid: bool,
 }
 
@@ -45,10 +49,21 @@ impl ColumnUses {
         let mut tables = query.relations.iter().filter_map(|it| catalog.table_by_oid(it.table));
         if tables.any(|it| it.access.columns.is_some()) {
             self.note_query(query);
+            for (shown, column) in &self.sampled {
+                if self.read.contains(shown) {
+                    self.read.insert(*column);
+                }
+            }
         }
     }
 
     fn note_query(&mut self, query: &Query) {
+        // A sample passes on all columns, and its reader decides which of them count.
+        if let [JoinTree::Relation(table)] = query.from[..]
+            && self.sampled.values().any(|(it, _)| *it == table)
+        {
+            return query.for_each_query(&mut |inside| self.note_query(inside));
+        }
         query.for_each_expr(&mut |expr| {
             self.reads_ctid |= expr.any(&mut |it| matches!(it.kind, ExprKind::Call(TID_OF_KEY, _)));
         });
@@ -94,7 +109,11 @@ impl ColumnUses {
         let read = relations.into_iter().flat_map(|it| columns_of(&self.read, it)).collect();
         let uses = [
             (Right::Select, read),
-            (Right::Insert, columns_of(&self.inserted, need.of)),
+            (
+                Right::Insert,
+                [columns_of(&self.inserted, need.of), columns_of(&self.defaulted, need.of)]
+                    .concat(),
+            ),
             (Right::Update, columns_of(&self.updated, need.of)),
         ];
         for (right, mut columns) in

@@ -25,7 +25,6 @@ use phantom_types::catalog::asks_catalog;
 use phantom_types::{Datum, Right, TypeId, is_temporary};
 
 use crate::copy::{Copy, CopyWith};
-use crate::needs::Extent;
 use crate::needs::{Need, SchemaUsage};
 use crate::schema::{
     Exemptions, NamespaceChange, Password, SchemaChange, Step, StepKind, TableName,
@@ -152,6 +151,8 @@ pub enum Body {
 pub struct LockTables {
     /// The tables, in the order in which they are locked.
     pub tables: Vec<Arc<Table>>,
+    /// The relations that need a privilege, which partitions and children do not. The mode decides their `rights`.
+    pub checked: Vec<Need>,
     /// The mode of all locks.
     pub mode: TableLockMode,
     /// False for NOWAIT.
@@ -167,21 +168,7 @@ impl LockTables {
             TableLockMode::RowExclusive => changes | Right::Insert as u16,
             _ => changes,
         } | Right::Maintain as u16;
-        // Partitions and children are locked with the privileges on their parent.
-        let oids: phantom_base::Set<u32> = self.tables.iter().map(|it| it.oid).collect();
-        self.tables
-            .iter()
-            .filter(|it| it.partition.as_ref().is_none_or(|it| !oids.contains(&it.parent)))
-            .filter(|it| !it.inheritance.parents.iter().any(|it| oids.contains(it)))
-            .map(|table| Need {
-                of: table.oid,
-                rights,
-                any: true,
-                by: None,
-                is_named: true,
-                extent: Extent::Whole,
-            })
-            .collect()
+        self.checked.iter().map(|it| Need { rights, ..*it }).collect()
     }
 }
 
@@ -710,6 +697,12 @@ impl Prepared {
         }
         match &self.body {
             Body::Schema(change) if change.reindex().is_some() => None,
+            Body::Query(planned) if matches!(&planned.query.command, Command::Analyze(it) if it.is_given()) => {
+                Some("UPDATE".to_owned())
+            }
+            Body::Utility(Utility::Vacuum { tag, .. }) if tag.starts_with("DROP") => {
+                Some((*tag).to_owned())
+            }
             Body::Query(planned) if writes_temporary(planned) || self.is_analysis() => None,
             Body::Query(planned) if matches!(planned.query.command, Command::Settle(_)) => None,
             Body::Query(_) if self.is_merge() => Some("MERGE".to_owned()),

@@ -242,7 +242,7 @@ pub fn definition(
             index.map(|(table, index)| index.constraint_definition(table, brief))
         }
         Definition::View(oid) => {
-            phantom_sql::bind::view_definition(catalog, catalog.table_by_oid(oid)?)
+            phantom_sql::bind::view_definition(catalog, catalog.table_by_oid(oid)?, Some(names))
         }
         Definition::Statistics(oid) => statistics_objects::definition(catalog, oid, names),
         Definition::StatisticsKeys(oid) => statistics_objects::keys(catalog, oid, names),
@@ -261,7 +261,7 @@ pub fn definition(
         }
         Definition::Rule(oid) => {
             let view = catalog.table_by_oid(numbers::table_of_constraint(oid)?)?;
-            let query = phantom_sql::bind::view_definition(catalog, view)?;
+            let query = phantom_sql::bind::view_definition(catalog, view, Some(names))?;
             let name = names.relation_name(view.oid)?;
             Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
         }

@@ -4,7 +4,9 @@ use phantom_base::Result;
 use phantom_query::bound::{Expr, shown};
 use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS};
 use phantom_query::catalog::system::rows::{Cell, Rows};
-use phantom_query::catalog::{BoundValue, CatalogSnapshot, KeyExpression, PartitionBound, Table};
+use phantom_query::catalog::{
+    BoundValue, CatalogSnapshot, Collation, KeyExpression, PartitionBound, Table,
+};
 use phantom_sql::operator_classes::operator_class;
 use phantom_types::{Datum, TableFacts, TypeId};
 
@@ -199,11 +201,29 @@ fn bound_of(table: &Table) -> Option<&PartitionBound> {
     table.partition.as_ref().map(|it| &it.bound)
 }
 
+/// The COLLATE of a key, unless its columns have that collation.
+fn collate_clause(table: &Table, key: &KeyExpression) -> String {
+    let columns = key.formula.columns();
+    let is_inherited = columns
+        .iter()
+        .filter_map(|it| table.column(*it))
+        .all(|it| it.collation == key.collation || it.ty == TypeId::NAME);
+    if is_inherited || !matches!(key.collation, Collation::C | Collation::Posix) {
+        return String::new();
+    }
+    format!(" COLLATE \"{}\"", key.collation.name())
+}
+
 /// The result of `pg_get_partkeydef`.
 pub(super) fn key_definition(table: &Table) -> Option<String> {
     let by = table.partitioning.as_ref()?;
     let text = |it: &KeyExpression| {
-        if it.column().is_some() { it.formula.text(table, false) } else { it.text(table, false) }
+        let value = if it.column().is_some() {
+            it.formula.text(table, false)
+        } else {
+            it.text(table, false)
+        };
+        value + &collate_clause(table, it)
     };
     Some(format!(
         "{} ({})",
@@ -265,7 +285,10 @@ pub(super) fn constraint_definition(catalog: &CatalogSnapshot, table: &Table) ->
 fn conditions(catalog: &CatalogSnapshot, table: &Table) -> Option<Vec<String>> {
     let parent = catalog.parent_of(table)?;
     let keys = &parent.partitioning.as_ref()?.keys;
-    let names: Vec<String> = keys.iter().map(|it| it.formula.text(parent, false)).collect();
+    let names: Vec<String> = keys
+        .iter()
+        .map(|it| it.formula.text(parent, false) + &collate_clause(parent, it))
+        .collect();
     let constants = |values: &[BoundValue]| {
         let finite = values
             .iter()

@@ -20,6 +20,7 @@ fn conditions(catalog: &CatalogSnapshot, table: &Table, policy: &Policy) -> [Opt
         let query = phantom_sql::bind::view_definition(
             catalog,
             &Arc::new(it.as_view(table, table.access.owner)),
+            None,
         )?;
         let is_unquoted = |at: &usize| query[..*at].matches('"').count().is_multiple_of(2);
         let start =

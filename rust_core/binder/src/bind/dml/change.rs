@@ -80,13 +80,19 @@ impl Binder<'_> {
         let mut assignments: Vec<(u16, Expr)> = Vec::with_capacity(values.len());
         let whole = values.iter().filter(|(target, _)| target.indirection.is_empty());
         let whole: Vec<&str> = whole.map(|(target, _)| target.name.as_str()).collect();
-        for (target, value) in values {
+        for (target, mut value) in values {
             if !target.indirection.is_empty() {
                 self.assign_part((target, value), (table, &whole), &mut assignments)?;
                 continue;
             }
             let attnum = self.target_column(target, table)?;
             let column = table.column(attnum).expect("the column exists");
+            if let (None, Some(written)) = (&value, self.level.written_view.clone())
+                && let Some(own) = written.view.attnum(&target.name)
+            {
+                // Unlike INSERT, SET never reaches the defaults below the named view.
+                value = Some((defaults::column_default(self, &written.view, own)?, -1));
+            }
             if column.generated.is_some() && value.is_some() {
                 let message = format!("column \"{}\" can only be updated to DEFAULT", column.name);
                 return Err(generation::not_writable(message, column));

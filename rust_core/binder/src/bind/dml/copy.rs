@@ -4,12 +4,14 @@ use pg_query::protobuf::node::Node;
 use pg_query::{DeparseOptions, protobuf};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::Event;
 use phantom_query::bound::ExprKind;
 use phantom_query::catalog::Table;
 use phantom_types::{Right, TypeId, always_quoted};
 
 use crate::bind::expr::location_of;
 use crate::bind::query::citus_calls;
+use crate::bind::query::from::table_or_view;
 use crate::bind::stored::defaults::text_of;
 use crate::bind::stored::row_scope;
 use crate::bind::{Binder, inner, string_of, strings_of, words};
@@ -33,6 +35,7 @@ struct Options {
     quote: Option<String>,
     escape: Option<String>,
     encoding: Option<Encoding>,
+    has_freeze: bool,
 
     forced: Forced,
 }
@@ -99,7 +102,7 @@ pub(in crate::bind) fn copy_statement(
     check_direction(&form, copy.is_from)?;
     let with = match (&copy.relation, inner(copy.query.as_deref())) {
         (Some(range), _) => {
-            let table = binder.look_up(range)?;
+            let table = table_or_view(binder, range)?;
             // Recreating or altering the table changes the columns that the same text means.
             binder.dependencies.relations.push(table.clone());
             check_copied(binder, &table, copy.is_from)?;
@@ -173,9 +176,15 @@ fn check_copied(binder: &mut Binder<'_>, table: &Table, is_from: bool) -> Result
     binder.dependencies.follows_catalog |= table.security.is_enabled;
     let wrong =
         |what| Error::new(sqlstate::WRONG_OBJECT_TYPE, format!("cannot copy {what} \"{name}\""));
+    let is_view = table.is_view() && table.oid >= phantom_types::FIRST_USER_OID;
     let hint = "Try the COPY (SELECT ...) TO variant.";
     Err(match is_from {
         true if table.is_materialized() => wrong("to materialized view"),
+        true if is_view && table.has_trigger_instead_of(Event::Insert) => {
+            Error::unsupported("COPY into a view")
+        }
+        true if is_view => wrong("to view"),
+        false if is_view => wrong("from view").with_hint(hint),
         true if is_restricted => Error::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
             "COPY FROM not supported with row-level security",
@@ -327,12 +336,17 @@ fn copy_option(
                 None | Some("true" | "on" | "1") => Header::Present,
                 Some("false" | "off" | "0") => Header::Absent,
                 Some("match") => Header::Match,
-                Some(_) => return Err(invalid("header requires a Boolean value or \"match\"")),
+                Some(_) => {
+                    return Err(Error::new(
+                        sqlstate::SYNTAX_ERROR,
+                        "header requires a Boolean value or \"match\"",
+                    ));
+                }
             };
             specified.header.replace(header).is_none()
         }
         // FREEZE is accepted and ignored, since it has no visible effect here.
-        "freeze" => true,
+        "freeze" => !std::mem::replace(&mut specified.has_freeze, true),
         "encoding" => {
             let encoding = Encoding::named(&given).ok_or_else(|| {
                 binder

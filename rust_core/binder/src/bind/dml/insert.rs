@@ -45,9 +45,14 @@ fn row_with_sets(select: &protobuf::SelectStmt) -> Option<&[protobuf::Node]> {
     row.items.iter().any(has_set).then_some(&row.items)
 }
 
-/// The default of a write's column. Through a view, that of the column's domain comes first, as in PostgreSQL.
+/// The default of a write's column. Through a view, those of the view and of the column's domain come first.
 fn default_of_target(binder: &mut Binder<'_>, table: &Table, attnum: u16) -> Result<Expr> {
     let column = table.column(attnum).expect("the column exists");
+    if let Some(view) = binder.level.written_view.clone()
+        && let Some(value) = view.default(binder, column, attnum)?
+    {
+        return Ok(value);
+    }
     if column.domain.is_some()
         && column.is_writable()
         && binder.level.written_view.as_ref().is_some_and(|it| it.shows(attnum))
@@ -150,6 +155,9 @@ impl Binder<'_> {
     /// A row of defaults, with NULL placeholders for the `given` columns.
     fn default_row(&mut self, table: &Table, given: &[u16]) -> Result<Vec<Expr>> {
         self.seen.columns.inserted.extend(given.iter().map(|it| (table.oid, *it)));
+        if let Some(view) = &self.level.written_view {
+            view.check_defaults()?;
+        }
         let mut row = Vec::with_capacity(table.columns.len());
         for (attnum, column) in (1..).zip(&table.columns) {
             let is_given = given.contains(&attnum);

@@ -10,9 +10,10 @@ use super::domain_arrays::DomainArray;
 use super::location_of;
 use crate::bind::calls::builtin::{Overload, aggregates, types_of};
 use crate::bind::calls::{CallSite, value_of};
+use crate::bind::query::order::order_of;
 use crate::bind::query::recursive::INVALID_RECURSION;
 use crate::bind::query::rows::column;
-use crate::bind::query::select::{order_of, too_many_targets};
+use crate::bind::query::select::too_many_targets;
 use crate::bind::scope::Scope;
 use crate::bind::{Binder, inner, words};
 
@@ -161,6 +162,10 @@ impl Binder<'_> {
     ) -> Result<(Vec<SortKey>, Vec<Expr>)> {
         let (mut sort, mut keys): (Vec<SortKey>, Vec<Expr>) = (Vec::new(), Vec::new());
         let mut beside = None;
+        // The arguments of a user's aggregate arrive as one row, in a form that the parser never gives.
+        let is_packed =
+            matches!(inner(call.args.first()), Some(Node::RowExpr(it)) if it.row_format == 0);
+        let packed = written.first().filter(|_| is_packed && call.agg_distinct);
         for item in &call.agg_order {
             let Some(Node::SortBy(by)) = inner(Some(item)) else {
                 return Err(Error::unsupported(words::of(inner(Some(item)))));
@@ -174,7 +179,11 @@ impl Binder<'_> {
             let at = if let Some(at) = written.iter().position(is_argument) {
                 at
             } else {
-                beside = beside.or(Some(location));
+                let mut is_field = false;
+                if let Some(row) = packed {
+                    row.for_each_operand(&mut |it| is_field |= *it == bound);
+                }
+                beside = beside.or((!is_field).then_some(location));
                 let key = self.settle(bound, location)?;
                 let known = keys.iter().position(|known| *known == key);
                 if known.is_none() {
@@ -194,6 +203,8 @@ impl Binder<'_> {
             }
         }
 
+        // DISTINCT sorts by the other arguments too.
+        sort.extend(packed.map(|_| SortKey { target: 0, descending: false, nulls_first: false }));
         match beside {
             Some(location) if call.agg_distinct => Err(self.error(
                 sqlstate::INVALID_COLUMN_REFERENCE,
@@ -237,12 +248,7 @@ impl Binder<'_> {
             binder.check_aggregate_place(location)?;
             binder.aggregate_reference(aggregate, location)
         })?;
-        let relation = self
-            .derived("", Rows::Values(Vec::new()), vec![column("?column?", value.ty, NO_TYPMOD)])
-            .relation;
-        let inside = Expr { kind: ExprKind::Column { relation, attnum: 1 }, ..value.clone() };
-        self.outer_aggregates.insert(relation, (depth, value));
-        Ok(inside)
+        Ok(outer_value(self, value, depth))
     }
 
     /// Replaces the placeholders of aggregates that a subquery moved to the current query.
@@ -284,4 +290,14 @@ fn reads_any(aggregate: &Aggregate, is_meant: impl Fn(u16) -> bool) -> bool {
     };
     let mut operands = aggregate.arguments.iter().chain(&aggregate.keys).chain(&aggregate.filter);
     operands.any(|operand| operand.any(&mut is_read))
+}
+
+/// The placeholder for a value that the groups of the outer query at `depth` have.
+pub(in crate::bind) fn outer_value(binder: &mut Binder<'_>, value: Expr, depth: usize) -> Expr {
+    let relation = binder
+        .derived("", Rows::Values(Vec::new()), vec![column("?column?", value.ty, NO_TYPMOD)])
+        .relation;
+    let inside = Expr { kind: ExprKind::Column { relation, attnum: 1 }, ..value.clone() };
+    binder.outer_aggregates.insert(relation, (depth, value));
+    inside
 }

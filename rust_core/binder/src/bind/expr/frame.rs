@@ -2,7 +2,7 @@
 
 use pg_query::protobuf;
 use phantom_base::{Result, sqlstate};
-use phantom_query::bound::{Exclusion, Expr, Frame, FrameEnd, FrameMode};
+use phantom_query::bound::{Exclusion, Expr, ExprKind, Frame, FrameEnd, FrameMode};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::coerce::Context;
@@ -88,7 +88,10 @@ fn offset(
     if bound.has_subquery() {
         return Err(binder.unsupported(location, format!("a subquery in {clause}")));
     }
-    if bound.reads_columns() {
+    let own = &binder.level.scope.relations;
+    if bound.any(
+        &mut |it| matches!(it.kind, ExprKind::Column { relation, .. } if own.contains(&relation)),
+    ) {
         let message = format!("argument of {clause} must not contain variables");
         return Err(binder.error(sqlstate::INVALID_COLUMN_REFERENCE, location, message));
     }
@@ -110,6 +113,7 @@ fn offset(
         | TypeId::TIMESTAMP
         | TypeId::TIMESTAMPTZ
         | TypeId::TIME
+        | TypeId::TIMETZ
         | TypeId::INTERVAL => TypeId::INTERVAL,
         _ => return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message)),
     };

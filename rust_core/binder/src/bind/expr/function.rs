@@ -129,6 +129,10 @@ fn scalar_call(
         {
             builtin::scalar_call(binder, &site, arguments).map(as_written_call)
         }
+        ("pg_collation_is_visible", [_], []) => {
+            let call = builtin::scalar_call(binder, &site, arguments)?;
+            super::collation::visibility(binder, call)
+        }
         ("current_schema", [], []) => Ok(binder.current_schema()),
         ("current_schemas", [Expr { kind: ExprKind::Const(Datum::Bool(with_system)), .. }], []) => {
             Ok(binder.current_schemas(*with_system))

@@ -15,7 +15,7 @@ use super::composites::named_row;
 use super::operator::Unresolved;
 use super::{location_of, not};
 use crate::bind::calls::{CallSite, builtin};
-use crate::bind::query::select::order_of;
+use crate::bind::query::order::order_of;
 use crate::bind::scope::Visible;
 use crate::bind::{Binder, inner};
 
@@ -59,6 +59,7 @@ pub(super) fn bind(
 
     // Build the comparison from the last key outwards. Only `cume_dist` counts equal rows.
     let keys = operands.split_off(order.len());
+    binder.level.hypothetical_values.extend(operands.iter().cloned());
     let mut is_before = Expr::truth(name == "cume_dist");
     let mut fields = Vec::new();
     let mut row = Vec::new();

@@ -1,6 +1,6 @@
 //! Expressions: one function for each form of the grammar.
 
-mod aggregate;
+pub(super) mod aggregate;
 pub(super) mod array;
 mod citext;
 pub mod coerce;
@@ -67,7 +67,14 @@ impl Binder<'_> {
             Node::BooleanTest(test) => self.boolean_test(test),
             Node::CaseExpr(case) => self.without_sets("CASE", |binder| binder.case(case)),
             Node::CoalesceExpr(coalesce) => {
-                let of = self.alike(&coalesce.args, "COALESCE", coalesce.location)?;
+                let bind =
+                    |binder: &mut Self| binder.alike(&coalesce.args, "COALESCE", coalesce.location);
+                // The views of earlier releases may have sets here.
+                let of = if self.views.is_empty() {
+                    self.without_sets("COALESCE", bind)
+                } else {
+                    bind(self)
+                }?;
                 let (ty, typmod) = common_shape(&of);
                 Ok(Expr { kind: ExprKind::Coalesce(of), ty, typmod })
             }
@@ -506,7 +513,7 @@ impl Binder<'_> {
     /// `current_schema()`: the schema for new tables; NULL if no schema in the path exists.
     pub(super) fn current_schema(&mut self) -> Expr {
         self.dependencies.asks_session = true;
-        let first = self.path().first().map_or(Datum::Null, |name| Datum::text(name));
+        let first = self.first_schema().map_or(Datum::Null, |name| Datum::text(&name));
         Expr::constant(first, TypeId::NAME)
     }
 }

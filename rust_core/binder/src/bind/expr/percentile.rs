@@ -13,7 +13,7 @@ use super::coerce::Context;
 use super::{location_of, not};
 use crate::bind::calls::CallSite;
 use crate::bind::calls::builtin::{self, Overload};
-use crate::bind::query::select::order_of;
+use crate::bind::query::order::order_of;
 use crate::bind::{Binder, inner, unsupported};
 
 /// The OID of `array_agg(anynonarray)`.

@@ -7,7 +7,7 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_agg::JSON_ROW_TYPMOD;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{Expr, ExprKind, Rows};
+use phantom_query::bound::{Expr, ExprKind, SetCall};
 use phantom_types::codec::row::COLUMNS_MAX;
 use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 
@@ -131,7 +131,7 @@ impl Binder<'_> {
         &mut self,
         function: &Node,
         definitions: &[protobuf::Node],
-    ) -> Result<(Rows, Vec<RangeColumn>)> {
+    ) -> Result<(SetCall, Vec<RangeColumn>)> {
         let unsupported = || Error::unsupported("a list of column definitions in FROM");
         let Node::FuncCall(function) = function else { return Err(unsupported()) };
         let is_built_in = set_named(function).is_some_and(|row| row.columns.is_empty());
@@ -155,7 +155,7 @@ impl Binder<'_> {
             };
             call
         };
-        Ok((Rows::Calls { of: vec![call], counted: false }, columns))
+        Ok((call, columns))
     }
 
     fn defined_columns(&mut self, definitions: &[protobuf::Node]) -> Result<Vec<RangeColumn>> {

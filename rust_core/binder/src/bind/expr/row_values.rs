@@ -48,6 +48,13 @@ impl Binder<'_> {
         let [left, right] = sides;
         let left = self.row_value(left)?.unwrap_or_default();
         let right = self.row_value(right)?.unwrap_or_default();
+        if left.is_empty() && right.is_empty() && expr.kind() == protobuf::AExprKind::AexprOp {
+            return Err(self.error(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                expr.location,
+                "cannot compare rows of zero length",
+            ));
+        }
         self.compare_rows(name, left, right, expr.location).map(Some)
     }
 

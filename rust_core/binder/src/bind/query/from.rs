@@ -161,45 +161,11 @@ impl Binder<'_> {
 
     /// Resolves the name of a relation that must exist.
     pub fn look_up(&self, range: &protobuf::RangeVar) -> Result<Arc<Table>> {
-        let shown = if range.schemaname.is_empty() {
-            range.relname.clone()
-        } else {
-            format!("{}.{}", range.schemaname, range.relname)
-        };
-        if !range.catalogname.is_empty() && range.catalogname != self.database() {
-            let what = format!(
-                "cross-database references are not implemented: \"{}.{shown}\"",
-                range.catalogname
-            );
-            let error = Error::new(sqlstate::FEATURE_NOT_SUPPORTED, what);
-            return Err(self.located(range.location, error));
-        }
-
-        // Sequences and views share the namespace of tables, but are not valid here.
-        let of_system = Some(range.schemaname.as_str()).filter(|schema| !schema.is_empty());
-        self.refuse_absent(of_system.unwrap_or("pg_catalog"), range)?;
-        let table = self.relation(&range.schemaname, &range.relname);
-        if table.as_ref().is_some_and(|table| table.sequence.is_some()) {
-            return Err(
-                self.unsupported(range.location, "a sequence as the target of this statement")
-            );
-        }
-        if table.as_ref().is_some_and(|table| table.is_view() && table.colocation != NO_COLOCATION)
-        {
+        let table = table_or_view(self, range)?;
+        if table.is_view() && table.colocation != NO_COLOCATION {
             return Err(self.unsupported(range.location, "a view as the target of this statement"));
         }
-
-        table.ok_or_else(|| {
-            let message = format!("relation \"{shown}\" does not exist");
-            let error = self.error(sqlstate::UNDEFINED_TABLE, range.location, message);
-            if !self.later.contains(&shown) {
-                return error;
-            }
-            error.with_detail(format!(
-                "There is a WITH item named \"{shown}\", but it cannot be referenced from this part \
-                 of the query."
-            ))
-        })
+        Ok(table)
     }
 
     /// # Errors
@@ -262,7 +228,7 @@ impl Binder<'_> {
         } else {
             join.using_clause.iter().filter_map(string_of).map(str::to_owned).collect::<Vec<_>>()
         };
-        self.note(|notes| notes.fixed_names.extend(merged.iter().cloned()));
+        view::note_join(self, join, &merged);
         let (on, mut scope) = if merged.is_empty() {
             let scope = left_scope.beside(right_scope)?;
             match inner(join.quals.as_deref()) {
@@ -450,4 +416,46 @@ fn merged_side(scope: &Scope, name: &str, side: &str) -> Result<Expr> {
             Err(Error::new(sqlstate::UNDEFINED_COLUMN, message))
         }
     }
+}
+
+/// As `look_up`, for a statement that also takes views.
+pub(in crate::bind) fn table_or_view(
+    binder: &Binder<'_>,
+    range: &protobuf::RangeVar,
+) -> Result<Arc<Table>> {
+    let shown = if range.schemaname.is_empty() {
+        range.relname.clone()
+    } else {
+        format!("{}.{}", range.schemaname, range.relname)
+    };
+    if !range.catalogname.is_empty() && range.catalogname != binder.database() {
+        let what = format!(
+            "cross-database references are not implemented: \"{}.{shown}\"",
+            range.catalogname
+        );
+        let error = Error::new(sqlstate::FEATURE_NOT_SUPPORTED, what);
+        return Err(binder.located(range.location, error));
+    }
+
+    // Sequences share the namespace of tables, but are not valid here.
+    let of_system = Some(range.schemaname.as_str()).filter(|schema| !schema.is_empty());
+    binder.refuse_absent(of_system.unwrap_or("pg_catalog"), range)?;
+    let table = binder.relation(&range.schemaname, &range.relname);
+    if table.as_ref().is_some_and(|table| table.sequence.is_some()) {
+        return Err(
+            binder.unsupported(range.location, "a sequence as the target of this statement")
+        );
+    }
+
+    table.ok_or_else(|| {
+        let message = format!("relation \"{shown}\" does not exist");
+        let error = binder.error(sqlstate::UNDEFINED_TABLE, range.location, message);
+        if !binder.later.contains(&shown) {
+            return error;
+        }
+        error.with_detail(format!(
+            "There is a WITH item named \"{shown}\", but it cannot be referenced from this part \
+                 of the query."
+        ))
+    })
 }

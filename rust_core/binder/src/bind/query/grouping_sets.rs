@@ -12,9 +12,11 @@ use phantom_query::bound::{
 };
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
+use super::level::QueryLevel;
 use super::rows::{arguments_mut, column, rewrite};
 use super::select::{GROUPED_MAX, too_many_targets};
 use crate::bind::calls::builtin;
+use crate::bind::expr::aggregate::outer_value;
 use crate::bind::expr::location_of;
 use crate::bind::{Binder, inner};
 
@@ -86,6 +88,9 @@ impl Binder<'_> {
         targets: &mut [Target],
     ) -> Result<GroupBy> {
         let (mut keys, mut sets) = (Vec::new(), vec![KeySet::new()]);
+        let has_sets =
+            select.group_clause.iter().any(|it| matches!(it.node, Some(Node::GroupingSet(_))));
+        self.level.set_targets = has_sets.then(Vec::new);
         for item in &select.group_clause {
             let own = self.sets_of(item, &mut keys, targets)?;
             if sets.len() * own.len() > SETS_MAX {
@@ -183,35 +188,32 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::TOO_MANY_ARGUMENTS, call.location, message));
         }
 
-        // GROUPING is allowed only where an aggregate is.
-        let refusal = match self.level.no_aggregates_in {
-            Some(clause) => Some(format!("grouping operations are not allowed in {clause}")),
-            None => self
-                .level
-                .inside_aggregate
-                .then(|| "aggregate function calls cannot be nested".into()),
-        };
-        if let Some(message) = refusal {
-            return Err(self.error(sqlstate::GROUPING_ERROR, call.location, message));
-        }
-
         // Record the arguments, to be matched with the keys once GROUP BY is bound.
         let mut arguments = Vec::with_capacity(call.args.len());
         for node in call.args.iter().filter_map(|node| inner(Some(node))) {
             let argument = self.expr(node)?;
             let argument = self.settle(argument, location_of(node))?;
-            let own = &self.level.scope.relations;
-            let is_own = |it: &Expr| matches!(it.kind, ExprKind::Column { relation, .. } if own.contains(&relation));
-            if !self.outer.is_empty()
-                && argument.reads_columns()
-                && !argument.any(&mut |it| is_own(it))
-            {
-                return Err(self.unsupported(call.location, "GROUPING of an outer query"));
-            }
             self.grouping_arguments.push((argument.clone(), location_of(node)));
             arguments.push(argument);
         }
-        Ok(Expr { kind: ExprKind::Call(GROUPING, arguments), ..integer(0) })
+        let value = Expr { kind: ExprKind::Call(GROUPING, arguments), ..integer(0) };
+
+        // Like an aggregate, it belongs to the nearest query whose columns it reads.
+        let is_read = |level: &QueryLevel| {
+            value.any(&mut |it| matches!(it.kind, ExprKind::Column { relation, .. } if level.scope.relations.contains(&relation)))
+        };
+        let depth = self.outer.iter().rposition(is_read).filter(|_| !is_read(&self.level));
+        let level = depth.map_or(&self.level, |it| &self.outer[it]);
+        let in_from = depth
+            .filter(|it| !self.sublink_depths.contains(it))
+            .map(|_| "FROM clause of their own query level");
+        let message = match (in_from.or(level.no_aggregates_in), depth) {
+            (Some(clause), _) => format!("grouping operations are not allowed in {clause}"),
+            _ if level.inside_aggregate => "aggregate function calls cannot be nested".to_owned(),
+            (None, Some(depth)) => return Ok(outer_value(self, value, depth)),
+            (None, None) => return Ok(value),
+        };
+        Err(self.error(sqlstate::GROUPING_ERROR, call.location, message))
     }
 
     /// Numbers the sets if there are several, and resolves GROUPING in `exprs` and in the windows.
@@ -224,6 +226,17 @@ impl Binder<'_> {
         exprs: impl Iterator<Item = &'e mut Expr>,
     ) -> Result<()> {
         if group.sets.len() > 1 {
+            // Rows are compared with such a value before their set has made it NULL.
+            let mut is_omitted = |it: &Expr| {
+                group.keys.contains(it)
+                    && it.reads_columns()
+                    && group.keys_of_all_sets().all(|key| key != it)
+            };
+            if self.level.hypothetical_values.iter().any(|it| it.any(&mut is_omitted)) {
+                return Err(Error::unsupported(
+                    "a hypothetical row with a key that a grouping set lacks",
+                ));
+            }
             let numbers = self.numbers(&group.sets_with(|_| true));
             group.keys.push(first_column(&numbers));
             group.numbers = Some(numbers);
@@ -353,4 +366,24 @@ fn first_column(numbers: &Derived) -> Expr {
 fn is_one_of(numbers: &Derived, sets: Vec<i32>) -> Expr {
     let (needle, list) = (Box::new(first_column(numbers)), sets.into_iter().map(integer).collect());
     Expr::condition(ExprKind::In { equal: INT4_EQUAL, needle, list })
+}
+
+/// The key for a result column. Two equal columns are different keys, since a set may have only one of them.
+pub(super) fn target_as_key(
+    binder: &mut Binder<'_>,
+    targets: &mut [Target],
+    at: usize,
+) -> Result<Expr> {
+    binder.settle_target(&mut targets[at])?;
+    if let Some(known) = binder.level.set_targets.as_mut().filter(|it| !it.contains(&at)) {
+        if known.iter().any(|other| targets[*other].expr == targets[at].expr) {
+            // This condition is true, and differs for each column.
+            let number = integer(i32::try_from(at).expect("TARGETS_MAX fits"));
+            let always = Expr::condition(ExprKind::Call(INT4_EQUAL, vec![number.clone(), number]));
+            let expr = &mut targets[at].expr;
+            expr.kind = ExprKind::Case { whens: vec![(always, expr.clone())], otherwise: None };
+        }
+        known.push(at);
+    }
+    binder.copy(&targets[at].expr)
 }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use pg_query::protobuf;
-use phantom_query::bound::{Aggregate, Event, Window};
+use phantom_query::bound::{Aggregate, Event, Expr, Window};
 
 use super::rows::Listed;
 use crate::bind::scope::Scope;
@@ -38,6 +38,10 @@ pub struct QueryLevel {
     pub has_new_rows: bool,
     /// In the RETURNING of an INSERT, its target.
     pub returned_insert: Option<u16>,
+    /// The positions of the targets that are keys of grouping sets; `None` without such sets.
+    pub set_targets: Option<Vec<usize>>,
+    /// The direct arguments of `rank(..) WITHIN GROUP` and its kin.
+    pub hypothetical_values: Vec<Expr>,
     /// The view that the query writes.
     pub written_view: Option<Rc<WrittenView>>,
 }
@@ -59,6 +63,8 @@ impl Default for QueryLevel {
             merge_action: None,
             has_new_rows: false,
             returned_insert: None,
+            set_targets: None,
+            hypothetical_values: Vec::new(),
             written_view: None,
         }
     }

@@ -2,13 +2,15 @@
 
 pub mod citus_calls;
 pub(super) mod cluster_calls;
+mod counts;
 mod distinct;
-mod from;
+pub(super) mod from;
 mod grouping;
 mod grouping_sets;
 pub(super) mod level;
 mod locking;
 pub mod nested;
+pub(super) mod order;
 mod populated;
 mod postponed;
 pub(super) mod recursive;
@@ -18,5 +20,7 @@ pub(super) mod select;
 mod sequences;
 pub(super) mod set;
 mod shown;
+mod traversal;
 mod view_functions;
 pub(super) mod with;
+mod zipped;

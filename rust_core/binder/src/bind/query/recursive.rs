@@ -15,6 +15,7 @@ use super::locking::refuse_locking;
 use super::nested::{Selected, rename};
 use super::select::refuse_absent_clauses;
 use super::set::Arm;
+use super::traversal::{Traversal, refuse_clauses};
 use super::with::Named;
 use crate::bind::expr::collation::resolved;
 use crate::bind::expr::domains::{LOST, shared_domain};
@@ -32,6 +33,8 @@ pub(in crate::bind) struct Opened {
     refusal: Option<Refusal>,
     /// The number of self-references so far.
     references: usize,
+    /// The number of columns that SEARCH and CYCLE add.
+    pub added_columns: usize,
 }
 
 /// The reason why a WITH query may not reference itself.
@@ -81,7 +84,11 @@ impl Binder<'_> {
         let (node, select) = self.common_select(common)?;
         let (number, at) = (self.next_common, self.common.len());
         self.next_common += 1;
-        let opened = Opened { refusal: Some(Refusal::Form(common.location)), references: 0 };
+        let opened = Opened {
+            refusal: Some(Refusal::Form(common.location)),
+            references: 0,
+            added_columns: 0,
+        };
         let name = common.ctename.clone();
         let (columns, opened) = (Vec::new(), Some(opened));
         self.common.push(Named { name, number, columns, has_rows: true, opened });
@@ -90,6 +97,9 @@ impl Binder<'_> {
         } else {
             (self.inner_select(node, true)?, None)
         };
+        if recursion.is_none() {
+            refuse_clauses(self, common)?;
+        }
         self.common.truncate(at);
         self.name_query(common, number, selected.columns)?;
         with.push(Common { number, query: selected.query, recursion });
@@ -116,14 +126,19 @@ impl Binder<'_> {
         let mut columns = shown.clone();
         let named = ("WITH query", common.ctename.as_str());
         self.at(common.location, rename(&mut columns, &common.aliascolnames, named))?;
-        self.common.get_mut(at).expect("the WITH query is in scope").columns = columns;
-        self.open(at, None);
+        let traversal = Traversal::of(self, common, select, &columns)?;
+        columns.extend(traversal.columns());
+        let added_columns = traversal.columns().len();
+        self.common[at].columns = columns;
+        self.common[at].opened = Some(Opened { refusal: None, references: 0, added_columns });
         let right = self.arm(select.rarg.as_deref())?;
         let opened = self.common.get(at).and_then(|common| common.opened);
         if opened.is_none_or(|opened| opened.references == 0) {
             refuse_locking(&select.locking_clause, "is not allowed with UNION/INTERSECT/EXCEPT")?;
             let arm = self.joined(select, left, right)?;
-            return Ok((self.arranged(select, arm.selected, true)?, None));
+            let Selected { query, columns } = self.arranged(select, arm.selected, true)?;
+            let query = super::counts::compute_outside(self, query, &columns)?;
+            return Ok((Selected { query, columns }, None));
         }
         self.refuse_arrangement(select)?;
         if !select.all {
@@ -139,8 +154,10 @@ impl Binder<'_> {
             column.domain = shared_domain(column.domain, next.domain)
                 .map(|it| if is_violated { LOST } else { it });
         }
-        let recursion = Recursion { all: select.all, query: right.selected.query };
-        Ok((Selected { query: query.selected.query, columns: shown }, Some(recursion)))
+        shown.extend(traversal.columns());
+        let query = traversal.first_rows(self, query.selected);
+        let next = traversal.next_rows(self, right.selected, self.common[at].number)?;
+        Ok((Selected { query, columns: shown }, Some(Recursion { all: select.all, query: next })))
     }
 
     /// Coerces the recursive term to the column types of the non-recursive term.

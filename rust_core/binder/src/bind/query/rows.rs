@@ -4,8 +4,6 @@
 //! In a grouped query, functions in GROUP BY are joined with the rows, and the others with the
 //! groups.
 
-use std::borrow::Cow;
-
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, JoinType};
 use phantom_base::{Error, Map, Result, Set, sqlstate};
@@ -17,9 +15,10 @@ use phantom_types::catalog::{self, Signature};
 use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
 use super::select::{TARGETS_MAX, too_many_targets};
+use super::zipped;
 use crate::bind::calls::CallSite;
 use crate::bind::calls::builtin::{Overload, types_of};
-use crate::bind::expr::domains::{domain_of, of_built_in, result_domain};
+use crate::bind::expr::domains::{of_built_in, result_domain};
 use crate::bind::expr::location_of;
 use crate::bind::names::column_name;
 use crate::bind::routines::Resolved;
@@ -56,19 +55,6 @@ pub(in crate::bind) fn set_named(call: &protobuf::FuncCall) -> Option<&'static S
 /// Whether a node is a call of a set-returning function.
 fn is_set(node: &Node) -> bool {
     matches!(node, Node::FuncCall(call) if set_named(call).is_some())
-}
-
-/// Expands a call in FROM: `unnest` of several arrays becomes one call per array.
-fn side_by_side(node: &Node) -> Vec<Cow<'_, Node>> {
-    let Node::FuncCall(call) = node else { return vec![Cow::Borrowed(node)] };
-    if call.args.len() < 2 || strings_of(&call.funcname).last() != Some(&"unnest") {
-        return vec![Cow::Borrowed(node)];
-    }
-    let one = |argument: &protobuf::Node| {
-        let args = vec![argument.clone()];
-        Cow::Owned(Node::FuncCall(Box::new(protobuf::FuncCall { args, ..(**call).clone() })))
-    };
-    call.args.iter().map(one).collect()
 }
 
 /// Whether the view being expanded calls a function's only column by the function's alias. Earlier
@@ -144,38 +130,28 @@ impl Binder<'_> {
         &mut self,
         range: &protobuf::RangeFunction,
     ) -> Result<(JoinTree, Scope)> {
-        let mut functions = Vec::with_capacity(range.functions.len());
-        let mut has_columns =
-            !range.coldeflist.is_empty() && (range.is_rowsfrom || range.ordinality);
-        for item in &range.functions {
-            let Some(Node::List(list)) = inner(Some(item)) else { continue };
-            if let Some(node) = list.items.first().and_then(|node| inner(Some(node))) {
-                functions.extend(side_by_side(node));
-            }
-            has_columns |= list.items.iter().skip(1).any(|node| inner(Some(node)).is_some());
+        let listed = zipped::functions(self, range)?;
+        let [(function, defined)] = listed.as_slice() else {
+            return zipped::bind(self, range, &listed);
+        };
+        if range.alias.is_none() && !range.is_rowsfrom {
+            self.note(|notes| notes.unaliased_calls.extend([location_of(function)]));
         }
-        if has_columns {
-            return Err(Error::unsupported(
-                "a list of column definitions with ROWS FROM or ORDINALITY",
-            ));
-        }
+
         let around = self.level.no_aggregates_in.replace("functions in FROM");
-        let functions: Vec<&Node> = functions.iter().map(|node| &**node).collect();
         let mut table = None;
         let bound = self.looking_back(|binder| {
-            let resolved = match (functions.as_slice(), range.coldeflist.as_slice()) {
-                ([function, ..], defined @ [_, ..]) => {
-                    return binder.defined_rows(function, defined);
-                }
-                ([Node::FuncCall(call)], _) => binder.routine_call(call, None)?,
-                _ => None,
-            };
+            if !defined.is_empty() {
+                let (call, columns) = binder.defined_rows(function, defined)?;
+                return Ok(zipped::rows(vec![call], columns, range.ordinality));
+            }
+            let resolved = zipped::resolve(binder, function)?;
             table = resolved.as_ref().and_then(|it| TableRows::of(binder, it));
-            binder.rows_of(&functions, resolved, range.ordinality)
+            binder.rows_of(function, resolved, range.ordinality)
         });
         self.level.no_aggregates_in = around;
         let (rows, mut columns) = bound?;
-        let first = functions.first().map_or_else(String::new, |node| column_name(node));
+        let first = column_name(function);
         let alias = range
             .alias
             .clone()
@@ -185,7 +161,7 @@ impl Binder<'_> {
             return table.range(self, rows, columns, alias);
         }
         let callee = call.and_then(|call| self.routines.callee(call.procedure));
-        let is_row = !range.coldeflist.is_empty() || callee.is_some_and(|it| it.is_row);
+        let is_row = !defined.is_empty() || callee.is_some_and(|it| it.is_row);
         if let (None, false, [only]) = (call, is_row, columns.as_mut_slice())
             && is_named_by_alias(self, &alias.aliasname)
         {
@@ -195,8 +171,7 @@ impl Binder<'_> {
         // An unnamed column takes the name of the function or of its alias.
         let nameless = columns.iter().filter(|column| column.name.is_empty()).count();
         for column in columns.iter_mut().filter(|column| column.name.is_empty()) {
-            let name =
-                if nameless == 1 && functions.len() == 1 { &alias.aliasname } else { &first };
+            let name = if nameless == 1 { &alias.aliasname } else { &first };
             name.clone_into(&mut column.name);
         }
         if !is_row && columns.iter().any(|column| column.ty.is_composite()) {
@@ -206,72 +181,35 @@ impl Binder<'_> {
             return Ok((tree, scope));
         }
         let is_scalar = columns.len() == 1 && !is_row;
+        if is_scalar && nameless == 1 && alias.colnames.is_empty() && range.alias.is_some() {
+            self.note(|notes| {
+                notes.function_columns.extend([(location_of(function), alias.aliasname.clone())]);
+            });
+        }
         let (tree, mut scope) = self.range_of(rows, columns, Some(&alias))?;
         scope.items.iter_mut().for_each(|item| item.is_scalar = is_scalar);
         Ok((tree, scope))
     }
 
-    /// The rows and columns of functions in FROM. A column that is named after its function has an
-    /// empty name here. `resolved` is the call, if a single routine is called.
+    /// The rows and columns of one function in FROM. A column that is named after its function has an
+    /// empty name here. `resolved` is the call, if a routine is called.
     fn rows_of(
         &mut self,
-        functions: &[&Node],
+        node: &Node,
         resolved: Option<Resolved>,
         counted: bool,
     ) -> Result<(Rows, Vec<RangeColumn>)> {
-        // A single user-defined routine that returns rows.
-        if let Some(Resolved::Rows { call, mut columns, .. }) = resolved {
-            columns.extend(counted.then(|| column("ordinality", TypeId::INT8, NO_TYPMOD)));
-            return Ok((Rows::Calls { of: vec![call], counted }, columns));
+        if counted || is_set(node) || matches!(resolved, Some(Resolved::Rows { .. })) {
+            let (call, columns) = zipped::as_set(self, node, resolved)?;
+            return Ok(zipped::rows(vec![call], columns, counted));
         }
 
-        // A single scalar function yields one row.
-        if let [node] = functions
-            && !is_set(node)
-            && !counted
-        {
-            let (value, name) = match resolved {
-                Some(Resolved::Value(value, name)) => (value, name),
-                _ => (self.expr(node)?, String::new()),
-            };
-            let value = self.settle(value, location_of(node))?;
-            let domain = domain_of(self, &value);
-            let columns = vec![RangeColumn { domain, ..column(&name, value.ty, value.typmod) }];
-            if !value.reads_columns() && !value.has_subquery() && !value.draws() {
-                return Ok((Rows::Values(vec![vec![value]]), columns));
-            }
-            let target = Target { expr: value, name: String::new(), hidden: false, origin: (0, 0) };
-            let query = Query::select(Vec::new(), vec![target]);
-            return Ok((Rows::Query(Box::new(Nested::of(query))), columns));
+        let (value, column) = zipped::scalar(self, node, resolved)?;
+        if !value.reads_columns() && !value.has_subquery() && !value.draws() {
+            return Ok((Rows::Values(vec![vec![value]]), vec![column]));
         }
-
-        // Built-in set-returning functions, with their columns side by side.
-        let (mut of, mut columns) = (Vec::with_capacity(functions.len()), Vec::new());
-        for node in functions {
-            let Node::FuncCall(call) = node else {
-                return Err(self.unsupported(location_of(node), "an expression in ROWS FROM"));
-            };
-            if !is_set(node) {
-                return Err(self.unsupported(call.location, "a scalar function in ROWS FROM"));
-            }
-            let (call, names) = self.set_call(call)?;
-            if names.is_empty() {
-                let message =
-                    "a column definition list is required for functions returning \"record\"";
-                return Err(self.error(sqlstate::SYNTAX_ERROR, location_of(node), message));
-            }
-            let own_name = if functions.len() == 1 { String::new() } else { column_name(node) };
-            for (name, ty) in names.iter().zip(&call.types) {
-                let name = if name.is_empty() { &own_name } else { *name };
-                let domain = of_built_in(self, call.procedure, &call.arguments);
-                columns.push(RangeColumn { domain, ..column(name, *ty, NO_TYPMOD) });
-            }
-            of.push(call);
-        }
-        if counted {
-            columns.push(column("ordinality", TypeId::INT8, NO_TYPMOD));
-        }
-        Ok((Rows::Calls { of, counted }, columns))
+        let query = Query::select(Vec::new(), vec![Target::of(value)]);
+        Ok((Rows::Query(Box::new(Nested::of(query))), vec![column]))
     }
 
     /// Binds a call of a set-returning function. Also returns its column names, with an empty one

@@ -60,8 +60,12 @@ impl Binder<'_> {
         arguments.push(Expr::null(TypeId::INT4));
         self.note(|notes| notes.fixed_names.extend(item.columns.iter().map(|it| it.name.clone())));
         let filter = Some(Expr::condition(ExprKind::Call(catalog::IS_SAMPLED, arguments)));
+        let numbers = (1..).zip(&current.columns).filter(|(_, it)| !it.is_dropped);
         let query = Query { filter, ..Query::select(vec![tree], targets) };
         let derived = self.derived(&item.name, Rows::Query(Box::new(Nested::of(query))), columns);
+        for (shown, (attnum, _)) in (1..).zip(numbers) {
+            self.seen.columns.sampled.insert((derived.relation, shown), (relation, attnum));
+        }
         let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
         let mut sampled = Scope::of(derived.relation, range, item.aliased);
         sampled.set_row_type(table.oid, item.columns.len());

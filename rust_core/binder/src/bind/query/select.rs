@@ -2,7 +2,7 @@
 
 use pg_query::protobuf::a_const::Val;
 use pg_query::protobuf::node::Node;
-use pg_query::protobuf::{self, LimitOption, SortByDir, SortByNulls};
+use pg_query::protobuf::{self, LimitOption};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{
     Derived, Expr, ExprKind, Grouping, JoinTree, Query, SortKey, Target, Window,
@@ -10,10 +10,12 @@ use phantom_query::bound::{
 use phantom_query::catalog::Collation;
 use phantom_types::{TypeId, codec};
 
+use super::counts;
 use super::grouping::Keys;
-use super::grouping_sets::{GroupBy, is_grouping_call};
+use super::grouping_sets::{GroupBy, is_grouping_call, target_as_key};
 use super::locking::refuse_locking;
 use super::nested::Selected;
+use super::order::order_of;
 use super::postponed::postpone_sets;
 use super::postponed::postpone_values;
 use super::rows::{arguments_mut, refuse_repeated_subqueries};
@@ -67,7 +69,7 @@ impl Binder<'_> {
             self.plain_select(select, settles)
         };
         let Selected { query, columns } = selected?;
-        let mut query = self.postpone_volatile(query)?;
+        let mut query = counts::compute_outside(self, query, &columns)?;
         query.with = with;
         Ok(Selected { query, columns })
     }
@@ -256,7 +258,7 @@ impl Binder<'_> {
         targets.iter_mut().try_for_each(|target| self.settle_target(target))
     }
 
-    fn settle_target(&mut self, target: &mut Target) -> Result<()> {
+    pub(super) fn settle_target(&mut self, target: &mut Target) -> Result<()> {
         if target.expr.ty == TypeId::UNKNOWN {
             target.expr = self.settle(target.expr.clone(), -1)?;
         }
@@ -277,7 +279,7 @@ impl Binder<'_> {
     /// `*` and `table.*`.
     fn star(&mut self, column: &protobuf::ColumnRef, targets: &mut Vec<Target>) -> Result<()> {
         let qualifier = strings_of(&column.fields);
-        let columns = if qualifier.is_empty() {
+        let mut columns = if qualifier.is_empty() {
             if self.level.scope.items.is_empty() {
                 let message = "SELECT * with no tables specified is not valid";
                 return Err(self.error(sqlstate::SYNTAX_ERROR, column.location, message));
@@ -288,6 +290,7 @@ impl Binder<'_> {
                 .and_then(|(schema, table)| self.qualified_item(schema, table));
             self.at(column.location, item)?.columns.clone()
         };
+        columns.retain(|it| !self.unstarred.contains(&it.value));
         self.note_star(column, &columns);
         for Visible { name, value: expr } in columns {
             let is_its_function =
@@ -320,7 +323,9 @@ impl Binder<'_> {
             name: target.name.clone(),
             ty: target.expr.ty,
             typmod: target.expr.typmod,
-            collation: *collation,
+            collation: clauses::of_fields(self, &target.expr)
+                .filter(|_| target.expr.ty.element().unwrap_or(target.expr.ty) == TypeId::RECORD)
+                .unwrap_or(*collation),
             origin: target.origin,
             domain: domain_of(self, &target.expr),
         };
@@ -486,14 +491,12 @@ impl Binder<'_> {
             Ok(None) => None,
             Err(error) => return Err(error),
         };
-        if let Some(target) = output.and_then(|at| targets.get_mut(at)) {
-            self.settle_target(target)?;
-            return self.copy(&target.expr);
+        if let Some(at) = output {
+            return target_as_key(self, targets, at);
         }
         let bound = self.expr(node)?;
-        if let Some(target) = targets.iter_mut().find(|target| is_same(&target.expr, &bound)) {
-            self.settle_target(target)?;
-            return self.copy(&target.expr);
+        if let Some(at) = targets.iter().position(|target| is_same(&target.expr, &bound)) {
+            return target_as_key(self, targets, at);
         }
         self.settle(bound, location_of(node))
     }
@@ -579,9 +582,6 @@ impl Binder<'_> {
         self.level.no_aggregates_in = None;
         let mut bound = bound?;
         self.routines.make_distinct(&mut bound);
-        if bound.has_subquery() {
-            return Err(self.unsupported(location_of(node), format!("a subquery in {clause}")));
-        }
         let mut is_own = |it: &Expr| match it.kind {
             ExprKind::Column { relation, .. } => self.level.scope.relations.contains(&relation),
             _ => false,
@@ -603,23 +603,6 @@ pub(super) fn result_column(column: RangeColumn) -> ResultColumn {
         ty: column.ty,
         typmod: column.typmod,
     }
-}
-
-/// The sort key for an ORDER BY item on a target.
-///
-/// # Errors
-/// `0A000` for USING.
-pub(in crate::bind) fn order_of(by: &protobuf::SortBy, target: u16) -> Result<SortKey> {
-    if by.sortby_dir() == SortByDir::SortbyUsing {
-        return Err(Error::unsupported("ORDER BY USING"));
-    }
-    let descending = by.sortby_dir() == SortByDir::SortbyDesc;
-    let nulls_first = match by.sortby_nulls() {
-        SortByNulls::SortbyNullsFirst => true,
-        SortByNulls::SortbyNullsLast => false,
-        _ => descending,
-    };
-    Ok(SortKey { target, descending, nulls_first })
 }
 
 /// The position of an ORDER BY item in the text.

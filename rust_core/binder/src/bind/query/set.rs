@@ -1,5 +1,7 @@
 //! UNION, INTERSECT and EXCEPT, and VALUES as a query.
 
+use std::borrow::Cow;
+
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SetOperation as Operation};
 use phantom_base::{Result, sqlstate};
@@ -23,6 +25,13 @@ pub(in crate::bind) struct Arm {
     pub selected: Selected,
     /// The position of each column in the text.
     pub locations: Vec<i32>,
+}
+
+impl Arm {
+    /// Whether a column ends in COLLATE.
+    fn has_collate(&self, at: usize) -> bool {
+        matches!(&self.selected.query.targets[at].expr.kind, ExprKind::Collate(it, _) if it.location.is_some())
+    }
 }
 
 impl Binder<'_> {
@@ -116,13 +125,17 @@ impl Binder<'_> {
 
         // A domain or modifier survives only if both sides share it.
         let mut columns = left.selected.columns.clone();
-        for (column, other) in columns.iter_mut().zip(&right.selected.columns) {
+        for (at, (column, other)) in columns.iter_mut().zip(&right.selected.columns).enumerate() {
             column.origin = (0, 0);
             column.domain = shared_domain(column.domain, other.domain);
             if column.typmod != other.typmod {
                 column.typmod = NO_TYPMOD;
             }
-            column.collation = clauses::of_set_column(column.collation, other.collation)?;
+            column.collation = match (left.has_collate(at), right.has_collate(at)) {
+                (true, false) => column.collation,
+                (false, true) => other.collation,
+                _ => clauses::of_set_column(column.collation, other.collation)?,
+            };
         }
         Ok(columns)
     }
@@ -202,7 +215,7 @@ impl Binder<'_> {
             };
             let mut row = Vec::with_capacity(list.items.len());
             self.level.no_aggregates_in = Some("VALUES");
-            for item in &list.items {
+            for item in expanded_values(self, list)?.iter() {
                 let node = inner(Some(item)).expect("a list of values has values");
                 row.push((self.expr(node)?, location_of(node)));
             }
@@ -286,4 +299,21 @@ fn joined_already(
         return Ok(std::mem::take(of));
     }
     Err(Box::new(query))
+}
+
+/// The values of a row, with the columns of each `t.*`. In the views of earlier releases that is one value.
+fn expanded_values<'l>(
+    binder: &Binder<'_>,
+    list: &'l protobuf::List,
+) -> Result<Cow<'l, [protobuf::Node]>> {
+    let columns = |item: &protobuf::Node| binder.expanded_row(item.node.as_ref()?);
+    if !binder.views.is_empty() || list.items.iter().all(|it| columns(it).is_none()) {
+        return Ok(Cow::Borrowed(&list.items));
+    }
+    if binder.routines.is_printed {
+        return Err(binder
+            .unsupported(-1, "a star in the VALUES of a stored query")
+            .with_hint("List the columns."));
+    }
+    Ok(list.items.iter().flat_map(|it| columns(it).unwrap_or_else(|| vec![it.clone()])).collect())
 }

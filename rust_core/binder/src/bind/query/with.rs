@@ -67,6 +67,7 @@ impl Binder<'_> {
                 let location = if message == NOT_AT_TOP { common.location } else { -1 };
                 return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
             }
+            self.note(|notes| notes.common_names.extend([common.ctename.clone()]));
             queries.push(common);
         }
 
@@ -101,11 +102,6 @@ impl Binder<'_> {
         &self,
         common: &'c protobuf::CommonTableExpr,
     ) -> Result<(&'c Node, &'c protobuf::SelectStmt)> {
-        let absent =
-            [(common.search_clause.is_some(), "SEARCH"), (common.cycle_clause.is_some(), "CYCLE")];
-        if let Some((_, clause)) = absent.iter().find(|(is_there, _)| *is_there) {
-            return Err(self.unsupported(common.location, *clause));
-        }
         match inner(common.ctequery.as_deref()).expect("the grammar gives a query") {
             node @ Node::SelectStmt(select) => Ok((node, select)),
             node => {
@@ -116,6 +112,7 @@ impl Binder<'_> {
     }
 
     fn common_query(&mut self, common: &protobuf::CommonTableExpr) -> Result<Common> {
+        super::traversal::refuse_clauses(self, common)?;
         let Selected { query, columns } = match write_of(common) {
             Some(node) => self.inside(|binder| binder.write(node))?,
             None => self.inner_select(self.common_select(common)?.0, true)?,
@@ -157,6 +154,7 @@ impl Binder<'_> {
             let message = format!("WITH query \"{}\" does not have a RETURNING clause", named.name);
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, range.location, message));
         }
+        let starred = named.columns.len() - named.opened.map_or(0, |it| it.added_columns);
         let (rows, columns) = (Rows::Common(named.number), named.columns.clone());
         let alias = range.alias.clone().unwrap_or_else(|| protobuf::Alias {
             aliasname: range.relname.clone(),
@@ -165,6 +163,7 @@ impl Binder<'_> {
         let (tree, scope) = self.range_of(rows, columns, Some(&alias))?;
         if is_working {
             self.working.extend(scope.relations.iter().copied());
+            self.unstarred.extend(scope.visible.iter().skip(starred).map(|it| it.value.clone()));
         }
         Ok(Some((tree, scope)))
     }

@@ -65,9 +65,9 @@ pub(super) fn collect_arguments(
 
     // Arrays of different lengths can only be collected inside records.
     if !matches!(own, [only] if !only.ty.is_array()) {
-        if call.agg_distinct && !call.agg_order.is_empty() {
+        if call.agg_distinct && !call.agg_order.is_empty() && values != call.args {
             return Err(Error::unsupported(
-                "DISTINCT with ORDER BY in a user's aggregate of arrays or of several arguments",
+                "DISTINCT with ORDER BY in a user's aggregate whose arguments need casts",
             ));
         }
         values = vec![wrapped(Node::RowExpr(Box::new(protobuf::RowExpr {

@@ -9,6 +9,7 @@ use phantom_query::catalog::{Declared, Language, Mode, Routine, Table};
 use phantom_types::TypeId;
 
 use crate::bind::access::check_usage;
+use crate::bind::expr::collation::check_variable;
 use crate::bind::expr::domains;
 use crate::bind::names::qualified;
 use crate::bind::stored::{domain_rules, parsed};
@@ -211,6 +212,9 @@ impl Binder<'_> {
                     names.split_last().ok_or_else(|| Error::internal("no column"))?;
                 let table = self.declared_table(table)?;
                 let column = table.attnum(name).and_then(|attnum| table.column(attnum));
+                if let Some(column) = column {
+                    check_variable(self, callee.routine().map(|it| &**it), column.collation)?;
+                }
                 column.map(|it| Shape::Scalar(it.ty, it.typmod)).ok_or_else(|| {
                     let message = format!("invalid type name \"{}%TYPE\"", names.join("."));
                     Error::new(sqlstate::SYNTAX_ERROR, message)

@@ -11,9 +11,9 @@ use pg_query::protobuf::RangeVar;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
-use phantom_query::bound::Event;
+use phantom_query::bound::{Event, ROW_KEY};
 use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
-use phantom_types::{quoted, with_routine_names};
+use phantom_types::{CatalogView, quoted, with_routine_names};
 
 use super::layers::{base_column, unfold};
 use super::notes::Notes;
@@ -23,19 +23,35 @@ use crate::bind::stored::with_binder;
 use crate::parse;
 use crate::statement::{Body, Planned};
 
-/// The query of a view, as `pg_get_viewdef` returns it; `None` for other relations.
-pub fn view_definition(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Option<String> {
+/// The query of a view, as `pg_get_viewdef` returns it; `None` for other relations. Without the `reader`'s search path,
+/// it is one line in which all tables are qualified.
+pub fn view_definition(
+    catalog: &CatalogSnapshot,
+    view: &Arc<Table>,
+    reader: Option<&CatalogView>,
+) -> Option<String> {
     let (stored, schemas) = (&view.view.as_ref()?.text, catalog);
     if view.colocation == NO_COLOCATION {
         return Some(format!(" {stored};"));
     }
+    let tables =
+        view.view.iter().flat_map(|it| &it.tables).filter_map(|it| catalog.table_by_oid(it.oid));
+    let visible: Set<u32> = tables
+        .filter(|table| {
+            reader.and_then(|it| it.relation_name(table.oid)) == Some(quoted(&table.name))
+        })
+        .map(|it| it.oid)
+        .collect();
+    let has_lines = reader.is_some();
+
     let (catalog, view) = (catalog.clone(), Arc::clone(view));
     let printed = parse::on_parser_thread(move || {
         let (query, names, notes) = bind(&catalog, &view)?;
         let Node::SelectStmt(query) = &query else {
             return Err(Error::internal("a view has no query"));
         };
-        Printer::new(&catalog, &view, &notes)?.print(query, &names)
+        let text = Printer::new(&catalog, &view, &notes, visible)?.print(query, &names)?;
+        if has_lines { super::layout::in_lines(&text) } else { Ok(text) }
     });
     // A view that no longer binds shows its text, from which its owner can mend it.
     let schema = |oid| schemas.routine(oid).map(|it| quoted(&it.schema));
@@ -72,6 +88,7 @@ pub fn used_columns(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Set<(u32, u
         }
     }
 
+    used.retain(|(_, attnum)| *attnum != ROW_KEY);
     let with_columns: Set<u32> = used.iter().map(|(oid, _)| *oid).collect();
     used.extend(tables.iter().filter(|it| !with_columns.contains(&it.oid)).map(|it| (it.oid, 0)));
     used

@@ -5,6 +5,7 @@
 
 mod definition;
 pub mod layers;
+mod layout;
 mod notes;
 mod print;
 pub(super) mod row_labels;
@@ -28,7 +29,7 @@ use crate::parse;
 use crate::schema::StepKind;
 pub use definition::{grouping_keys, is_writable, system_query, used_columns, view_definition};
 use notes::Literal;
-pub(super) use notes::Notes;
+pub(super) use notes::{Notes, note_join};
 
 /// The maximum number of views in one statement, including nested ones. Without it, a few views
 /// that each read another twice would expand exponentially.
@@ -140,7 +141,12 @@ pub(super) fn fit_row(
 
 /// The role as which the view being expanded reads its relations; `None` for the current role.
 pub(super) fn reader(binder: &Binder<'_>) -> Option<u32> {
-    binder.views.last().filter(|it| !is_on(it, Hint::INVOKER)).map(|it| it.access.owner)
+    reader_of(binder.views.last()?)
+}
+
+/// As `reader`, for any view.
+pub(super) fn reader_of(view: &Table) -> Option<u32> {
+    (!is_on(view, Hint::INVOKER)).then_some(view.access.owner)
 }
 
 /// Whether the text being bound computes a system view, rather than being a user's.

@@ -8,9 +8,10 @@ use pg_query::protobuf;
 use phantom_base::{Map, Set};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_types::TypeId;
+use phantom_types::catalog::TID_OF_KEY;
 
-use crate::bind::Binder;
 use crate::bind::scope::{Item, Scope, Visible};
+use crate::bind::{Binder, Node, inner};
 
 /// The meanings of the names in one view.
 #[derive(Default)]
@@ -29,6 +30,14 @@ pub(in crate::bind) struct Notes {
     pub rows: Map<i32, (usize, u16)>,
     /// Result columns without AS, and their derived names.
     pub unnamed_targets: Vec<(i32, String)>,
+    /// The functions in FROM that have no alias.
+    pub unaliased_calls: Set<i32>,
+    /// The functions in FROM whose only column is named after their alias.
+    pub function_columns: Map<i32, String>,
+    /// The names of all WITH queries.
+    pub common_names: Set<String>,
+    /// The merged columns of NATURAL joins, by the location of the relation on their right side.
+    pub natural_joins: Map<i32, Vec<String>>,
     /// References to result columns by name: the position, and whether they stand in GROUP BY.
     pub outputs: Map<i32, (usize, bool)>,
     /// Column names that the text cannot qualify, such as those of USING. They must keep their meaning.
@@ -143,8 +152,14 @@ impl Binder<'_> {
     }
 
     pub(in crate::bind) fn reference(&self, name: &str, value: &Expr) -> Reference {
-        let has_it =
-            |item: &&Item| item.columns.iter().any(|it| it.name == name && it.value == *value);
+        let key = match &value.kind {
+            ExprKind::Call(TID_OF_KEY, of) => of.first(),
+            _ => None,
+        };
+        let has_it = |item: &&Item| {
+            item.columns.iter().any(|it| it.name == name && it.value == *value)
+                || key.is_some() && item.row_key().as_ref() == key
+        };
         let is_nameable = |item: &&Item| {
             let nearest = self.scopes().find_map(|scope| scope.item(&item.name));
             !item.name.is_empty() && nearest.is_some_and(|it| std::ptr::eq(it, *item))
@@ -153,8 +168,27 @@ impl Binder<'_> {
         Reference {
             name: name.to_owned(),
             item: item.map(|item| item.name.clone()),
-            column: column_of(value).filter(|_| !item.is_some_and(|item| item.is_join)),
+            column: column_of(key.unwrap_or(value))
+                .filter(|_| !item.is_some_and(|item| item.is_join)),
             is_ambiguous: item.is_some_and(|item| item.column(name).is_err()),
         }
     }
+}
+
+/// Notes the columns that a join merges.
+pub(in crate::bind) fn note_join(
+    binder: &Binder<'_>,
+    join: &protobuf::JoinExpr,
+    merged: &[String],
+) {
+    binder.note(|notes| {
+        notes.fixed_names.extend(merged.iter().cloned());
+        if let Some(Node::RangeVar(right)) = inner(join.rarg.as_deref())
+            && join.is_natural
+            && !merged.is_empty()
+            && notes.sources.values().any(|it| it.range.location == right.location)
+        {
+            notes.natural_joins.insert(right.location, merged.to_vec());
+        }
+    });
 }

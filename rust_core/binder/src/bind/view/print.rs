@@ -10,7 +10,9 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{ResTarget, SelectStmt};
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::catalog::{CatalogSnapshot, Table};
-use phantom_types::{Array, Column, Datum, SessionFormat, TypeId, always_quoted, format, quoted};
+use phantom_types::{
+    Array, Column, Datum, KEPT_ROUTINES, SessionFormat, TypeId, always_quoted, format, quoted,
+};
 
 use super::notes::{Literal, Notes, Reference, Source};
 use crate::bind::{inner, strings_of};
@@ -32,12 +34,19 @@ pub(super) struct Printer<'a> {
     notes: &'a Notes,
     editor: Editor<'a>,
     renamed: Map<u16, Renamed>,
+    /// The OIDs of the relations that the search path finds.
+    visible: Set<u32>,
 }
 
 impl<'a> Printer<'a> {
-    pub fn new(catalog: &'a CatalogSnapshot, view: &'a Table, notes: &'a Notes) -> Result<Self> {
+    pub fn new(
+        catalog: &'a CatalogSnapshot,
+        view: &'a Table,
+        notes: &'a Notes,
+        visible: Set<u32>,
+    ) -> Result<Self> {
         let editor = Editor::new(view.view.as_ref().map_or("", |view| &view.text))?;
-        Ok(Self { catalog, view, notes, editor, renamed: Map::new() })
+        Ok(Self { catalog, view, notes, editor, renamed: Map::new(), visible })
     }
 
     /// Prints the query. `names` are the names that its result columns have without aliases.
@@ -46,6 +55,7 @@ impl<'a> Printer<'a> {
         self.print_references();
         self.print_catalog_names();
         self.print_casts();
+        self.print_function_columns();
         let has_names = self.name_results(query, names);
         let mut text = self.editor.finish();
         if !has_names {
@@ -65,8 +75,9 @@ impl<'a> Printer<'a> {
         let references = references.chain(notes.stars.values().flat_map(|(_, all)| all));
         let bare = references.filter(|it| it.item.is_none()).map(|it| &it.name);
         let fixed: Set<String> = bare.chain(&notes.fixed_names).cloned().collect();
-        // A new name must not make a new pair of columns for a NATURAL join.
-        let is_natural = self.editor.has_word("NATURAL");
+        // A new name must not make a new pair of columns for a join that stays NATURAL.
+        let is_natural =
+            self.natural_words(self.editor.token_count()).count() > notes.natural_joins.len();
         let mut taken = if is_natural { notes.column_names.clone() } else { fixed.clone() };
         let mut item_names = notes.item_names.clone();
         // FOR UPDATE OF names items too.
@@ -98,16 +109,31 @@ impl<'a> Printer<'a> {
         let differs = |(attnum, name): &(&u16, &String)| {
             table.column(**attnum).is_some_and(|column| column.name != **name)
         };
-        let last = renamed.columns.iter().rfind(differs).map_or(0, |(attnum, _)| *attnum);
-        let aliases: Vec<String> = renamed.columns.range(..=last).map(|it| quoted(it.1)).collect();
-        let mut words = vec![format!("{}.{}", quoted(&table.schema), quoted(&table.name))];
+        let has_aliases = renamed.columns.iter().any(|it| differs(&it));
+        let aliases: Vec<String> =
+            renamed.columns.values().filter(|_| has_aliases).map(|it| quoted(it)).collect();
+        let is_visible =
+            self.visible.contains(&table.oid) && !self.notes.common_names.contains(&table.name);
+        let schema = if is_visible { String::new() } else { quoted(&table.schema) + "." };
+        let mut words = vec![schema + &quoted(&table.name)];
         if renamed.item != table.name || !aliases.is_empty() {
             words.push(quoted(&renamed.item));
         }
         if !aliases.is_empty() {
             words.push(format!("({})", aliases.join(", ")));
         }
+        if let Some(merged) = self.notes.natural_joins.get(&source.range.location) {
+            let word = self.natural_words(tokens.start).next().expect("the join is NATURAL");
+            self.editor.replace(word..word + 1, String::new());
+            let merged: Vec<_> = merged.iter().map(|it| quoted(it)).collect();
+            words.push(format!("USING ({})", merged.join(", ")));
+        }
         self.editor.replace(tokens, words.join(" "));
+    }
+
+    /// The tokens of NATURAL before another one, the nearest first.
+    fn natural_words(&self, end: usize) -> impl Iterator<Item = usize> {
+        (0..end).rev().filter(|it| self.editor.word(*it) == "NATURAL")
     }
 
     /// The current text of a reference, and the name that it gives to a result column.
@@ -123,10 +149,58 @@ impl<'a> Printer<'a> {
         (format!("{}.{}", quoted(item), quoted(name)), name.clone())
     }
 
+    /// Gives renamed functions their current names. Returns the old ones, by their tokens.
+    fn print_calls(&mut self) -> Map<usize, String> {
+        let mut changed = Map::new();
+        for first in 0..self.editor.token_count() {
+            let oid = self.editor.word(first + 2).trim_matches('"').parse().ok();
+            let oid = oid.filter(|_| self.editor.word(first) == KEPT_ROUTINES);
+            let Some(routine) = oid.and_then(|it| self.catalog.routine(it)) else { continue };
+            let old = self.editor.word(first + 4);
+            if old == quoted(&routine.name) || old == always_quoted(&routine.name) {
+                continue;
+            }
+            self.editor.replace(first + 4..first + 5, quoted(&routine.name));
+            changed.insert(first, old.to_owned());
+        }
+
+        // In FROM, the old name stays as an alias.
+        for first in self
+            .notes
+            .unaliased_calls
+            .iter()
+            .filter_map(|it| self.editor.token_at(*it))
+            .collect::<Vec<_>>()
+        {
+            let Some(old) = changed.remove(&first) else { continue };
+            let mut end = self.editor.after_brackets(first + 5);
+            while matches!(self.editor.word(end), "WITH" | "ORDINALITY" | "AS") {
+                end += 1;
+            }
+            self.editor.append(first..end, format!(" {old}"));
+        }
+        changed
+    }
+
+    /// Names the only column of each built-in function in FROM that has just an alias.
+    fn print_function_columns(&mut self) {
+        for (location, name) in &self.notes.function_columns {
+            let Some(first) =
+                self.editor.token_at(*location).filter(|it| self.editor.word(it + 1) == "(")
+            else {
+                continue;
+            };
+            let alias = self.editor.after_brackets(first + 1);
+            if self.editor.word(alias) == quoted(name) {
+                self.editor.append(first..alias + 1, format!("({})", quoted(name)));
+            }
+        }
+    }
+
     fn print_references(&mut self) {
         let notes = self.notes;
         // The old names of the columns whose names have changed, by their tokens.
-        let mut changed: Map<usize, &str> = Map::new();
+        let mut changed = self.print_calls();
         for (location, (parts, reference)) in
             notes.columns.iter().filter(|it| it.1.1.item.is_some())
         {
@@ -138,13 +212,13 @@ impl<'a> Printer<'a> {
             }
             let (text, name) = self.reference(reference);
             if name != reference.name {
-                changed.insert(tokens.start, &reference.name);
+                changed.insert(tokens.start, quoted(&reference.name));
             }
             self.editor.replace(tokens, text);
         }
         for (location, name) in &notes.unnamed_targets {
             let Some(tokens) = self.editor.target_at(*location) else { continue };
-            if changed.range(tokens.clone()).any(|(_, old)| old == name) {
+            if changed.range(tokens.clone()).any(|(_, old)| *old == quoted(name)) {
                 self.editor.append(tokens, format!(" AS {}", quoted(name)));
             }
         }
@@ -152,10 +226,13 @@ impl<'a> Printer<'a> {
             let names: Vec<&str> = columns.iter().map(|it| it.name.as_str()).collect();
             self.print_star(*location, &names);
         }
+        let has_values = self.editor.has_word("VALUES");
         for (location, (parts, relation)) in &notes.rows {
             let tokens = self.editor.name_at(*location, *parts);
             if let Some((tokens, renamed)) = tokens.zip(self.renamed.get(relation)) {
-                self.editor.replace(tokens, format!("{}.*", quoted(&renamed.item)));
+                // VALUES would expand a star.
+                let star = if *parts == 1 && has_values { "" } else { ".*" };
+                self.editor.replace(tokens, format!("{}{star}", quoted(&renamed.item)));
             }
         }
     }

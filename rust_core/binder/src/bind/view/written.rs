@@ -11,13 +11,15 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{
     Checked, Command, Event, Expr, ExprKind, JoinTree, Query, Rows, SubqueryKind, Target, Test,
 };
-use phantom_query::catalog::{Hint, Table};
+use phantom_query::catalog::{Column, ColumnDefault, Hint, Identity, Table};
 use phantom_types::Right;
+use phantom_types::catalog::TID_OF_KEY;
 
 use super::layers::{Layer, base_column, unfold, view_of};
 use super::{expand, is_on, option};
 use crate::bind::Binder;
 use crate::bind::scope::{Range, Scope};
+use crate::bind::stored::defaults::column_default;
 
 /// The most nodes of an expression in which the columns of views are written out.
 const EXPANDED_MAX: usize = 100_000;
@@ -108,6 +110,60 @@ impl WrittenView {
         })
     }
 
+    /// The DEFAULT that a view gives an inserted column of the target. The outermost one wins.
+    pub fn default(
+        &self,
+        binder: &mut Binder<'_>,
+        column: &Column,
+        attnum: u16,
+    ) -> Result<Option<Expr>> {
+        for (at, own) in self.defaults() {
+            if base_column(&self.layers[at..], own, self.event).ok() != Some(attnum) {
+                continue;
+            }
+            if !column.is_writable()
+                || matches!(column.default, Some(ColumnDefault::Sequence(_, Identity::Always)))
+            {
+                let message =
+                    format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
+                return Err(Error::new(sqlstate::GENERATED_ALWAYS, message));
+            }
+
+            // The value counts as assigned below its view, so the view's owner needs the privilege.
+            if let Some(table) = binder.relations.get(usize::from(self.base)) {
+                binder.seen.columns.defaulted.insert((table.table, attnum));
+            }
+            let mut below = own;
+            for pair in self.layers[at..].windows(2) {
+                below = base_column(&pair[..1], below, self.event)?;
+                binder.seen.columns.defaulted.insert((pair[1].view.oid, below));
+            }
+            return column_default(binder, &self.layers[at].view, own).map(Some);
+        }
+        Ok(None)
+    }
+
+    /// Refuses an INSERT for which a DEFAULT would assign a computed column, or a column twice.
+    pub fn check_defaults(&self) -> Result<()> {
+        for (at, own) in self.defaults() {
+            let below = |attnum| base_column(&self.layers[at..], attnum, self.event);
+            let assigned = below(own)?;
+            let all = (1..).take(self.layers[at].values.len());
+            if all.filter(|it| below(*it).ok() == Some(assigned)).count() > 1 {
+                return Err(Error::unsupported("a DEFAULT of a column that its view shows twice"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The columns that have a DEFAULT, each after the position of its layer.
+    fn defaults(&self) -> impl Iterator<Item = (usize, u16)> {
+        self.layers.iter().enumerate().flat_map(|(at, layer)| {
+            let columns = (1..).zip(&layer.view.columns);
+            columns.filter(|(_, it)| it.default.is_some()).map(move |(attnum, _)| (at, attnum))
+        })
+    }
+
     /// The columns that an INSERT without a list fills, and the error for a further value if the view has more.
     pub fn leading_columns(&self) -> (Vec<u16>, Option<Error>) {
         let mut columns = Vec::new();
@@ -165,7 +221,7 @@ impl WrittenView {
         if self.event != Event::Delete {
             write.checks.extend(self.check_options(binder, &table)?);
         }
-        Ok(())
+        refuse_written_ctid(write)
     }
 
     /// Requires the same privileges on each view as on the target. A view's own conditions need none.
@@ -297,6 +353,21 @@ impl WrittenView {
         checks.reverse();
         Ok(checks)
     }
+}
+
+/// Refuses a view's `ctid` where it would be that of a written row, whose key is not known.
+fn refuse_written_ctid(write: &Query) -> Result<()> {
+    let mut exprs: Vec<_> = write.targets.iter().map(|it| &it.expr).collect();
+    exprs.extend(write.checks.iter().map(|it| &it.condition));
+    if let Command::Insert(insert) = &write.command
+        && let Some(update) = &insert.update
+    {
+        exprs.extend(update.assignments.iter().map(|(_, value)| value).chain(&update.filter));
+    }
+    if exprs.iter().any(|it| it.any(&mut |it| matches!(it.kind, ExprKind::Call(TID_OF_KEY, _)))) {
+        return Err(Error::unsupported("the ctid of a row that is written through a view"));
+    }
+    Ok(())
 }
 
 /// Whether a query only compares and returns columns of one table, so that nothing in it can fail or have an effect.

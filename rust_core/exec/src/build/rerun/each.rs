@@ -44,7 +44,8 @@ pub(crate) struct LateralCall {
 pub(crate) struct LateralParts {
     pub input: Box<dyn Operator>,
     pub maker: LateralSource,
-    /// The types of the input's columns.
+    /// The positions of the input's columns that the output repeats, and their types.
+    pub passed: Vec<usize>,
     pub left_types: Vec<TypeId>,
     /// The column types of the produced rows.
     pub types: Vec<TypeId>,
@@ -167,7 +168,7 @@ impl LateralJoin {
         let left = self.left.as_ref().expect("an input batch is loaded");
         let rows = made.rows();
         let same = vec![left.row as u32; rows];
-        let of_left = left.batch.columns().iter().map(|column| column.gather(&same));
+        let of_left = self.parts.passed.iter().map(|at| left.batch.column(*at).gather(&same));
         let made = made.into_columns().into_iter().zip(&self.parts.types);
         let made = made.map(|(column, ty)| column.relabel(*ty));
         let mut pairs = Batch::new(of_left.chain(made).collect(), rows);
@@ -188,7 +189,7 @@ impl LateralJoin {
         let left = self.left.as_mut().expect("an input batch is loaded");
         if self.parts.keeps_unmatched && !run.has_found {
             let same = [left.row as u32];
-            let of_left = left.batch.columns().iter().map(|column| column.gather(&same));
+            let of_left = self.parts.passed.iter().map(|at| left.batch.column(*at).gather(&same));
             let nothing = self.parts.types.iter().map(|ty| Column::constant(*ty, &Datum::Null, 1));
             self.pairs.push(&Batch::new(of_left.chain(nothing).collect(), 1));
         }

@@ -15,6 +15,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Random, Result, SeededRandom};
+use phantom_query::bound::Survey;
 use phantom_query::catalog::{Statistics, Table, layout_of, place_of};
 use phantom_query::statistics::{Sample, figures};
 use phantom_types::Datum;
@@ -47,6 +48,7 @@ pub(crate) struct Analyze {
     table: Arc<Table>,
     /// The columns still to analyse, in reverse order.
     columns: Vec<u16>,
+    survey: Survey,
     layout: RowLayout,
     random: SeededRandom,
     /// The places still to read, in reverse order; `None` until they are chosen.
@@ -63,8 +65,8 @@ pub(crate) struct Analyze {
 }
 
 impl Analyze {
-    /// Analyses the given columns of a table, or all if the list is empty.
-    pub fn new(table: &Arc<Table>, members: &Arc<[Arc<Table>]>, columns: &[u32]) -> Self {
+    pub fn new(table: &Arc<Table>, members: &Arc<[Arc<Table>]>, survey: &Survey) -> Self {
+        let columns = if let Survey::Columns(columns) = survey { &columns[..] } else { &[] };
         let is_meant = |(attnum, column): &(u16, &phantom_query::catalog::Column)| {
             !column.is_dropped && (columns.is_empty() || columns.contains(&u32::from(*attnum)))
         };
@@ -74,6 +76,7 @@ impl Analyze {
         let found =
             Statistics { rows: Some(0.0), bytes: 0.0, stored_bytes: 0, columns: Vec::new() };
         Self {
+            survey: survey.clone(),
             layout: layout_of(table),
             table: Arc::clone(table),
             columns,
@@ -99,6 +102,10 @@ impl Analyze {
         self.found.stored_bytes = sizes.iter().sum();
 
         let mut places = Vec::new();
+        if self.survey.is_given() {
+            self.found.rows = None;
+            return Ok(places);
+        }
         for (table, bytes) in members.iter().zip(sizes) {
             let whole = || Place { table: Arc::clone(table), start: None, end: None, weight: 1.0 };
             if self.found.stored_bytes <= WHOLE_BYTES {
@@ -209,7 +216,14 @@ impl Analyze {
             seen = Seen::Version(stored.version);
             if let Some(old) = Statistics::decode(&stored.bytes)? {
                 self.found.keep(&old, &self.table);
+                if self.survey.is_given() {
+                    self.found.rows = old.rows;
+                    self.found.bytes = old.bytes;
+                }
             }
+        }
+        if let Survey::Given { rows, pages } = self.survey {
+            self.found.set_size(rows, pages);
         }
         let row = Some(self.found.encode());
         self.write = Some(RowWrite { table: relation, key, row, seen });
@@ -257,6 +271,8 @@ impl Writer for Analyze {
     }
 
     fn finish(&mut self) -> (u64, Vec<RowWrite>) {
-        (self.found.rows.unwrap_or_default() as u64, self.write.take().into_iter().collect())
+        let count =
+            if self.survey.is_given() { 1 } else { self.found.rows.unwrap_or_default() as u64 };
+        (count, self.write.take().into_iter().collect())
     }
 }

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use phantom_agg::{Function, Groups, States};
 use phantom_base::Result;
-use phantom_types::{Column, Datum, Selection};
+use phantom_types::{Column, Datum, Selection, TypeId};
 
 use super::WindowComputation;
 use super::frame::FrameRows;
@@ -138,21 +138,23 @@ fn one_group(empty: &States) -> States {
 
 /// Whether states are small, and combine to the value that their rows give one by one.
 fn combines_exactly(states: &States) -> bool {
-    matches!(
-        states.aggregate().function,
-        Function::CountRows
-            | Function::Count
-            | Function::SumIntegers
-            | Function::AverageIntegers
-            | Function::SumNumerics
-            | Function::AverageNumerics
-            | Function::SumLengths
-            | Function::AverageLengths
-            | Function::Min
-            | Function::Max
-            | Function::All
-            | Function::Any
-    )
+    let function = states.aggregate().function;
+    matches!(function, Function::Spread(_)) && states.ty() == TypeId::NUMERIC
+        || matches!(
+            function,
+            Function::CountRows
+                | Function::Count
+                | Function::SumIntegers
+                | Function::AverageIntegers
+                | Function::SumNumerics
+                | Function::AverageNumerics
+                | Function::SumLengths
+                | Function::AverageLengths
+                | Function::Min
+                | Function::Max
+                | Function::All
+                | Function::Any
+        )
 }
 
 /// Accumulates the rows at some positions that pass the call's filter.

@@ -197,6 +197,13 @@ fn beside(
         (Datum::Time(value), Datum::Time(base), Datum::Interval(offset)) => {
             of_integers(*value, *base, offset.micros)
         }
+        // A packed `timetz` is its time in UTC, followed by the zone that breaks ties.
+        (Datum::Packed(TypeId::TIMETZ, value), Datum::Packed(_, base), Datum::Interval(offset)) => {
+            let ((value, zone), (base, base_zone)) =
+                value.split_first_chunk().zip(base.split_first_chunk()).ok_or_else(mismatch)?;
+            let [value, base] = [value, base].map(|it| i64::from_be_bytes(*it) ^ i64::MIN);
+            Ok(of_integers(value, base, offset.micros)?.then(zone.cmp(base_zone)))
+        }
         (_, _, Datum::Interval(_)) if order(offset, &no_time).is_lt() => Err(invalid()),
         (_, _, Datum::Interval(_)) => {
             // Adding no time gives a date the type of the bound.

@@ -240,8 +240,16 @@ fn shown_locks(catalog: &CatalogSnapshot, locks: &[(Vec<u8>, u64)]) -> Vec<Shown
     let mut shown = Vec::new();
     let mut indexes_by_name = Map::new();
     let mut listed = Set::new();
+    // LOCK TABLE holds a second key in EXCLUSIVE mode.
+    let exclusive: Set<_> = locks
+        .iter()
+        .filter_map(|(key, number)| {
+            let Shown { pid, mode, is_held } = Shown::from(*number);
+            Some((key.strip_suffix(&[0]).filter(|_| is_held && mode == Mode::Update)?, pid))
+        })
+        .collect();
     for lock in locks {
-        let Some(row) = shown_lock(catalog, lock) else { continue };
+        let Some(mut row) = shown_lock(catalog, lock) else { continue };
         if let LockedBy::Relation(oid) = row.on
             && let Some(table) = catalog.table_by_oid(oid)
         {
@@ -249,7 +257,11 @@ fn shown_locks(catalog: &CatalogSnapshot, locks: &[(Vec<u8>, u64)]) -> Vec<Shown
             if !listed.insert((oid, lock.1)) {
                 continue;
             }
-            let is_shared = row.is_held && Shown::from(lock.1).mode <= Mode::Share;
+            let Shown { pid, mode, .. } = Shown::from(lock.1);
+            if mode == Mode::NoKeyUpdate && exclusive.contains(&(&lock.0[..], pid)) {
+                row.mode = "ExclusiveLock";
+            }
+            let is_shared = row.is_held && mode <= Mode::Share;
             // A primary key has no name to lock, so its table's stands in.
             let primary =
                 (!table.primary_key.is_empty()).then(|| (numbers::index_of(oid), &table.name));

@@ -6,6 +6,7 @@ use minicbor::decode::Error as DecodeError;
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
 use super::{FORMAT, tag};
+use crate::bound::Survey;
 use crate::bound::depth::{DEPTH_MAX, QUERY_LEVELS};
 use crate::bound::{
     Aggregate, Analysis, AnalysisMode, Checked, Command, Common, Dependent, Derived, Expr,
@@ -320,7 +321,11 @@ impl Reader<'_> {
             (3, 1) => Ok(Command::Delete),
             (4, 2) => Ok(Command::Enforce(self.numbers()?)),
             (5, 2) => Ok(Command::Settle(self.numbers()?)),
-            (6, 2) => Ok(Command::Analyze(self.numbers()?)),
+            (6, 2) => Ok(Command::Analyze(Survey::Columns(self.numbers()?))),
+            (6, 3) => Ok(Command::Analyze(Survey::Given {
+                rows: self.input.decode()?,
+                pages: self.input.decode()?,
+            })),
             (tag, _) => Err(wrong(format!("unknown command {tag} with {fields} fields"))),
         }
     }

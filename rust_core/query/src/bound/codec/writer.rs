@@ -5,6 +5,7 @@ use phantom_types::{Datum, TypeId, format};
 
 use super::{FORMAT, tag};
 use crate::bound::FrameMode;
+use crate::bound::Survey;
 use crate::bound::{
     Analysis, AnalysisMode, Checked, Command, Derived, Expr, ExprKind, FrameEnd, Grouping,
     JoinKind, JoinTree, LockStrength, Nested, Phase, Query, Rows, SetOperation, SortKey,
@@ -297,7 +298,10 @@ impl Writer {
                 self.out.array(2)?.u8(5)?;
                 self.numbers(keys)
             }
-            Command::Analyze(columns) => {
+            Command::Analyze(Survey::Given { rows, pages }) => {
+                self.out.array(3)?.u8(6)?.encode(rows)?.encode(pages).map(drop)
+            }
+            Command::Analyze(Survey::Columns(columns)) => {
                 self.out.array(2)?.u8(6)?;
                 self.numbers(columns)
             }

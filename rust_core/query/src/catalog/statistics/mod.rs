@@ -81,6 +81,12 @@ impl Statistics {
         (self.bytes / PAGE_BYTES).ceil() as i32
     }
 
+    /// Replaces the figures that are given.
+    pub fn set_size(&mut self, rows: Option<f32>, pages: Option<u32>) {
+        self.rows = rows.map(f64::from).or(self.rows);
+        self.bytes = pages.map_or(self.bytes, |it| f64::from(it) * PAGE_BYTES);
+    }
+
     /// The statistics of a column, if they still match its type.
     pub fn column(&self, table: &Table, attnum: u16) -> Option<&ColumnStatistics> {
         let column = table.column(attnum).filter(|column| !column.is_dropped)?;

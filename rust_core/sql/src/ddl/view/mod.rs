@@ -6,7 +6,7 @@ use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ViewCheckOption};
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_query::bound::{JoinTree, Query, Rows};
+use phantom_query::bound::{JoinTree, Query, ROW_KEY, Rows};
 use phantom_query::catalog::{Column, Hint, Table, View, ViewTable};
 use phantom_types::{Addition, KEPT_ROUTINES, TypeId, is_temporary, quoted};
 
@@ -23,6 +23,7 @@ use crate::schema::{CreateView, SchemaChange};
 use crate::statement::Body;
 
 pub(crate) fn create_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Body> {
+    binder.defines_view = true;
     Ok(Body::Schema(SchemaChange::CreateView(Box::new(new_view(binder, create)?))))
 }
 
@@ -188,7 +189,7 @@ fn seen_tables(binder: &mut Binder<'_>, query: &Query) -> Vec<ViewTable> {
         .collect();
     let mut tables = std::mem::take(&mut binder.read);
     for table in &mut tables {
-        let columns = used.iter().filter(|(oid, _)| *oid == table.oid);
+        let columns = used.iter().filter(|(oid, attnum)| *oid == table.oid && *attnum != ROW_KEY);
         table.used.extend(columns.map(|(_, attnum)| *attnum));
         table.used.sort_unstable();
         table.used.dedup();
@@ -224,6 +225,14 @@ fn check_columns(binder: &Binder<'_>, old: &[Column], new: &[Column]) -> Result<
             let message =
                 format!("cannot change data type of view column \"{}\" {types}", old.name);
             return Err(refused(message));
+        }
+        if old.collation != new.collation && !old.collation.is_default() {
+            let names =
+                format!("from \"{}\" to \"{}\"", old.collation.name(), new.collation.name());
+            return Err(refused(format!(
+                "cannot change collation of view column \"{}\" {names}",
+                old.name
+            )));
         }
     }
     Ok(())

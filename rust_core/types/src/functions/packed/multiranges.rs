@@ -38,7 +38,17 @@ fn gaps(value: &Datum) -> Spans {
 }
 
 fn contains(outer: &Datum, inner: &[[Cut; 2]]) -> Datum {
-    Datum::Bool(shared(inner, &gaps(outer)).is_empty())
+    let member = if let Datum::Packed(ty, _) = outer { ty.member_range() } else { None };
+    let (Some(member), [[lower, upper]]) = (member, inner) else {
+        return Datum::Bool(shared(inner, &gaps(outer)).is_empty());
+    };
+
+    // Only the first range that reaches the span's end can contain it, so few are decoded.
+    let ranges = multirange::ranges(bytes_of(outer));
+    let at =
+        ranges.partition_point(|it| range::unpack(member, it).is_some_and(|it| it[1] < *upper));
+    let found = ranges.get(at).and_then(|it| range::unpack(member, it));
+    Datum::Bool(found.is_some_and(|it| it[0] <= *lower))
 }
 
 /// The union of ranges and multiranges.

@@ -6,6 +6,7 @@ use phantom_query::bound::{
 };
 use phantom_query::catalog::Collation;
 use phantom_types::Collator;
+use phantom_types::catalog::ROW_FIELD;
 
 use super::has_own_order;
 use super::operations::nondeterministic;
@@ -20,8 +21,8 @@ fn collator(binder: &mut Binder<'_>, value: &mut Expr) -> Result<Option<&'static
     Ok(collator_of(value.ty, resolved(binder, collation)))
 }
 
-/// Refuses to compare a row value whose fields have collations of their own. Its sort key would ignore them.
-fn check_row(binder: &Binder<'_>, value: &Expr) -> Result<()> {
+/// A collation among the fields of a row value that orders otherwise than that of the database.
+pub(in crate::bind) fn of_fields(binder: &Binder<'_>, value: &Expr) -> Option<Collation> {
     let collation_of = |it: &Expr| match it.kind {
         ExprKind::Collate(collate, _) => Some(collate.collation),
         ExprKind::Column { relation, attnum } => {
@@ -29,11 +30,36 @@ fn check_row(binder: &Binder<'_>, value: &Expr) -> Result<()> {
         }
         _ => None,
     };
-    if value.ty.has_rows()
-        && value.any(&mut |it| {
-            collation_of(it).is_some_and(|own| has_own_order(binder.context.catalog, own))
-        })
-    {
+    let mut found = None;
+    if value.ty.has_rows() {
+        value.any(&mut |it| {
+            found = collation_of(it).filter(|own| has_own_order(binder.context.catalog, *own));
+            found.is_some()
+        });
+    }
+    found
+}
+
+/// Refuses to compare such a row from a subquery or an array, or to select a text from it. Its column keeps only one collation.
+pub(super) fn check_returned_rows(binder: &Binder<'_>, expr: &Expr) -> Result<()> {
+    let mut has_row = false;
+    expr.for_each_operand(&mut |it| {
+        has_row |= (it.ty.is_array() || matches!(it.kind, ExprKind::Column { .. }))
+            && of_fields(binder, it).is_some();
+    });
+    let is_field = matches!(expr.kind, ExprKind::Call(ROW_FIELD, _)) && is_collatable(expr.ty);
+    if has_row && (is_field || super::compares(expr).is_some()) {
+        return Err(Error::unsupported(
+            "using the collated fields of a row from a subquery or an array",
+        )
+        .with_hint("Return the fields instead."));
+    }
+    Ok(())
+}
+
+/// Refuses to sort by such a row. Its sort key would ignore the collations.
+fn check_row(binder: &Binder<'_>, value: &Expr) -> Result<()> {
+    if of_fields(binder, value).is_some() {
         return Err(Error::unsupported(
             "sorting or grouping by a row whose fields have collations",
         )

@@ -14,8 +14,9 @@ pub(in crate::bind) mod clauses;
 mod names;
 mod operations;
 
+pub(super) use names::visibility;
 pub use names::{find, named};
-pub(in crate::bind) use operations::check_routine_call;
+pub(in crate::bind) use operations::{check_routine_call, check_variable};
 
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
@@ -324,6 +325,7 @@ impl Binder<'_> {
         {
             return Err(indeterminate(what));
         }
+        clauses::check_returned_rows(self, expr)?;
         operations::adapt(expr, resolved(self, inputs.collation()))?;
         Ok(match (of_type(expr.ty), inputs) {
             (None, _) => Derivation::None,

@@ -2,8 +2,9 @@
 
 use pg_query::protobuf::CollateClause;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::Collation;
-use phantom_types::{Addition, FIRST_USER_OID};
+use phantom_types::{Addition, Datum, FIRST_USER_OID, TypeId};
 
 use crate::bind::Binder;
 use crate::bind::names::qualified;
@@ -53,4 +54,21 @@ pub(super) fn note_schema(binder: &mut Binder<'_>, clause: &CollateClause, colla
             .unqualified
             .push((binder.text.len() - rest.trim_start().len(), collation.schema().to_owned()));
     }
+}
+
+/// Extends a call of `pg_collation_is_visible`, which knows only the built-in collations, to those of users.
+pub(in crate::bind) fn visibility(binder: &mut Binder<'_>, call: Expr) -> Result<Expr> {
+    let ExprKind::Call(_, arguments) = &call.kind else { return Ok(call) };
+    binder.dependencies.follows_catalog = true;
+    let mut whens = Vec::new();
+    for created in binder.context.catalog.database().collations.iter().map(|it| it.collation) {
+        let asked = binder.copy(&arguments[0])?;
+        let oid = Expr::constant(Datum::Oid(created.oid()), TypeId::OID);
+        let is_visible = find(binder, &[created.name()])? == Some(created);
+        whens.push((binder.binary_operator("=", asked, oid, -1)?, Expr::truth(is_visible)));
+    }
+    if whens.is_empty() {
+        return Ok(call);
+    }
+    Ok(Expr::condition(ExprKind::Case { whens, otherwise: Some(Box::new(call)) }))
 }

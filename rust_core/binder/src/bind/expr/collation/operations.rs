@@ -3,9 +3,9 @@
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::{Collation, Routine};
-use phantom_types::{Collator, catalog};
+use phantom_types::{Collator, TypeId, catalog};
 
-use super::{collator_of, common, is_collatable};
+use super::{collator_of, common, has_own_order, is_collatable};
 use crate::bind::Binder;
 
 pub(super) fn adapt(expr: &mut Expr, collation: Collation) -> Result<()> {
@@ -29,6 +29,9 @@ pub(super) fn adapt(expr: &mut Expr, collation: Collation) -> Result<()> {
     let on_keys =
         |expr: &mut Expr, collator| expr.for_each_operand_mut(&mut |it| it.collate(collator));
     match &mut expr.kind {
+        ExprKind::Extreme { .. } if !is_exact => {
+            return Err(nondeterministic("LEAST and GREATEST"));
+        }
         ExprKind::Extreme { .. } => {
             on_keys(expr, collator.deterministic());
             expr.uncollate();
@@ -125,30 +128,11 @@ pub(in crate::bind) fn check_routine_call<'e>(
     routine: &Routine,
     arguments: impl Iterator<Item = &'e Expr>,
 ) -> Result<()> {
-    let mut texts: Vec<Expr> = arguments.filter(|it| is_collatable(it.ty)).cloned().collect();
+    let mut texts: Vec<Expr> =
+        arguments.filter(|it| is_collatable(it.ty) && it.ty != TypeId::NAME).cloned().collect();
     let collation = common(binder, &mut texts)?;
-    if collation.is_default() || collation.collator().is_none() {
-        return Ok(());
-    }
     let catalog = binder.context.catalog;
-    let called = || routine.aggregate.iter().flat_map(|it| [it.transition, it.finish]);
-    let sources: Vec<_> = called()
-        .filter_map(|it| catalog.routine(it))
-        .map(|it| &*it.source)
-        .chain([&*routine.source])
-        .collect();
-    let body = sources.join(" ").to_lowercase().replace("<>", "=");
-    let mut words = body.split(|it: char| !it.is_alphanumeric() && it != '_');
-    let may_compare = !collation.is_deterministic()
-        || called().any(|it| it != 0 && catalog.routine(it).is_none())
-        || body.contains(['<', '>'])
-        || words.any(|it| {
-            matches!(
-                it,
-                "order" | "between" | "min" | "max" | "least" | "greatest" | "lower" | "upper"
-            )
-        });
-    if may_compare {
+    if has_own_order(catalog, collation) && may_compare(binder, routine, collation) {
         let what = format!(
             "an argument of function {} with collation \"{}\"",
             routine.name,
@@ -159,4 +143,57 @@ pub(in crate::bind) fn check_routine_call<'e>(
         ));
     }
     Ok(())
+}
+
+/// Likewise for a variable that `%TYPE` would give the collation of a column. A DO block has no `routine`.
+pub(in crate::bind) fn check_variable(
+    binder: &Binder<'_>,
+    routine: Option<&Routine>,
+    collation: Collation,
+) -> Result<()> {
+    if has_own_order(binder.context.catalog, collation)
+        && routine.is_none_or(|it| may_compare(binder, it, collation))
+    {
+        let what = format!("%TYPE of a column with collation \"{}\"", collation.name());
+        return Err(Error::unsupported(what)
+            .with_hint("Name the type, and write COLLATE where the variable is compared."));
+    }
+    Ok(())
+}
+
+/// Whether a routine's body may depend on the collation of a value, or pass the value to another routine.
+fn may_compare(binder: &Binder<'_>, routine: &Routine, collation: Collation) -> bool {
+    let catalog = binder.context.catalog;
+    let called = || routine.aggregate.iter().flat_map(|it| [it.transition, it.finish]);
+    let sources: Vec<_> = called()
+        .filter_map(|it| catalog.routine(it))
+        .map(|it| &*it.source)
+        .chain([&*routine.source])
+        .collect();
+    let body = sources.join(" ").to_lowercase().replace("<>", "=");
+    let mut words = body.split(|it: char| !it.is_alphanumeric() && it != '_');
+    let schemas = || binder.context.settings.path().iter().chain([&routine.schema]);
+    let is_routine = |name: &str| schemas().any(|it| catalog.routines(it, name).next().is_some());
+    !collation.is_deterministic()
+        || called().any(|it| it != 0 && catalog.routine(it).is_none())
+        || body.contains(['<', '>'])
+        || words.any(|it| {
+            is_routine(it)
+                || matches!(
+                    it,
+                    "order"
+                        | "between"
+                        | "min"
+                        | "max"
+                        | "least"
+                        | "greatest"
+                        | "lower"
+                        | "upper"
+                        | "initcap"
+                        | "ilike"
+                        | "within"
+                        | "distinct"
+                        | "array_sort"
+                )
+        })
 }

@@ -1,0 +1,68 @@
+# DROP of the kinds of objects that cannot be created here.
+CREATE TABLE without_rules (k int PRIMARY KEY)
+
+CREATE TYPE without_casts AS ENUM ()
+
+DROP RULE r ON without_rules
+
+DROP RULE IF EXISTS r ON without_rules
+
+DROP RULE r ON no_table
+
+DROP RULE IF EXISTS r ON no_table
+
+DROP CAST (without_casts AS int)
+
+DROP CAST IF EXISTS (without_casts AS int)
+
+DROP CAST (int AS no_type)
+
+DROP CAST IF EXISTS (int AS no_type)
+
+DROP OPERATOR === (int, text)
+
+DROP OPERATOR IF EXISTS === (int, text)
+
+DROP OPERATOR CLASS c USING btree
+
+DROP OPERATOR CLASS IF EXISTS c USING btree
+
+DROP OPERATOR FAMILY f USING no_method
+
+DROP OPERATOR FAMILY IF EXISTS f USING no_method
+
+DROP FOREIGN TABLE f, g
+
+DROP FOREIGN TABLE IF EXISTS f, g
+
+DROP FOREIGN TABLE without_rules
+
+DROP FOREIGN TABLE IF EXISTS without_rules
+
+DROP SERVER s
+
+DROP SERVER IF EXISTS s
+
+DROP EVENT TRIGGER e
+
+DROP EVENT TRIGGER IF EXISTS e
+
+DROP LANGUAGE l
+
+DROP LANGUAGE IF EXISTS l
+
+DROP CONVERSION no_schema.c
+
+DROP CONVERSION IF EXISTS no_schema.c
+
+DROP TEXT SEARCH CONFIGURATION public.c
+
+DROP TEXT SEARCH CONFIGURATION IF EXISTS public.c
+
+BEGIN READ ONLY
+
+DROP SERVER IF EXISTS s
+
+ROLLBACK
+
+DROP TYPE without_casts
