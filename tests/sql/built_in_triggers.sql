@@ -55,3 +55,12 @@ UPDATE papers SET price = 1.00 RETURNING id
 INSERT INTO papers VALUES (4)
 
 DROP TRIGGER indexed ON papers
+
+# A table that has nothing else of a newer format keeps such a trigger too.
+CREATE TABLE bare_papers (id int PRIMARY KEY, body text, words tsvector)
+
+CREATE TRIGGER fill BEFORE INSERT ON bare_papers FOR EACH ROW EXECUTE FUNCTION tsvector_update_trigger(words, 'pg_catalog.english', body)
+
+INSERT INTO bare_papers VALUES (1, 'foxes') RETURNING words
+
+DROP TABLE bare_papers

@@ -270,3 +270,18 @@ def test_a_field_of_a_parameter_is_checked_when_it_is_stored(database):
         """)
         with pytest.raises(CheckViolation):
             db.execute("EXECUTE put('{(1000)}')")
+
+
+def test_the_current_row_of_a_fetch_that_was_rolled_back(database):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute("DECLARE c CURSOR FOR TABLE t FOR UPDATE; SAVEPOINT s; FETCH c; ROLLBACK TO s")
+        with pytest.raises(FeatureNotSupported, match="may have changed"):
+            db.execute("DELETE FROM t WHERE CURRENT OF c")
+
+
+def test_ctid_of_a_parent_whose_child_has_more_columns(database):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute("CREATE TABLE wider (extra int) INHERITS (t)")
+        assert db.execute("SELECT count(ctid) FROM ONLY t").fetchone() == (1,)
+        with pytest.raises(FeatureNotSupported, match="ctid"):
+            db.execute("SELECT ctid FROM t")

@@ -27,12 +27,26 @@ pub struct CurrentRow {
     /// The `tableoid` and the key for each table; empty unless the cursor is on a row.
     keys: Vec<Datum>,
     state: KeyState,
+    /// No less than the number of open savepoints that precede its fetch.
+    depth: usize,
 }
 
 impl CurrentRow {
     /// The position of a query's cursor, from the values that follow its visible columns.
     pub fn new(query: &Prepared, keys: Vec<Datum>) -> Self {
-        Self { tables: query.cursor_tables.clone(), keys, state: KeyState::Held }
+        Self { tables: query.cursor_tables.clone(), keys, state: KeyState::Held, depth: usize::MAX }
+    }
+
+    /// Records a new savepoint at a position.
+    pub fn note_savepoint(&mut self, at: usize) {
+        self.depth = self.depth.min(at);
+    }
+
+    /// Records a rollback to the savepoint at a position, which releases the lock of a later fetch.
+    pub fn note_rollback(&mut self, at: usize) {
+        if self.depth > at {
+            self.state = KeyState::Unknown;
+        }
     }
 
     /// Records a statement of the transaction.

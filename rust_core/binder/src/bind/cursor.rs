@@ -7,7 +7,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_query::bound::{CursorLocks, Query};
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::{Datum, TypeId, format};
+use phantom_types::{DateOutput, Datum, EvalContext, NO_TYPMOD, SessionFormat, TypeId, format};
 
 use super::expr::location_of;
 use super::{Binder, Bound, BoundStatement, inner, words};
@@ -154,6 +154,7 @@ pub(super) fn executed_values(
             let error = Error::unsupported("a call of a routine in EXECUTE");
             return Err(binder.located(location_of(param), error));
         }
+        let ty = value.ty;
         let value = Scope::new(&[], binder.context.eval).value(&value, &NoColumns);
         let value = value.map_err(|error| {
             // Evaluation here cannot be cancelled, and has no access to sequences.
@@ -163,11 +164,7 @@ pub(super) fn executed_values(
                 Error::unsupported("EXECUTE with a large computed value or a sequence call");
             if is_refused { binder.located(location_of(param), absent) } else { error }
         })?;
-        let text = (!matches!(value, Datum::Null)).then(|| {
-            let mut text = String::new();
-            format::write_text(&value, &binder.context.eval.format, &mut text);
-            text
-        });
+        let text = (!value.is_null()).then(|| exact_text(&value, ty, binder.context.eval));
         values.push((text, parse::position_of(binder.text, location_of(param))));
     }
     Ok(values)
@@ -189,4 +186,21 @@ pub(super) fn fetch(fetch: &protobuf::FetchStmt) -> Utility {
 pub fn text_of(statement: &Node) -> Result<String> {
     let text = statement.deparse(DeparseOptions::default());
     text.map_err(|error| Error::internal(format!("cannot deparse a statement: {error}")))
+}
+
+/// The text of a parameter: in the session's formats, unless they would be read as another value.
+fn exact_text(value: &Datum, ty: TypeId, eval: &EvalContext) -> String {
+    let mut text = String::new();
+    format::write_text(value, &eval.format, &mut text);
+    let is_exact = eval.format.date_output == DateOutput::Iso && eval.format.extra_float_digits > 0;
+    if !is_exact && !format::read_text(ty, NO_TYPMOD, &text, eval).is_ok_and(|it| it == *value) {
+        let exact = SessionFormat {
+            date_output: DateOutput::Iso,
+            extra_float_digits: 1,
+            ..SessionFormat::clone(&eval.format)
+        };
+        text.clear();
+        format::write_text(value, &exact, &mut text);
+    }
+    text
 }

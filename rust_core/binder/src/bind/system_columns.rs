@@ -2,8 +2,8 @@
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, IS_UPDATED, Query};
+use phantom_query::catalog::Table;
 use phantom_query::catalog::system::NO_COLOCATION;
-use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_types::catalog::{CHECKED_TID, TID_OF_KEY};
 use phantom_types::{Datum, TypeId};
 
@@ -59,7 +59,7 @@ pub(super) fn value(binder: &Binder<'_>, item: &Item, name: &str) -> Option<Expr
         "ctid" if !level.has_new_rows => {
             // In a view, the item has only the columns from its creation.
             let table = binder.context.catalog.table_by_oid(table.oid).unwrap_or(table);
-            let values = hashed_columns(binder.context.catalog, table, relation)?;
+            let values = hashed_columns(binder, table, relation)?;
             Some(Expr::call(
                 TID_OF_KEY,
                 [item.row_key()?].into_iter().chain(values).collect(),
@@ -71,11 +71,13 @@ pub(super) fn value(binder: &Binder<'_>, item: &Item, name: &str) -> Option<Expr
 }
 
 /// The values in a row's `ctid`, which must be the same through all of its parents. `None` if a child has other columns.
-fn hashed_columns(catalog: &CatalogSnapshot, table: &Table, relation: u16) -> Option<Vec<Expr>> {
+fn hashed_columns(binder: &Binder<'_>, table: &Table, relation: u16) -> Option<Vec<Expr>> {
     fn names(table: &Table) -> impl Iterator<Item = &str> {
         table.columns.iter().filter(|it| !it.is_dropped).map(|it| it.name.as_str())
     }
+    let catalog = binder.context.catalog;
     if table.has_children()
+        && !binder.named_with_only.contains(&relation)
         && catalog.descendants(table).iter().any(|it| names(it).ne(names(table)))
     {
         return None;

@@ -70,6 +70,7 @@ impl Savepoints<'_> {
         }
         let depth = self.transaction.depth();
         self.portals.values_mut().for_each(|it| it.moved_at_depth = it.moved_at_depth.min(depth));
+        self.portals.current_rows().for_each(|it| it.note_savepoint(depth));
         let (name, notified) = (name.to_owned(), self.notifications.mark());
         let deferred = self.transaction.deferred_triggers.mark();
         self.transaction.savepoints.push(Savepoint {
@@ -109,6 +110,7 @@ impl Savepoints<'_> {
 
     /// Like `roll_back_to`, but all portals stay.
     pub(super) fn undo_since(&mut self, at: usize) {
+        self.portals.current_rows().for_each(|it| it.note_rollback(at));
         if let Some(settings) = self.transaction.leave_savepoints(at + 1) {
             self.settings.go_back(*settings);
         }

@@ -204,6 +204,11 @@ impl Table {
         of_columns.chain(self.stored_expressions().flat_map(types_in)).chain(of_view).collect()
     }
 
+    /// Whether it calls a user's routine, or has a trigger of a built-in function.
+    fn calls_functions(&self) -> bool {
+        !self.triggers.is_empty() || !self.routines().is_empty()
+    }
+
     /// Its CBOR form.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
@@ -226,7 +231,7 @@ impl Table {
         // Fields are positional, so writing one requires all those before it.
         let (has_rules, (later, last)) =
             (self.has_rules(), self.later_format().unwrap_or_default());
-        let writes_triggers = last > 0 || self.has_inverted() || !self.routines().is_empty();
+        let writes_triggers = last > 0 || self.has_inverted() || self.calls_functions();
         let writes_hints = writes_triggers || !self.hints.is_empty();
         let writes_mapping = self.search_mapping.is_some() || self.has_generated() || writes_hints;
         let writes_prefixes = writes_mapping || !self.prefixes.is_empty();
