@@ -38,7 +38,7 @@ SELECT '("{""(1,a,11)""}",{1})'::text::nd_order::text
 
 SELECT '("{""(1,a,1.26)""}",{1})'::nd_order::text
 
-SELECT pg_typeof('{1}'::nd_pos[]), pg_typeof(('{1}'::nd_few)[1]), pg_typeof((ROW(1, 'a', 1)::nd_line).name), pg_typeof(ARRAY[1::nd_pos])
+SELECT pg_typeof('{1}'::nd_pos[])::text, pg_typeof(('{1}'::nd_few)[1])::text, pg_typeof((ROW(1, 'a', 1)::nd_line).name)::text, pg_typeof(ARRAY[1::nd_pos])::text
 
 SELECT json_populate_record(NULL::nd_line, '{"amount": 0, "name": "a"}')::text
 
@@ -75,15 +75,15 @@ UPDATE nd SET o.marks[2] = 0 WHERE id = 1
 
 UPDATE nd SET p[2] = 3.38, o.lines[1].price = 4.44 WHERE id = 1
 
-SELECT id, a::text, p::text, l::text, o::text, 2 = ANY (a), pg_typeof(a), pg_typeof(a[1]) FROM nd ORDER BY id
+SELECT id, a::text, p::text, l::text, o::text, 2 = ANY (a), pg_typeof(a)::text, pg_typeof(a[1])::text FROM nd ORDER BY id
 
-SELECT pg_typeof(x), x + 0 FROM nd, unnest(a) x ORDER BY 2
+SELECT pg_typeof(x)::text, x + 0 FROM nd, unnest(a) x ORDER BY 2
 
 SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = 'nd'::regclass AND attnum > 0 ORDER BY attnum
 
-SELECT typname, typtype, typcategory, typelem::regtype, typarray::regtype, typbasetype::regtype FROM pg_type WHERE typname IN ('nd_pos', '_nd_pos', 'nd_few') ORDER BY 1
+SELECT typname, typtype, typcategory, typelem::regtype::text, typarray::regtype::text, typbasetype::regtype::text FROM pg_type WHERE typname IN ('nd_pos', '_nd_pos', 'nd_few') ORDER BY 1
 
-SELECT pg_typeof(x), pg_typeof(y) FROM (SELECT array_agg(a[1]), ARRAY(SELECT 1::nd_pos) FROM nd) s (x, y)
+SELECT pg_typeof(x)::text, pg_typeof(y)::text FROM (SELECT array_agg(a[1]), ARRAY(SELECT 1::nd_pos) FROM nd) s (x, y)
 
 SELECT a + 0 FROM (VALUES ('[{"a": 1}, {"a": 2}]'::json)) v (j), json_to_recordset(j) AS r (a nd_pos)
 

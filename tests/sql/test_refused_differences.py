@@ -126,10 +126,18 @@ def test_a_stored_call_that_would_round_to_its_domain(database):
             "WITH RECURSIVE r AS (TABLE t UNION SELECT p.* FROM r,"
             " json_populate_record(NULL::t, '{{}}') p) SELECT DISTINCT kind(v{}) FROM r"
         ),
-        "SELECT kind((array_agg(v) || 1)[1]{}) FROM t",
     ],
 )
-def test_an_overload_that_depends_on_a_lost_domain(database, query):
+def test_a_populated_field_chooses_the_overload_of_its_domain(database, query):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        for name in ("small", "int"):
+            db.execute(f"CREATE FUNCTION kind({name}) RETURNS text RETURN '{name}'")
+        assert db.execute(query.format("")).fetchall() == [("small",)]
+        assert db.execute(query.format("::int")).fetchall() == [("int",)]
+
+
+def test_an_overload_that_depends_on_a_lost_domain(database):
+    query = "SELECT kind((array_agg(v) || 1)[1]{}) FROM t"
     with database.connect() as db, db.transaction(force_rollback=True):
         for name in ("small", "int"):
             db.execute(f"CREATE FUNCTION kind({name}) RETURNS text RETURN '{name}'")

@@ -25,7 +25,7 @@ CLUSTER = """
     CREATE TABLE p (id int PRIMARY KEY) PARTITION BY LIST (id); ALTER TABLE p CLUSTER ON p_pkey"""
 DROP_OWNED = """
     CREATE ROLE leaving; GRANT ALL ON DATABASE fresh TO leaving; SELECT lo_from_bytea(1, 'kept')
-    ALTER SCHEMA public OWNER TO leaving
+    ALTER SCHEMA public OWNER TO leaving; GRANT ALL ON LARGE OBJECT 1 TO leaving
     SET ROLE leaving
     CREATE EXTENSION citext; CREATE TABLE t (c citext); SELECT lo_from_bytea(2, 'dropped')
     CREATE TEMP TABLE scratch (id serial); CREATE STATISTICS pg_temp.s ON (id + 1) FROM scratch

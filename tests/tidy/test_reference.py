@@ -75,6 +75,7 @@ FUNCTION_KINDS = {
 SETTING_KINDS = {
     "Bool": "boolean",
     "DateStyle": "a style and an order",
+    "Delay": "milliseconds, with a fraction",
     "Fixed": "read-only",
     "Networks": "networks",
     "Off": "`off`",

@@ -138,20 +138,24 @@ fn grant_call(binder: &Binder<'_>, grant: &protobuf::GrantStmt) -> Result<String
     Ok(format!("{GRANT}(o, r, {rights}, {}) FROM {objects} o, {roles} r", grant.is_grant))
 }
 
-/// The steps with which REASSIGN OWNED moves this database's large objects, and DROP ROLE looks for them in all.
+/// The steps with which REASSIGN OWNED moves this database's large objects, DROP OWNED drops them, and DROP ROLE
+/// looks for them in all databases.
 pub fn steps_for_owners(binder: &mut Binder<'_>, node: &Node) -> Vec<Step> {
     let (roles, new) = match node {
         Node::DropRoleStmt(it) => (&it.roles, None),
+        Node::DropOwnedStmt(it) => (&it.roles, None),
         Node::ReassignOwnedStmt(it) => (&it.roles, it.newrole.as_ref()),
         _ => return Vec::new(),
     };
     binder.dependencies.is_single_use = true;
     let catalog = binder.context.catalog;
 
+    let drops_role = matches!(node, Node::DropRoleStmt(_));
+
     // Find the tables of objects, each with its database unless that is the session's.
     let mut stores: Vec<_> =
         catalog.table(SCHEMA, "objects").map(|it| (it, None)).into_iter().collect();
-    if let Some(cluster) = binder.context.session.map(|it| &it.cluster).filter(|_| new.is_none()) {
+    if let Some(cluster) = binder.context.session.map(|it| &it.cluster).filter(|_| drops_role) {
         let tables = cluster.find_name("objects").filter_map(|it| cluster.table_by_oid(it));
         for table in tables.filter(|it| {
             schema_shown(&it.schema) == SCHEMA && catalog.table_by_oid(it.oid).is_none()
@@ -171,8 +175,11 @@ pub fn steps_for_owners(binder: &mut Binder<'_>, node: &Node) -> Vec<Step> {
     for old in existing {
         for (table, database) in &stores {
             let owner = catalog.role_by_oid(table.access.owner).map(|it| it.name.clone());
-            let own =
-                new.map_or_else(|| vec![search_for(old, database.clone())], |new| moves(old, new));
+            let own = match new {
+                Some(new) => moves(old, new),
+                None if matches!(node, Node::DropOwnedStmt(_)) => removals(old),
+                None => vec![search_for(old, database.clone())],
+            };
             steps.extend(own.into_iter().map(|it| Step { owner: owner.clone(), ..it }));
         }
     }
@@ -189,6 +196,24 @@ fn moves(old: &Role, new: &Role) -> Vec<Step> {
         ),
         format!(
             "SELECT FROM {SCHEMA}.objects WHERE CASE WHEN {is_owned} THEN pg_catalog.{SET_OWNER}(oid, '{new}') IS NULL END"
+        ),
+    ];
+    texts.map(Step::of).into()
+}
+
+/// The steps that drop a role's objects, and revoke its privileges on the others.
+fn removals(role: &Role) -> Vec<Step> {
+    let role = role.oid;
+    let is_role = format!("'{role}' OPERATOR(pg_catalog.=)");
+    let rights = Right::Select as u16 | Right::Update as u16;
+    let texts = [
+        format!(
+            "WITH dropped AS (DELETE FROM {SCHEMA}.objects WHERE {is_role} owner RETURNING oid) \
+             DELETE FROM {SCHEMA}.pg_largeobject USING dropped WHERE loid OPERATOR(pg_catalog.=) dropped.oid"
+        ),
+        format!(
+            "SELECT FROM {SCHEMA}.objects WHERE CASE WHEN {is_role} ANY (grantees) \
+             THEN pg_catalog.{GRANT}(oid, '{role}', {rights}, false) IS NULL END"
         ),
     ];
     texts.map(Step::of).into()
