@@ -21,6 +21,7 @@ VALUES_MAX = 60
 def db(shared_node):
     with shop(shared_node.pg.port) as session:
         session.execute("INSERT INTO shop.events VALUES (1); ANALYZE shop.early")
+        session.execute("CREATE STATISTICS shop.parity ON (id % 2) FROM shop.people")
         yield session
 
 

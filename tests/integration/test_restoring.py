@@ -174,7 +174,7 @@ def test_a_view_is_restored_as_what_it_was_bound_to(pair, theirs) -> None:
     assert first.views() == second.views() == elsewhere.views() == wanted.views()
     assert second.dump() == dumped
     definition = first.psql("SELECT definition FROM pg_views WHERE viewname = 'by_key'")
-    assert "SELECT clients.number AS id, clients.title AS name FROM public.clients" in definition
+    assert "SELECT clients.number AS id,\n    clients.title AS name\n   FROM clients" in definition
 
 
 @pytest.mark.slow

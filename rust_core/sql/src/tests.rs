@@ -321,7 +321,7 @@ fn errors_name_the_unsupported_feature() {
     for (text, named) in [
         ("select xmlforest(1 as a)", "XMLFOREST"),
         ("select 'a' is document", "IS DOCUMENT"),
-        ("select (row(1, 2)).f1", "selecting a field of an anonymous record"),
+        ("select (r).f1 from (select row(1) r) s", "selecting a field of an anonymous record"),
         (
             "create index on flights (lower(delay::text))",
             "the text of type double precision in an index expression",

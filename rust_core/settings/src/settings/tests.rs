@@ -126,7 +126,7 @@ fn a_transaction_has_its_idempotency_key_before_it_writes() {
 #[test]
 fn a_setting_that_only_postgresql_has_is_not_unknown() {
     let mut settings = Settings::new("postgres");
-    for name in ["shared_buffers", "Geqo_Effort"] {
+    for name in ["shared_buffers", "Bgwriter_Delay"] {
         let error = settings.set(name, Some("1")).expect_err("absent");
         assert_eq!(error.sqlstate, sqlstate::FEATURE_NOT_SUPPORTED, "{name}");
     }

@@ -513,7 +513,10 @@ impl Binder<'_> {
     /// `current_schema()`: the schema for new tables; NULL if no schema in the path exists.
     pub(super) fn current_schema(&mut self) -> Expr {
         self.dependencies.asks_session = true;
-        let first = self.first_schema().map_or(Datum::Null, |name| Datum::text(&name));
+        // The plan is out of date once that schema is renamed or dropped.
+        let first =
+            self.first_schema().inspect(|name| self.looked_for((String::new(), name.clone())));
+        let first = first.map_or(Datum::Null, |name| Datum::text(&name));
         Expr::constant(first, TypeId::NAME)
     }
 }
