@@ -420,9 +420,18 @@ impl EntryWrites {
         at: usize,
         span: &Span,
     ) -> impl DoubleEndedIterator<Item = (&[u8], &[u8])> {
+        self.written_in(at, span).filter_map(|(key, row)| Some((key, row?)))
+    }
+
+    /// Like `added_in`, with the removed entries, which have no row.
+    pub fn written_in(
+        &self,
+        at: usize,
+        span: &Span,
+    ) -> impl DoubleEndedIterator<Item = (&[u8], Option<&[u8]>)> {
         let end = span.end.clone().map_or((at + 1, Vec::new()), |end| (at, end));
         let writes = self.writes.range((at, span.start.clone())..end);
-        writes.filter_map(|((_, key), (row, _))| Some((key.as_slice(), row.as_deref()?)))
+        writes.map(|((_, key), (row, _))| (key.as_slice(), row.as_deref()))
     }
 
     /// Whether it writes or deletes an entry of the index at a position.

@@ -143,13 +143,13 @@ impl<'a> ExclusionIndex<'a> {
 
     /// The hidden key, which begins at `offset`, of the first entry in a span. That may be a removed one.
     fn first_hidden_key(&self, span: &Span, offset: usize) -> Result<Option<i64>> {
-        let added = self.rows.entries.added_in(self.at, span).next().map(|(entry, _)| entry);
+        let written = self.rows.entries.written_in(self.at, span).next().map(|(entry, _)| entry);
         let mut stored = self.cx.newest().scan(
             &self.kept.relation,
             Some(&span.start),
-            added.or(span.end.as_deref()),
+            written.or(span.end.as_deref()),
         )?;
-        let Some(entry) = stored.next()?.map(|it| it.key).or(added) else { return Ok(None) };
+        let Some(entry) = stored.next()?.map(|it| it.key).or(written) else { return Ok(None) };
         let key = entry.get(offset..).and_then(leading_integer);
         key.map(Some).ok_or_else(|| names_no_row(&self.rows.table))
     }
