@@ -58,7 +58,7 @@ static ALL: LazyLock<Vec<Arc<Routine>>> = LazyLock::new(|| {
     signatures().chain(replacing).copied().chain(own).map(|it| Arc::new(routine(&it))).collect()
 });
 
-/// Those that `pg_proc` shows.
+/// The signatures of the built-in routines that `pg_proc` shows.
 pub fn signatures() -> impl Iterator<Item = &'static Signature> {
     let overloads = NAMES.iter().flat_map(|it| postgres_overloads(it));
     overloads.filter(|it| catalog::signature(it.oid).is_none()).chain(large_objects::signatures())

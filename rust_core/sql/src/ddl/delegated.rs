@@ -184,7 +184,8 @@ pub(super) fn relation_of(binder: &Binder<'_>, range: &protobuf::RangeVar) -> Re
     objects::existing_relation(binder, &parts)
 }
 
-/// Those of some roles that are not built in, and whose privileges the current role has. The handler refuses the others.
+/// The OIDs of the named roles whose privileges the current role has, except built-in ones.
+/// The handler refuses the other roles.
 fn represented(binder: &Binder<'_>, roles: &[protobuf::Node]) -> Result<Vec<u32>> {
     let mut oids = Vec::new();
     for role in roles {

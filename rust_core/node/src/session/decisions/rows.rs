@@ -32,7 +32,7 @@ pub fn puts(
     Ok(puts)
 }
 
-/// Those writes for objects that have their owners already, and whose schemas and types need no locks.
+/// The catalog writes for objects that have their owners already, and whose schemas and types need no locks.
 pub(super) fn object_puts(
     (catalog, database): (&CatalogSnapshot, u32),
     objects: OwnObjects,
