@@ -71,7 +71,6 @@ ERRORS = {
 }
 ABSENT = [
     "CREATE INDEX ON t USING hnsw (v vector_l1_ops)",
-    "CREATE INDEX ON t USING hnsw (v vector_l2_ops) WHERE id > 0",
     "CREATE INDEX ON t USING hnsw (v sparsevec_l2_ops)",
     "CREATE INDEX ON t USING hnsw ((v + v) vector_l2_ops)",
     "CREATE INDEX ON t USING hnsw ((v::halfvec(9)) halfvec_l2_ops)",

@@ -29,7 +29,7 @@ mod unread;
 
 use phantom_query::bound::{JoinTree, Nested, Query, Rows};
 
-pub use narrow::narrow;
+pub use narrow::{narrow, rows_needed};
 pub use parts::{Values, handed, replace, replace_in};
 
 /// Simplifies a query and its subqueries.

@@ -193,7 +193,7 @@ fn copy_limit(query: &mut Query) {
 }
 
 /// LIMIT plus OFFSET, if both are constants or parameters.
-fn rows_needed(query: &Query) -> Option<Expr> {
+pub fn rows_needed(query: &Query) -> Option<Expr> {
     let is_plain =
         |it: &Expr| !it.draws() && !it.reads_columns() && !it.has_subquery() && it.size() < 8;
     let limit = query.limit.as_ref().filter(|it| is_plain(it))?;

@@ -7,6 +7,7 @@ use phantom_query::catalog::Table;
 use phantom_types::{EvalContext, Meter};
 
 use super::expr::collation;
+use super::query::nearest_ranks::limit_ranked_rows;
 use super::rewrite::{partitions, policies, selectors};
 use super::routines::subqueries;
 use super::scope::Range;
@@ -104,6 +105,8 @@ impl Binder<'_> {
         // Folding and inlined triggers can name further sequences.
         self.seen.others.extend(needs::of_sequences(&query, &self.lookups.identities));
         simplify(&mut query);
+        let tables = tables_of(&query, self.context);
+        limit_ranked_rows(self, &mut query, &tables)?;
         let choice = if self.shows_plan { None } else { selectors::choice_of(self, &mut query)? };
         let planned = match choice {
             Some(choice) => {

@@ -22,7 +22,7 @@ pub(crate) mod tids;
 pub(crate) use choose::{Finder, LOOKED_UP_MAX};
 pub(crate) use cost::{GET, SEEK, SORT};
 pub(crate) use inverted::write_item_prefix;
-pub(crate) use nearest::Nearest;
+pub(crate) use nearest::{CANDIDATE_COST, Nearest};
 pub(crate) use order::{Presorted, RowGoal};
 pub use span::{Place, Span};
 

@@ -1,11 +1,12 @@
 //! Recognises `ORDER BY column <-> vector LIMIT k` on a column with an `hnsw` index.
 
 use phantom_query::bound::{Expr, ExprKind, Query, converted_vector};
-use phantom_query::catalog::Table;
-use phantom_types::vector::SearchSettings;
 
-use super::{Part, RowGoal};
+use super::{Finder, Part, RowGoal};
 use crate::program::Source;
+
+/// Finding and looking up one candidate costs about as much as scanning this many rows.
+pub(crate) const CANDIDATE_COST: u8 = 16;
 
 /// An order by distance that an index serves.
 #[derive(Clone, Copy, Debug)]
@@ -19,18 +20,19 @@ pub(crate) struct Nearest<'a> {
 
 impl<'a> Nearest<'a> {
     /// The search that finds the wanted rows of a table, if there is one.
-    pub fn of(
-        (table, relation): (&Table, u16),
-        wanted: &RowGoal<'a>,
-        settings: SearchSettings,
-    ) -> Option<Self> {
+    pub fn of(scan: &Finder<'_>, wanted: &RowGoal<'a>) -> Option<Self> {
+        let Finder { table, relation, with, .. } = *scan;
         let (distance, key) = *wanted.order.first().filter(|_| wanted.is_top)?;
         let ExprKind::Call(procedure, sides) = &distance.kind else { return None };
         let [left, right] = sides.as_slice() else { return None };
-        if key.descending || key.nulls_first || !settings.uses_index {
+        if key.descending || key.nulls_first || !with.compiler.eval.format.hnsw.uses_index {
             return None;
         }
-        table.indexes.iter().enumerate().find_map(|(at, index)| {
+
+        // A partial index comes first, because fewer of its candidates fail the conditions.
+        let mut indexes: Vec<_> = table.indexes.iter().enumerate().collect();
+        indexes.sort_by_key(|(_, index)| index.condition.is_none());
+        indexes.into_iter().find_map(|(at, index)| {
             let hnsw = index.method.hnsw().filter(|hnsw| hnsw.procedure() == *procedure)?;
             let attnum = index.columns().next()?;
             let (column, dimensions) = (Part::Column(attnum), table.column(attnum)?.typmod);
@@ -42,7 +44,11 @@ impl<'a> Nearest<'a> {
             };
             let mut sides = [(left, right), (right, left)].into_iter();
             let (_, vector) = sides.find(|(side, _)| is_key(side))?;
-            is_fixed(vector).then_some(Self { index: at, distance, vector })
+            (is_fixed(vector) && scan.is_covered_by(index, &[])).then_some(Self {
+                index: at,
+                distance,
+                vector,
+            })
         })
     }
 }

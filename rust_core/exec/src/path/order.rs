@@ -6,7 +6,7 @@
 #![expect(clippy::cast_precision_loss, reason = "the number of rows is an estimate")]
 
 use phantom_base::sync::{Arc, AtomicBool, AtomicUsize, Ordering};
-use phantom_query::bound::{Expr, ExprKind, JoinTree, Query, SortKey};
+use phantom_query::bound::{Expr, ExprKind, Query, SortKey};
 use phantom_query::equality::same_keys;
 use phantom_types::codec::comparison::KeySupport;
 use phantom_types::{BATCH_ROWS, Datum, TypeId};
@@ -25,7 +25,7 @@ pub(crate) struct RowGoal<'q> {
     pub order: Vec<(&'q Expr, SortKey)>,
     /// Their number.
     pub rows: f64,
-    /// Whether they are the rows of one table that the query returns, and fit one batch.
+    /// Whether they are the rows that the query returns, and fit one batch.
     pub is_top: bool,
     /// Receives the order that the scan achieves.
     pub presorted: Presorted,
@@ -53,15 +53,13 @@ impl<'q> RowGoal<'q> {
             let rows = rows * rows_per_value(&order, with).unwrap_or(UNKNOWN_GROUP_ROWS);
             return Some(Self::new(order, rows));
         }
-        let is_top = matches!(query.from.as_slice(), [JoinTree::Relation(_)])
-            && !query.with_ties
-            && rows < BATCH_ROWS as f64;
+        let is_top = !query.with_ties && rows < BATCH_ROWS as f64;
         Some(Self { is_top, ..Self::new(order, rows) })
     }
 
     /// The same order, for another number of rows.
     pub fn times(&self, factor: f64) -> Self {
-        Self { rows: (self.rows * factor).max(1.0), ..self.clone() }
+        Self { rows: (self.rows * factor).max(1.0), is_top: false, ..self.clone() }
     }
 }
 

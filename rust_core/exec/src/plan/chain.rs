@@ -3,6 +3,8 @@
 //! One table *drives* the join, in the wanted order. Each other leaf is joined to it in turn, by
 //! lookups or by hashing, which both keep that order. The plan reads a share of the driver only. It
 //! is used if it should cost clearly less than the cheapest plan for all rows.
+//!
+//! A vector search can drive too. It proposes rows until enough joined ones have reached the sort.
 
 use phantom_base::sync::Arc;
 use phantom_query::bound::JoinKind;
@@ -10,7 +12,7 @@ use phantom_query::bound::JoinKind;
 use super::search::{BUILD, Graph, PROBE};
 use super::{Plan, ScanPlan, Side, filtered, join, lookup};
 use crate::estimate::Estimator;
-use crate::path::{RowGoal, SORT};
+use crate::path::{CANDIDATE_COST, RowGoal, SORT};
 
 /// The wanted rows may be spread unevenly, so a chain must be expected to save this factor.
 const SAVING_MIN: f64 = 2.0;
@@ -58,9 +60,8 @@ impl<'q> Chain<'q> {
     ) -> Option<Self> {
         let share = wanted.rows / all_rows;
         let scan = graph.driving_scan(driver)?;
-        let scan = scan.wanting(wanted.times(graph.tree(driver).rows / all_rows), with);
-        (wanted.order.is_empty() || scan.access.first().presorted > 0).then_some(())?;
-        let (mut at, mut cost, mut links) = (driver, scan.access.cost, Vec::new());
+        let (scan, mut cost) = driving(scan, wanted, graph.tree(driver).rows / all_rows, with)?;
+        let (mut at, mut links) = (driver, Vec::new());
         for _ in 1..graph.leaf_count() {
             let left = graph.tree(at);
             let free = (0..graph.leaf_count()).filter(|leaf| left.leaves & 1 << leaf == 0);
@@ -109,4 +110,23 @@ impl<'q> Chain<'q> {
         }
         side
     }
+}
+
+/// The scan of a driver that needs `factor` rows for each wanted one, and its cost; `None` if it lacks the order.
+fn driving<'q>(
+    scan: &ScanPlan<'q>,
+    wanted: &RowGoal<'q>,
+    factor: f64,
+    with: &Estimator<'_>,
+) -> Option<(ScanPlan<'q>, f64)> {
+    let own = wanted.times(factor);
+    if with.tables.get(usize::from(scan.relation))?.has_hnsw() {
+        let search = scan.wanting(wanted.clone(), with);
+        if search.nearest.is_some() {
+            return Some((search, own.rows * f64::from(CANDIDATE_COST)));
+        }
+    }
+    let scan = scan.wanting(own, with);
+    let cost = scan.access.cost;
+    (wanted.order.is_empty() || scan.access.first().presorted > 0).then_some((scan, cost))
 }

@@ -52,8 +52,8 @@ impl<'q> ScanPlan<'q> {
                 feeds: Vec::new(),
             };
         }
-        let settings = with.compiler.eval.format.hnsw;
-        let nearest = wanted.as_ref().and_then(|it| Nearest::of((table, relation), it, settings));
+        let finder = Finder { table, relation, conditions: &conditions, with };
+        let nearest = wanted.as_ref().and_then(|it| Nearest::of(&finder, it));
         let mut late: Vec<&Expr> = above.iter().copied().filter(|it| is_late(it)).collect();
         late.retain(|_| nearest.is_none());
         let all = [conditions.as_slice(), &late].concat();

@@ -1,8 +1,8 @@
 //! The segments of an `hnsw` index.
 //!
 //! A refresh makes *flat* segments, which hold vectors alone and are searched exactly. Once those have enough vectors,
-//! a merge makes a graph of them. If merges lag, searches get slower and stay right. NULLs, and zero vectors under
-//! cosine, are left out. Under cosine, vectors are stored with length 1.
+//! a merge makes a graph of them. If merges lag, searches get slower and stay right. NULLs, zero vectors under
+//! cosine, and rows that fail a predicate are left out. Under cosine, vectors are stored with length 1.
 //!
 //! ```text
 //! body  m, or 0 if flat | metric | dimensions | vectors | bytes of padding          u32 each, little endian
@@ -21,7 +21,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::vector::converted;
 use phantom_types::vector::distance::{Metric, normalized};
-use phantom_types::{TypeId, vector_elements};
+use phantom_types::{Datum, TypeId, vector_elements};
 
 pub use self::build::Build;
 use self::checks::GraphChecks;
@@ -51,10 +51,17 @@ pub struct Options {
     pub build_candidates: usize,
 }
 
+/// The predicate of a partial index.
+pub trait Predicate: Send + Sync {
+    /// Whether a row with these columns belongs in the index.
+    fn admits(&self, row: &[Datum]) -> Result<bool>;
+}
+
 /// The format of an index.
 pub struct Vectors {
     options: Options,
     layout: RowLayout,
+    predicate: Option<Box<dyn Predicate>>,
     /// A build that has begun, until `take_build` hands it out.
     begun: Mutex<Option<std::sync::Weak<Build>>>,
 }
@@ -94,7 +101,13 @@ pub struct Builder {
 impl Vectors {
     /// The format of an index over rows with this layout.
     pub fn new(options: Options, layout: RowLayout) -> Self {
-        Self { options, layout, begun: Mutex::new(None) }
+        Self { options, layout, predicate: None, begun: Mutex::new(None) }
+    }
+
+    /// The same for a partial index.
+    #[must_use]
+    pub fn with_predicate(self, predicate: Box<dyn Predicate>) -> Self {
+        Self { predicate: Some(predicate), ..self }
     }
 
     /// Its definition.
@@ -157,8 +170,15 @@ impl Format for Vectors {
     }
 
     fn add(&self, builder: &mut Builder, row: &[u8]) -> Result<()> {
+        let row = self.layout.open(row)?;
+        if let Some(predicate) = &self.predicate
+            && !predicate.admits(&row.values(self.layout.defaults())?)?
+        {
+            return self.push(builder, None);
+        }
+
         let column = self.options.column;
-        let value = self.layout.open(row)?.column(column)?;
+        let value = row.column(column)?;
         let mut vector = vector_elements(value.as_ref().unwrap_or(&self.layout.defaults()[column]));
         if let Some(to) = self.options.conversion {
             vector = vector.map(|all| all.iter().map(|it| converted(*it, to)).collect());

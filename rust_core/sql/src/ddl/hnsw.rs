@@ -39,10 +39,6 @@ fn key_of(create: &protobuf::IndexStmt) -> Result<&protobuf::IndexElem> {
             lacks("NULLS FIRST/LAST options")
         }
         () if !create.table_space.is_empty() => Err(Error::unsupported("TABLESPACE")),
-        () if create.where_clause.is_some() => Err(Error::unsupported(format!(
-            "a partial index USING {method}"
-        ))
-        .with_hint("Index the whole column: a query with a filter still returns all its rows.")),
         () => Ok(key),
     }
 }
@@ -151,16 +147,19 @@ pub(super) fn create_hnsw(binder: &mut Binder<'_>, create: &protobuf::IndexStmt)
         Some(node) => converted_column(binder, &table, node, hnsw)?,
         None => (key.name.clone(), false),
     };
-    let index = NewIndex {
+    let mut index = NewIndex {
         name: create.idxname.clone(),
         keys: vec![NewIndexKey { column, ..NewIndexKey::default() }],
         method: Method::Hnsw(Hnsw { is_converted, ..hnsw }),
         ..NewIndex::default()
     };
+    let found = binder.context.catalog.table(&table.0, &table.1).cloned();
+    let formulas = index::add_predicate(binder, create, &table, found.as_ref(), &mut index)?;
+    let over = found.filter(|_| !index.is_plain()).map(|table| (table, formulas));
     let create = CreateIndex {
         table,
         index,
-        over: None,
+        over,
         if_not_exists: create.if_not_exists,
         is_concurrent: create.concurrent,
         is_only: create.relation.as_ref().is_some_and(|it| !it.inh),

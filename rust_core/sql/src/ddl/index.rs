@@ -105,14 +105,7 @@ pub(super) fn new_index(
     };
     // The operator classes depend on the table's columns, and on the extensions.
     binder.dependencies.is_single_use |= kind.is_some();
-    let mut formulas = IndexFormulas::default();
-    if let Some(condition) = inner(create.where_clause.as_deref()) {
-        let over = index_formula(binder, known(table, name)?, condition, PREDICATES)?;
-        // A predicate that is always true is dropped.
-        if over.expr.kind != ExprKind::Const(Datum::Bool(true)) {
-            (index.condition, formulas.condition) = (Some(over.formula), Some(over.expr));
-        }
-    }
+    let mut formulas = add_predicate(binder, create, name, table, &mut index)?;
     for element in &create.index_params {
         let Some(Node::IndexElem(element)) = inner(Some(element)) else {
             return Err(Error::unsupported(words::of(inner(Some(element)))));
@@ -123,6 +116,25 @@ pub(super) fn new_index(
     check_width(index.keys.len() + index.included.len())?;
     index.name_expressions();
     Ok((index, formulas))
+}
+
+/// Gives an index the predicate of its WHERE, if it has one. Returns that as its only formula.
+pub(super) fn add_predicate(
+    binder: &mut Binder<'_>,
+    create: &protobuf::IndexStmt,
+    name: &TableName,
+    table: Option<&Arc<Table>>,
+    index: &mut NewIndex,
+) -> Result<IndexFormulas> {
+    let mut formulas = IndexFormulas::default();
+    if let Some(condition) = inner(create.where_clause.as_deref()) {
+        let over = index_formula(binder, known(table, name)?, condition, PREDICATES)?;
+        // A predicate that is always true is dropped.
+        if over.expr.kind != ExprKind::Const(Datum::Bool(true)) {
+            (index.condition, formulas.condition) = (Some(over.formula), Some(over.expr));
+        }
+    }
+    Ok(formulas)
 }
 
 fn absent_method(binder: &Binder<'_>, name: &str) -> Error {

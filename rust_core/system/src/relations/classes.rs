@@ -269,7 +269,7 @@ impl ShownIndex<'_> {
         let (index, name, keys) = (quoted(self.name), quoted(&table.name), keys.join(", "));
         if let Some(hnsw) = self.method.hnsw() {
             return format!(
-                "CREATE INDEX {index} ON {schema}{name} {}",
+                "CREATE INDEX {index} ON {schema}{name} {}{condition}",
                 hnsw_clause(hnsw, &keys, self.keys[0].1.typmod, self.qualifier)
             );
         }

@@ -8,12 +8,14 @@
 //! vectors  the `hnsw` indexes, which are scheduled on their own
 //! ```
 
+mod predicate;
 mod searches;
 mod vectors;
 mod watcher;
 
 use std::path::{Path, PathBuf};
 
+pub use self::predicate::formula_context;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Map, Nanos, Result, Set};

@@ -18,6 +18,7 @@ use phantom_query::catalog::{self, Table, Term, layout_of};
 use phantom_replication::Replication;
 use phantom_runtime::{Mailbox, Pool, Runtime};
 
+use super::predicate::StoredPredicate;
 use super::{AuditState, IndexResources, LOOK_EVERY_NS, RETRY_NS};
 
 /// The folder of the segment files, in the data directory.
@@ -97,7 +98,7 @@ pub struct VectorIndexes {
     needs_sweep: bool,
 }
 
-fn format_of(table: &Table, index: &catalog::Index) -> Option<Vectors> {
+fn format_of(table: &Arc<Table>, index: &catalog::Index, node: &IndexResources) -> Option<Vectors> {
     let (hnsw, attnum) = (index.method.hnsw()?, index.columns().next()?);
     let options = Options {
         column: usize::from(attnum).checked_sub(1)?,
@@ -107,7 +108,12 @@ fn format_of(table: &Table, index: &catalog::Index) -> Option<Vectors> {
         links: hnsw.links().into(),
         build_candidates: hnsw.build_candidates().into(),
     };
-    Some(Vectors::new(options, layout_of(table)))
+    let format = Vectors::new(options, layout_of(table));
+    if index.condition.is_none() {
+        return Some(format);
+    }
+    let predicate = StoredPredicate::new(node.catalog.snapshot(), Arc::clone(table), index.oid);
+    Some(format.with_predicate(Box::new(predicate)))
 }
 
 /// Lends half of the SQL workers to a large build. Its steps take turns with those of queries.
@@ -175,7 +181,7 @@ impl VectorIndexes {
                     let id = (RelationId { set, number: table.storage_id }, index.storage_id);
                     let mut known = before.remove(&id).filter(|_| watcher.watches_vectors(id));
                     if known.as_ref().is_none_or(|open| open.table.version != table.version) {
-                        let Some(format) = format_of(table, index).map(Arc::new) else {
+                        let Some(format) = format_of(table, index, &self.node).map(Arc::new) else {
                             continue;
                         };
                         known = Some(

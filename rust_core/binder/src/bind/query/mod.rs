@@ -9,6 +9,7 @@ mod grouping;
 mod grouping_sets;
 pub(super) mod level;
 mod locking;
+pub(super) mod nearest_ranks;
 pub mod nested;
 pub(super) mod order;
 mod populated;

@@ -155,7 +155,11 @@ pub(super) fn postpone_values(
 }
 
 /// Makes a query a FROM item whose columns are `inputs`.
-fn subquery(binder: &mut Binder<'_>, mut query: Query, inputs: Vec<Expr>) -> Result<JoinTree> {
+pub(super) fn subquery(
+    binder: &mut Binder<'_>,
+    mut query: Query,
+    inputs: Vec<Expr>,
+) -> Result<JoinTree> {
     if inputs.len() > TARGETS_MAX {
         return Err(too_many_targets(TARGETS_MAX));
     }
@@ -170,7 +174,7 @@ fn is_column_of(expr: &Expr, of: Option<u16>) -> bool {
     matches!(expr.kind, ExprKind::Column { relation, .. } if Some(relation) == of)
 }
 
-fn input(relation: u16, at: usize) -> ExprKind {
+pub(super) fn input(relation: u16, at: usize) -> ExprKind {
     ExprKind::Column { relation, attnum: u16::try_from(at + 1).unwrap_or(u16::MAX) }
 }
 

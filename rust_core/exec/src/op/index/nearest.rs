@@ -18,13 +18,11 @@ use super::entries::Entries;
 use crate::memory::Reservation;
 use crate::op::{Cursor, Returned, Scan, ScanParts};
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::path::{Access, LOOKED_UP_MAX, Path, Place, Presorted, Ranges};
+use crate::path::{Access, CANDIDATE_COST, LOOKED_UP_MAX, Path, Place, Presorted, Ranges};
 use crate::storage::{Neighbours, VectorSearch};
 
 /// A range of the primary key up to this size is read whole.
 const RANGE_BYTES_MAX: u64 = 4 << 20;
-/// Finding and looking up one candidate costs about as much as scanning this many rows.
-const CANDIDATE_COST: usize = 16;
 /// Distances of the index that differ by less than this fraction may be in either order in SQL.
 const TIE: f32 = 1e-5;
 
@@ -192,7 +190,7 @@ impl NearestScan {
         let mut keys: Vec<Vec<u8>> = ranked.drain(from..).map(|(_, key)| key).collect();
         if keys.is_empty() && missing > 0 {
             let count = (self.count * 4).max((read + expected) * 3 / 2);
-            let count_max = (self.found.rows / CANDIDATE_COST)
+            let count_max = (self.found.rows / usize::from(CANDIDATE_COST))
                 .min(cx.eval.format.hnsw.max_scan_tuples as usize);
             let is_worthwhile = self.found.has_more && (self.among.is_some() || count <= count_max);
             return if is_worthwhile { self.search(count, cx) } else { self.read_rest() };

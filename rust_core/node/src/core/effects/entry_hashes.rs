@@ -9,9 +9,8 @@ use phantom_lsm::Ops;
 use phantom_mvcc::key::{RelationId, row_of};
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_sql::bind::index_formulas;
-use phantom_sql::settings::version_text;
-use phantom_system::catalog_view;
-use phantom_types::{EvalContext, Meter, QueryMemory, SessionFormat, VolatileState};
+use phantom_txn::indexes::formula_context;
+use phantom_types::{Meter, QueryMemory};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::change_text::damaged;
@@ -37,7 +36,10 @@ pub fn of_page(
     let rows_storage_id = table.storage_id;
     let target = Arc::new(table);
     let fill = Fill { source: Arc::clone(&target), target, indexes, formulas };
-    let mut expected = ExpectedEntries::new(fill, eval_context(catalog, memory));
+    let mut expected = ExpectedEntries::new(
+        fill,
+        formula_context(catalog, Meter::of_query(memory, Arc::default())),
+    );
 
     let mut hashes = Hashes::new();
     for op in Ops::new(ops) {
@@ -67,20 +69,4 @@ pub fn of_page(
 fn add(hashes: &mut Hashes, index: RelationId, key: &[u8], row_key: &[u8]) {
     let hash = xxh3_64_with_seed(&index.key(key), xxh3_64(row_key));
     hashes.entry(index.number).or_default().extend_from_slice(&hash.to_ne_bytes());
-}
-
-/// The expressions of indexes are immutable, so they need no session.
-fn eval_context(catalog: Arc<CatalogSnapshot>, memory: &QueryMemory) -> EvalContext {
-    EvalContext {
-        transaction_time: 0,
-        statement_time: 0,
-        format: Arc::new(SessionFormat {
-            names: catalog_view(catalog),
-            ..SessionFormat::default()
-        }),
-        database: "".into(),
-        server_version: version_text(),
-        meter: Meter::of_query(memory, Arc::default()),
-        draws: VolatileState::default(),
-    }
 }

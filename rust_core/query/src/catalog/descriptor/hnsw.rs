@@ -174,6 +174,11 @@ impl Table {
         self.indexes.iter().any(|index| index.method.hnsw().is_some())
     }
 
+    /// Whether it has one with a predicate.
+    pub(super) fn has_partial_hnsw(&self) -> bool {
+        self.indexes.iter().any(|index| index.method.hnsw().is_some() && index.condition.is_some())
+    }
+
     /// Checks that the columns of its `hnsw` indexes fit them, as they may not after ALTER COLUMN.
     ///
     /// # Errors

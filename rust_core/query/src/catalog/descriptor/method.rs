@@ -289,6 +289,7 @@ impl Table {
             .chain(self.has_newer_constraints().then_some(Addition::Level(1)))
             .chain(self.uses_classes_of(BTREE_GIST_MARKER).then_some(Addition::Level(1)))
             .chain(self.statistics.first().map(|_| Addition::Level(1)))
+            .chain(self.has_partial_hnsw().then_some(Addition::Level(1)))
             .chain(self.has_inverted().then_some(Addition::Inverted));
         additions.fold(0, |bits, addition| bits | addition.bit())
     }
