@@ -66,7 +66,7 @@ class Host(Protocol):
 
 @cache
 def _source(name: str) -> bytes:
-    return files(__package__).joinpath(name).read_bytes()
+    return files(__package__).joinpath(f"lua/{name}.lua").read_bytes()
 
 
 def _is_small_table(reply: Value) -> bool:
@@ -103,7 +103,14 @@ class Interpreter:
             unpack_returned_tuples=True,
             max_memory=0,
         )
-        self._sandbox = self._lua.execute(_source("sandbox.lua"), self._call, self._compute)
+        execute = self._lua.execute
+        binary = execute(_source("binary"))
+        written = {
+            it.encode(): execute(_source(it), binary) for it in ("bit", "struct", "cmsgpack")
+        }
+        self._sandbox = execute(
+            _source("sandbox"), self._lua.table_from(written), self._call, self._compute
+        )
         self._finish: Callable[[], tuple[bytes, object, int | None]] = self._sandbox[b"finish"]
         self._used_kib: Callable[[int], float] = self._sandbox[b"used"]
         self._null: object = self._sandbox[b"null"]

@@ -3,7 +3,6 @@
 import json
 import math
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from itertools import count, takewhile
 
 from phantomdb.server.redis.limits import INT_MAX, INT_MIN, SCRIPT_VALUES_MAX, ScriptOverrun
@@ -27,16 +26,9 @@ def as_string(value: Value) -> bytes:
     """Convert an argument as Lua's functions do."""
     if isinstance(value, bytes):
         return value
-    return b"%.14g" % as_number(value, "string")
-
-
-def as_number(value: Value, expected: str = "number") -> float:
-    """Convert an argument as Lua's functions do."""
-    if isinstance(value, bytes | int | float) and not isinstance(value, bool):
-        is_hexadecimal = isinstance(value, bytes) and b"x" in value.lower()
-        with suppress(ValueError, OverflowError):
-            return float(int(value, 16) if isinstance(value, bytes) and is_hexadecimal else value)
-    raise ScriptError(f"bad argument ({expected} expected)")
+    if isinstance(value, int | float) and not isinstance(value, bool):
+        return b"%.14g" % value
+    raise ScriptError("bad argument (string expected)")
 
 
 def elements(table: Mapping[Key, Value]) -> list[Value]:

@@ -5,8 +5,9 @@
 --
 -- Time is not limited here: the process is killed instead, which also ends loops in C.
 
-local call, compute = ... -- Python's functions for commands and libraries. No script gets hold of them.
-local BOXED, FAILED, STOPPED = 1, 2, 3 -- Their second result, unless the first is the plain value.
+-- The libraries of this folder, and Python's functions for commands and other libraries. No script gets hold of them.
+local written, call, compute = ...
+local BOXED, FAILED, STOPPED = 1, 2, 3 -- Those functions' second result, unless the first is the plain value.
 local create, resume, pcall = coroutine.create, coroutine.resume, pcall
 local getinfo = debug.getinfo
 local type, select, error, unpack, pairs = type, select, error, unpack, pairs
@@ -65,6 +66,21 @@ local function computed(library, names)
   return functions
 end
 
+local function rethrown(is_ok, ...)
+  if is_ok then return ... end
+  if ... == "not enough memory" then stop() end
+  error(..., 3) -- The tail call of this function counts as a level.
+end
+
+-- Returns a library whose errors have the position of the script's call.
+local function with_positions(library)
+  local functions = {}
+  for name, body in pairs(library) do
+    functions[name] = function(...) return rethrown(pcall(body, ...)) end
+  end
+  return functions
+end
+
 local function reply_with(field, prepare)
   return function(text)
     if type(text) ~= "string" then return { err = "ERR wrong number or type of arguments" } end
@@ -89,9 +105,9 @@ local libraries = {
   table = table,
   math = math,
   cjson = computed("cjson", "encode decode"),
-  cmsgpack = computed("cmsgpack", "pack unpack unpack_one unpack_limit"),
-  struct = computed("struct", "pack unpack size"),
-  bit = computed("bit", "tobit tohex bnot band bor bxor lshift rshift arshift rol ror bswap"),
+  cmsgpack = with_positions(written.cmsgpack),
+  struct = with_positions(written.struct),
+  bit = with_positions(written.bit),
   redis = {
     call = caller(true),
     pcall = caller(false),
