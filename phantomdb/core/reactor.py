@@ -8,7 +8,7 @@ The reactor starts before the node is formed, with the peer listener open. It se
 `open_clients`.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
 import cbor2
@@ -145,12 +145,16 @@ class Reactor:
 
         A result with a `Payload` is a pair of that and the rest.
         """
-        reply = await self._replies.ask(submit)
-        assert isinstance(reply, Ended), f"{reply} is not the result of a command"
-        ok, value = cbor2.loads(reply.outcome)
-        if ok:
-            return value if reply.payload is None else (reply.payload, value)
-        raise by_sqlstate(value[0], value[1])
+        return _result_of(await self._replies.ask(submit))
+
+    def request(self, submit: Callable[[int], None]) -> Callable[[], Awaitable[object]]:
+        """Like `ask`, but return a wait for the result that can be cancelled and begun again."""
+        reply = self._replies.request(submit)
+
+        async def result() -> object:
+            return _result_of(await reply())
+
+        return result
 
     # Connections between nodes.
 
@@ -231,3 +235,11 @@ class Reactor:
     def drain(self, grace_s: float) -> None:
         """Close the client listeners. End sessions once idle, and the rest after `grace_s`."""
         self._core.drain(grace_s)
+
+
+def _result_of(reply: Reply) -> object:
+    assert isinstance(reply, Ended), f"{reply} is not the result of a command"
+    ok, value = cbor2.loads(reply.outcome)
+    if ok:
+        return value if reply.payload is None else (reply.payload, value)
+    raise by_sqlstate(value[0], value[1])

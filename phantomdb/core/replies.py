@@ -4,7 +4,7 @@ Cancelling a wait does not cancel its command. The reply goes to a cleanup callb
 it arrived at the moment of cancellation.
 """
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 import trio
@@ -44,14 +44,27 @@ class Replies:
                 self._unwanted(wait.reply)
             raise
         finally:
-            del self._waiting[token]
+            self._waiting.pop(token, None)
         assert wait.reply is not None, "put() stores the reply before it sets the event"
         return wait.reply
 
+    def request(self, submit: Callable[[int], None]) -> Callable[[], Awaitable[Reply]]:
+        """Like `ask` without its cleanup: return a wait that can be cancelled and begun again."""
+        token, wait = self.new_token(), _Wait()
+        submit(token)
+        self._waiting[token] = wait
+
+        async def result() -> Reply:
+            await wait.arrived.wait()
+            assert wait.reply is not None, "put() stores the reply before it sets the event"
+            return wait.reply
+
+        return result
+
     def put(self, reply: Reply) -> None:
         """Deliver a reply to its waiting task, or else to `unwanted`."""
-        wait = self._waiting.get(reply.token)
-        if wait is None or wait.reply is not None:
+        wait = self._waiting.pop(reply.token, None)
+        if wait is None:
             self._unwanted(reply)
         else:
             wait.reply = reply

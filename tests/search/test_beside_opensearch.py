@@ -10,14 +10,13 @@ from kit import search_options, search_requests, search_routing, search_types, s
 from kit.opensearch import VECTOR_PLUGINS, has_opensearch, opensearch
 from kit.search import WORDS, client_of, corpus, load, send
 from kit.search_corpus import BODIES, QUERIES, aggregation
+from kit.search_replies import differences
 
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.timeout(900),
     pytest.mark.skipif(not has_opensearch(), reason="needs Java, Maven and root"),
 ]
-#: Members that depend on the server, the time or the number of copies, or that are absent here.
-VOLATILE = ("took", "_seq_no", "_shards", "print_format")
 # Equal scores are ordered by id here and by arrival there, so ids are in the order of arrival.
 DOCUMENTS = {f"{int(key):04}": it for key, it in corpus(500).items()}
 SESSIONS = search_requests.SESSIONS | search_types.SESSIONS | search_vectors.SESSIONS
@@ -36,24 +35,6 @@ def servers(search_node):
             search_types.create(server)
             search_types.create(server, indexes=search_vectors.INDEXES)
         yield search_node, peer
-
-
-def differences(ours, theirs, path=""):
-    """Yield where two replies differ. Scores have single precision."""
-    if isinstance(ours, dict) and isinstance(theirs, dict):
-        for key in sorted((ours.keys() | theirs.keys()) - set(VOLATILE)):
-            yield from differences(
-                ours.get(key, "absent"), theirs.get(key, "absent"), f"{path}.{key}"
-            )
-    elif isinstance(ours, list) and isinstance(theirs, list) and len(ours) == len(theirs):
-        for at, pair in enumerate(zip(ours, theirs, strict=True)):
-            yield from differences(*pair, f"{path}[{at}]")
-    else:
-        is_close = isinstance(theirs, float) and ours == pytest.approx(
-            theirs, rel=1e-5 if "score" in path or "sort" in path else 1e-9
-        )
-        if type(ours) is not type(theirs) or not (ours == theirs or is_close):
-            yield f"{path}: {json.dumps(ours)[:150]} != {json.dumps(theirs)[:150]}"
 
 
 def compare(servers, method, path, body=None):

@@ -3,7 +3,14 @@
 from collections import defaultdict
 from contextlib import suppress
 
-from kit import search_corpus, search_options, search_requests, search_types, search_vectors
+from kit import (
+    search_corpus,
+    search_extras,
+    search_options,
+    search_requests,
+    search_types,
+    search_vectors,
+)
 from kit.search import MAPPINGS
 
 from phantomdb.server.search import values
@@ -36,12 +43,14 @@ def definitions():
         yield Definition.empty(read_settings(settings)).with_mappings({"properties": fields})
     for mappings in (MAPPINGS, *(it for it, _ in search_requests.INDEXES.values())):
         yield Definition.empty({}).with_mappings(mappings)
+    settings = read_settings(search_extras.SETTINGS)
+    yield Definition.empty(settings).with_mappings(search_extras.MAPPINGS)
 
 
 def bodies():
     queries = *search_corpus.QUERIES, *search_requests.QUERIES, *search_requests.TEXT_QUERIES
     yield from ({"query": it} for it in queries)
-    yield from (*search_corpus.BODIES, *search_requests.BODIES)
+    yield from (*search_corpus.BODIES, *search_requests.BODIES, *search_extras.BODIES)
     pairs = *search_requests.READS, *search_types.SEARCHES, *search_vectors.SEARCHES
     pairs += (*search_options.SEARCHES,)
     yield from (body for _, body in pairs if body)

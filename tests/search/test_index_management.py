@@ -297,7 +297,7 @@ def _query(**query):
     [
         *((_field(type=it), it) for it in ("geo_shape", "join", "completion")),
         (_field(type="nested", include_in_parent=True), "include_in_parent"),
-        (_field(type="text", analyzer="french"), "french"),
+        (_field(type="text", analyzer="thai"), "thai"),
         (_field(type="dense_vector", dims=2, element_type="byte"), "element_type"),
         *((_query(**{it: {}}), it) for it in ("script", "script_score", "neural")),
         (("PUT", "/_search/pipeline/p", {"request_processors": [{}]}), "request_processors"),
@@ -311,7 +311,7 @@ def _query(**query):
         *((("POST", "/_search", {it: {}}), it) for it in ("rescore", "suggest")),
         (("POST", "/_search", {"highlight": {"fields": {"a": {"type": "fvh"}}}}), "fvh"),
         (("GET", "/_search?preference=_shards:0"), "_shards:0"),
-        (("POST", "/_analyze", {"text": "x", "filter": ["shingle"]}), "shingle"),
+        (("POST", "/_analyze", {"text": "x", "filter": ["kstem"]}), "kstem"),
         (("PUT", "/_ingest/pipeline/p", {}), "ingest pipeline"),
         (("PUT", "/refused/_doc/1?pipeline=p", {}), "pipeline"),
         (("POST", "/refused/_update_by_query", {"script": {}}), "script"),

@@ -18,6 +18,7 @@ UNSIZED = {"mappings": {"properties": {"v": {"type": "dense_vector"}}}}
 BODIES = {
     "/unsized": UNSIZED,
     "/logs": {"mappings": {"properties": {"line": {"type": "match_only_text"}}}},
+    "/books": {"mappings": {"properties": {"title": {"type": "text", "analyzer": "german"}}}},
     # No node could create an index that one of these applied to.
     "/_template/unsized": {"index_patterns": "a*", **UNSIZED},
     "/_index_template/unsized": {"index_patterns": "b*", "template": UNSIZED},

@@ -4,6 +4,7 @@ Requests and replies are JSON; `rust_core/index/src/search` defines them.
 """
 
 import json
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, NamedTuple, cast
 
@@ -102,20 +103,20 @@ class IndexStatus:
     bad_documents: int
 
 
-async def search_shard(
+def start_search(
     node: Node, group: int, table_oid: int, table_version: int, request: bytes
-) -> bytes:
-    """Search this node's replica of a shard. The caller checks the rights.
+) -> Callable[[], Awaitable[bytes]]:
+    """Search this node's replica of a shard, as in `Reactor.request`. The caller checks the rights.
 
-    Raises a `PhantomError`: 42P01 if the table has another version, 57P03 without a usable replica
+    The wait raises 42P01 if the table has another version, 57P03 without a usable replica
     or a leader, 57014 after the request's `timeout_ms`, 22023 for a bad request, 54000 or 53200
     for too large a result, 34000 for an expired point in time, and 53000 for too many of them.
     """
     reactor = node.reactor
-    reply = await reactor.ask(
+    reply = reactor.request(
         lambda token: reactor.core.search(token, group, (table_oid, table_version), request)
     )
-    return cast("bytes", reply)
+    return cast("Callable[[], Awaitable[bytes]]", reply)
 
 
 async def search_indexes(node: Node) -> list[IndexStatus]:

@@ -7,6 +7,6 @@ aggregations  the same for aggregations, and the merging of the shards' states
 shards        scatter and gather: replicas, retries, hedges and deadlines
 rest          logins and routes
 
-All requests share the one thread of the node's serving process, so every loop over user data calls
+The requests of a serving process share its one thread, so every loop over user data calls
 `Pacer.pause`.
 """

@@ -8,28 +8,24 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from http import HTTPStatus
-from typing import Any, NamedTuple
 
 import trio
 
 from phantomdb.base.budget import OverBudget, Spending, charge, current, ungrouped_overruns
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.admin.search_metrics import SearchMetrics
-from phantomdb.server.search import follow_ups, pruning, values
-from phantomdb.server.search.aggregations.base import FollowUp, Round, compile_all, reduce_all
-from phantomdb.server.search.errors import Misfit, SearchError, misfit
+from phantomdb.server.search import follow_ups, pruning
+from phantomdb.server.search.aggregations.base import FollowUp, Round, reduce_all
+from phantomdb.server.search.compilation import Compiled, compile_search, compiled_for
+from phantomdb.server.search.errors import Misfit, SearchError
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.catalog import Index
-from phantomdb.server.search.indexes.mapping import Definition
-from phantomdb.server.search.query.blending import Blends
-from phantomdb.server.search.query.compiler import Compiler
-from phantomdb.server.search.query.details import Details
-from phantomdb.server.search.query.leaves import boolean, boosted, either
 from phantomdb.server.search.query.pages import HITS_AT_ONCE, WINDOW_MAX, check_window
 from phantomdb.server.search.query.request import Search
 from phantomdb.server.search.query.sorting import Hit
 from phantomdb.server.search.retrieval import Retrieval
 from phantomdb.server.search.shards.executor import OUTDATED, QueryExecutor, ShardCall
+from phantomdb.server.search.shards.replies import ShardReply
 from phantomdb.server.search.values import Json
 
 #: How long the release of a pin may take. One that is missed expires by itself.
@@ -80,21 +76,6 @@ class Result:
     def last(self) -> Hit | None:
         """Its last hit."""
         return self.hits[-1] if self.hits else None
-
-
-class _Compiled(NamedTuple):
-    """A search of one index."""
-
-    request: Json
-    #: The values of the sort keys that the index lacks, by position.
-    absent: dict[int, Any]
-    details: Details | None
-    #: Whether the documents that its shards send may have a routing.
-    has_routing: bool
-    request_bytes: int
-    #: Whether it holds for every index of the same shape, since it depends on no name or counts.
-    is_general: bool
-    blends: Blends
 
 
 def context_missing(why: str) -> SearchError:
@@ -161,7 +142,7 @@ class Coordinator:
         new_round = partial(Round, shard_count, search.has_typed_keys, search.has_plain_total)
         if not indexes:
             with suppress(Misfit):
-                _compile(first, None, now_ms, new_round())
+                compile_search(first, None, now_ms, new_round())
         result = await self._round(first, indexes, round_ := new_round(), began, pin, now_ms)
         opened = pin and replace(pin, nodes=result.nodes)
 
@@ -195,12 +176,12 @@ class Coordinator:
     ) -> Result:
         calls: list[ShardCall] = []
         misfits: list[ShardCall] = []
-        compiled: dict[str, _Compiled] = {}
-        by_shape: dict[bytes, _Compiled] = {}
+        compiled: dict[str, Compiled] = {}
+        by_shape: dict[bytes, Compiled] = {}
         for index in indexes:
             try:
                 shared = None if index.filters else by_shape.get(index.definition.shape)
-                own = compiled[index.name] = shared or _compile(search, index, now_ms, round_)
+                own = compiled[index.name] = shared or compiled_for(search, index, now_ms, round_)
             except Misfit as error:
                 if pin or not search.allows_partial:
                     raise
@@ -234,7 +215,7 @@ class Coordinator:
         self,
         search: Search,
         calls: Sequence[ShardCall],
-        compiled: Mapping[str, _Compiled],
+        compiled: Mapping[str, Compiled],
         began: float,
         pin: Pin | None,
     ) -> None:
@@ -256,10 +237,10 @@ class Coordinator:
                 call.node = count.node
                 call.request = call.request | {"pin": replace(pin, nodes={}).for_core()}
 
-        replies: dict[str, list[Json]] = {}
+        replies: dict[str, list[list[Json]]] = {}
         for count in counts.values():
-            if count.reply and "aggs" in count.reply:
-                replies.setdefault(count.index, []).append(count.reply)
+            if count.reply and count.reply.aggs:
+                replies.setdefault(count.index, []).append(count.reply.aggs)
         pacer = Pacer()
         for name, own in replies.items():
             compiled[name].blends.apply(own)
@@ -281,7 +262,7 @@ class Coordinator:
         search: Search,
         indexes: Sequence[Index],
         calls: Sequence[ShardCall],
-        compiled: Mapping[str, _Compiled],
+        compiled: Mapping[str, Compiled],
         round_: Round,
         *,
         pin: Pin | None,
@@ -301,7 +282,7 @@ class Coordinator:
         }
         if search.aggregations:
             merging = trio.current_time()
-            parts = [(index, reply["aggs"]) for index, reply in replies if "aggs" in reply]
+            parts = [(index, reply.aggs) for index, reply in replies if reply.aggs is not None]
             body["aggregations"] = await reduce_all(search.aggregations, parts, round_)
             self._metrics.timings["aggregation_merge_seconds"].add(trio.current_time() - merging)
         nodes: dict[ShardId, int] = {
@@ -374,75 +355,9 @@ def shard_calls(
     return calls
 
 
-def _scoped(query: Json, search: Search, index: Index | None, compiler: Compiler) -> Json:
-    """Add a search's scope, the filters of aliases and the index's boost to its query."""
-    filters = [*(it(compiler) for it in search.scope), *compiler.alias_filters]
-    query = boolean({"must": [query], "filter": filters}) if filters else query
-    for pattern, boost in search.index_boosts:
-        if index is None or values.select([pattern], [index.name, *index.definition.aliases]):
-            return boosted(query, boost)
-    return query
-
-
-def _compile(
-    search: Search, index: Index | None, now_ms: Callable[[], int], round_: Round
-) -> _Compiled:
-    """Compile a search for an index. Without one, the search is only validated."""
-    definition = index.definition if index else Definition.empty({})
-    fields = definition.fields
-    compiler = Compiler(index.name if index else "", definition, now_ms)
-    compiler.is_delete = search.is_delete
-    compiler.nearest_count = max(search.skip + search.size, compiler.nearest_count)
-    if index and index.filters:
-        compiler.alias_filters = [either([compiler.compile(it) for it in index.filters])]
-        compiler.inner_hits.clear()
-    query = compiler.compile(search.query)
-    post_filter = None if search.post_filter is None else compiler.compile(search.post_filter)
-    has_details = search.highlight or compiler.inner_hits
-    details = Details(search, compiler, index.checker, query) if index and has_details else None
-    details = details if details and details.is_wanted else None
-    has_metadata = bool(definition.routing_fields or definition.lenient_fields) and search.shows_id
-    skip = search.skip if round_.shard_count == 1 else 0
-    request: Json = {
-        "query": _scoped(query, search, index, compiler),
-        "skip": skip,
-        "size": search.skip + search.size - skip if search.size else 0,
-        "source": search.needs_source or details is not None or has_metadata,
-        "track_scores": search.tracks_scores,
-        "aggs": compile_all(search.aggregations, compiler, round_),
-    }
-    search.fetch.columns(definition)
-    if index and search.collapse:
-        field = fields.get(search.collapse.field)
-        if field is None or not field.has_column or field.type in ("date", "boolean"):
-            raise misfit(f"cannot collapse by [{search.collapse.field}]: not a keyword or number")
-    if post_filter is not None:
-        request["post_filter"] = post_filter
-    if details and details.for_core:
-        request["inner"] = details.for_core
-    if search.min_score is not None:
-        request["min_score"] = search.min_score
-    order, absent = search.order.compile(compiler, search.after) if index else ({}, {})
-    request |= order
-    return _Compiled(
-        request,
-        absent,
-        details,
-        has_routing=bool(definition.routing_fields),
-        request_bytes=len(values.dumps(request)),
-        is_general=not (
-            compiler.has_used_name
-            or compiler.alias_filters
-            or search.index_boosts
-            or compiler.blends
-        ),
-        blends=compiler.blends,
-    )
-
-
 async def _first_hits(
     search: Search,
-    compiled: Mapping[str, _Compiled],
+    compiled: Mapping[str, Compiled],
     round_: Round,
     calls: Sequence[ShardCall],
     count: int,
@@ -452,11 +367,12 @@ async def _first_hits(
     key_count = len(search.order.keys)
     for call in calls if search.size else ():
         absent = compiled[call.index].absent if call.reply else {}
-        for at, (key, score, given, *rest) in enumerate(call.reply["hits"] if call.reply else ()):
+        for at, hit in enumerate(call.reply.hits if call.reply else ()):
+            key, score, given, version, seq_no, source, inner = hit
             keys = given[: key_count - len(absent)]
             for position, value in absent.items():
                 keys.insert(position, value)
-            hits.append(Hit(call.index, key, score, keys, *rest))
+            hits.append(Hit(call.index, key, score, keys, version, seq_no, source, inner))
             if at % HITS_AT_ONCE == HITS_AT_ONCE - 1:
                 await round_.pacer.pause()
         if len(hits) > max(count, HITS_AT_ONCE):
@@ -467,7 +383,7 @@ async def _first_hits(
     return hits[:count]
 
 
-async def _unpacked(hits: list[Hit], compiled: Mapping[str, _Compiled], pacer: Pacer) -> list[Hit]:
+async def _unpacked(hits: list[Hit], compiled: Mapping[str, Compiled], pacer: Pacer) -> list[Hit]:
     """Take the routing out of the hits' documents."""
     for at, hit in enumerate(hits if any(it.has_routing for it in compiled.values()) else ()):
         if hit.source is not None and compiled[hit.index_name].has_routing:
@@ -481,7 +397,7 @@ async def _show(
     search: Search,
     hits: Sequence[Hit],
     indexes: Sequence[Index],
-    compiled: Mapping[str, _Compiled],
+    compiled: Mapping[str, Compiled],
     pacer: Pacer,
 ) -> list[Json]:
     shown = await search.show(hits, {it.name: it.definition for it in indexes}, pacer)
@@ -491,13 +407,13 @@ async def _show(
     return shown
 
 
-def _totals(search: Search, replies: Sequence[tuple[str, Json]]) -> Json:
-    total, most = sum(reply["total"] for _, reply in replies), search.total_max
+def _totals(search: Search, replies: Sequence[tuple[str, ShardReply]]) -> Json:
+    total, most = sum(reply.total for _, reply in replies), search.total_max
     shown: Json = {}
     if search.has_plain_total:
         shown["total"] = -1 if most is None else total
     elif most is not None:
         shown["total"] = {"value": min(total, most), "relation": "eq" if total <= most else "gte"}
     has_scores = search.size > 0 and (search.tracks_scores or not search.order.is_shown)
-    scores = (reply["max_score"] for _, reply in replies if has_scores)
+    scores = (reply.max_score for _, reply in replies if has_scores)
     return shown | {"max_score": max((it for it in scores if it is not None), default=None)}

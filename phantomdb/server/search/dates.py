@@ -18,6 +18,7 @@ from phantomdb.server.search import date_patterns, values
 from phantomdb.server.search.date_patterns import MONTHS, Alternative
 from phantomdb.server.search.errors import SearchError, illegal
 
+NS_PER_MS = 1_000_000
 DAY_MS = 86_400_000
 #: The length of each unit; for months and more, a length that reaches into the next one.
 UNIT_MS = {
@@ -141,15 +142,30 @@ class DateFormat:
         patterns = [it.exact for it in self.alternatives if it.exact]
         return {"formats": self._directives + in_utc, "patterns": patterns}
 
-    def show(self, ms: int, zone: tzinfo = UTC) -> str:
+    def show(self, ms: int, zone: tzinfo = UTC, finer_ns: int = 0) -> str:
         """Format an instant. One outside the years 1 to 9999 is shown as its milliseconds."""
-        pattern = self._directives[0]
+        pattern, finer = self._directives[0], f"{finer_ns:06}".rstrip("0")
         if pattern == "epoch_second":
-            return f"{ms / 1_000:.3f}".rstrip("0").rstrip(".")
+            return f"{ms / 1_000:.3f}{finer}".rstrip("0").rstrip(".")
+        if pattern == "iso" and finer and "_nanos" not in self.source.partition("||")[0]:
+            finer = ""
         if pattern != "epoch_millis":
             with suppress(OverflowError):
-                return _format(_local(ms, zone), pattern)
-        return str(ms)
+                return _format(_local(ms, zone), pattern, finer)
+        return f"{ms}.{finer}".rstrip(".")
+
+    def finer_ns(self, value: values.Scalar, *, rounds_up: bool = False) -> int:
+        """Return the nanoseconds of a valid date that `evaluate` leaves out."""
+        text, has_math, steps = values.text(value, "date").partition("||")
+        matches = (it.fullmatch(text) for it in self._exact + self._loose)
+        if "/" in steps or (found := next(filter(None, matches), None)) is None:
+            return 0
+        parts = found.groupdict("")
+        number = parts.get("epoch_millis") or parts.get("epoch_second", "")
+        digits = parts.get("fraction") or number.partition(".")[2]
+        if not digits.isdecimal():
+            return NS_PER_MS - 1 if rounds_up and not has_math else 0
+        return int(digits[0 if "epoch_millis" in parts else 3 :][:6].ljust(6, "0"))
 
     def parse(
         self,
@@ -209,15 +225,16 @@ def date_format(source: str) -> DateFormat:
     return DateFormat(source, tuple(date_patterns.alternatives(source)))
 
 
-def _format(local: datetime, pattern: str) -> str:
+def _format(local: datetime, pattern: str, finer: str) -> str:
+    """`finer` has the digits behind the milliseconds."""
     text = local.isoformat(timespec="milliseconds")
     if pattern == "iso":
-        return text.replace("+00:00", "Z")
+        return text[:23] + finer + text[23:].replace("+00:00", "Z")
     own = {"%Y": text[:4], "%f": text[20:23], "%:z": text[23:].replace("+00:00", "Z")}
 
     def expand(directive: re.Match[str]) -> str:
         if width := directive[1]:
-            return own["%f"].ljust(9, "0")[: int(width)]
+            return (own["%f"] + finer).ljust(9, "0")[: int(width)]
         return own.get(directive[0]) or local.strftime(directive[0])
 
     return re.sub("%([1-9])f|%:?.", expand, pattern)

@@ -5,11 +5,13 @@ import struct
 import sys
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
 from phantomdb.server.search.errors import SearchError, illegal, malformed
+
+_T = TypeVar("_T")
 
 Json = dict[str, Any]
 Scalar = str | int | float | bool
@@ -29,6 +31,13 @@ def loads(text: bytes | str) -> Any:
         return msgspec.json.decode(text)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
         raise SearchError(400, "json_parse_exception", f"invalid JSON: {error}") from None
+
+
+def typed(value: object, kind: type[_T]) -> _T:
+    """Return JSON of our own, as text or parsed, as a dataclass."""
+    if isinstance(value, bytes):
+        return msgspec.json.decode(value, type=kind)
+    return msgspec.convert(value, kind)
 
 
 def dumps(value: object, *, is_pretty: bool = False) -> bytes:
@@ -173,6 +182,14 @@ def single_precision(value: float) -> float:
     """Round to the nearest 32-bit float. Larger values stay as they are."""
     try:
         return float(struct.unpack("<f", struct.pack("<f", value))[0])
+    except OverflowError:
+        return value
+
+
+def half_precision(value: float) -> float:
+    """Round to the nearest 16-bit float. Larger values stay as they are."""
+    try:
+        return float(struct.unpack("<e", struct.pack("<e", value))[0])
     except OverflowError:
         return value
 

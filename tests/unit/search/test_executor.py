@@ -15,6 +15,7 @@ from phantomdb.server.search.query.request import Search
 from phantomdb.server.search.shards.executor import RETRY_S, QueryExecutor
 from phantomdb.server.search.shards.merging import merge_replies
 from phantomdb.server.search.shards.peers import Disconnected
+from phantomdb.server.search.shards.replies import ShardReply
 
 FIRST_GROUP = 3
 DEFINITION = Definition.empty({}).with_mappings({"properties": {"n": {"type": "long"}}})
@@ -59,9 +60,21 @@ class Scripted:
             return [await self.merged(it) for it in body["indexes"]]
         return await self.merged(body)
 
+    def start_here(self, body):
+        self.asked.append(self.own)
+        ends_at = trio.current_time() + self.delays_s.get(self.own, 0.001)
+
+        async def result():
+            await trio.sleep_until(ends_at)
+            if error := self.errors.get(self.own):
+                raise error
+            return self.reply(body["group"], body["request"])
+
+        return result
+
     async def merged(self, body):
         groups = [it for it in body["groups"] if it not in self.left_out]
-        replies = [self.reply(it, body["request"]) for it in groups]
+        replies = [ShardReply.of(self.reply(it, body["request"])) for it in groups]
         return groups, await merge_replies(body["request"], replies)
 
     def reply(self, group, request):
@@ -95,6 +108,24 @@ def terms_state(values, size):
 
 def found(reply):
     return [int(hit["_id"]) for hit in reply["hits"]["hits"]]
+
+
+@pytest.mark.parametrize(
+    ("delays_s", "errors", "asked", "took_s"),
+    [
+        ({}, {}, [1], 0.001),
+        ({}, {1: NoLeader("no leader")}, [1, 2], 0.002),
+        ({1: 5}, {}, [1, 2], 0.101),
+        ({1: 0.15, 2: 5}, {}, [1, 2], 0.15),
+    ],
+)
+async def test_a_local_search_starts_once_and_is_hedged_only_if_slow(
+    autojump_clock, delays_s, errors, asked, took_s
+):
+    cluster = Scripted([[7]], [[1, 2]])
+    cluster.own, cluster.delays_s, cluster.errors = 1, delays_s, errors
+    assert (found(await cluster.search()), cluster.asked) == ([7], asked)
+    assert autojump_clock.current_time() == pytest.approx(took_s)
 
 
 class TestQueryExecutor:

@@ -1,6 +1,7 @@
 """The work of a search over 90 daily indexes, with scripted answers in place of three nodes."""
 
 from collections import Counter
+from functools import partial
 from random import Random
 
 import pytest
@@ -52,6 +53,9 @@ class Days:
         if topic == "search":
             return self.reply(body["group"], body["request"])
         return [(it["groups"], self.reply(it["group"], it["request"])) for it in body["indexes"]]
+
+    def start_here(self, body):
+        return partial(self.call, self.own, "search", body)
 
     def reply(self, day, request):
         if request["source"] and day == self.failing:

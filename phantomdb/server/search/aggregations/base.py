@@ -245,7 +245,7 @@ class OfField(Aggregation):
             raise illegal(f"[{field.name}] has types in two indexes that cannot be merged")
         compiled = {"field": field.position, **children, **self.for_core(round_)}
         if self.missing is not None:
-            missing = field.convert(self.missing, self.now_ms, self.zone, self.dates)
+            missing = field.operand(self.missing, self.now_ms, self.zone, self.dates)
             is_whole = not field.is_string and not field.is_real
             compiled["missing"] = int(missing) if is_whole else missing
         return compiled

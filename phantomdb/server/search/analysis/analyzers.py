@@ -7,6 +7,7 @@ from functools import cached_property, lru_cache
 from phantomdb.core import search as core
 from phantomdb.server.search import values
 from phantomdb.server.search.analysis import parts
+from phantomdb.server.search.analysis.light_stemmers import GERMAN_SPELLING, LIGHT
 from phantomdb.server.search.analysis.options import Options
 from phantomdb.server.search.analysis.parts import LOWERCASE
 from phantomdb.server.search.errors import illegal, unsupported
@@ -23,6 +24,16 @@ _KINDS = (*_PARTS, "analyzer", "normalizer")
 #: The filters that work on single characters. They also apply to prefixes, patterns and bounds.
 _NORMALIZING = ("lowercase", "uppercase", "fold", "elision", "trim")
 _KEYWORD = {"type": "keyword"}
+_ITALIAN_ARTICLES = "c,l,all,dall,dell,nell,sull,coll,pell,gl,agl,dagl,degl,negl,sugl,un,m,t,s,v,d"
+
+
+def _is_normalizing(step: Json) -> bool:
+    return step["type"] in _NORMALIZING or step == GERMAN_SPELLING
+
+
+def needs_level_1(spec: Json) -> bool:
+    """Whether a node below release level 1 cannot read an analyzer."""
+    return any(it["type"] in ("shingles", "rewrites") for it in spec["filters"])
 
 
 @dataclass(frozen=True, eq=False)
@@ -31,6 +42,7 @@ class Analyzer:
 
     spec: Json
     for_core: object
+    name: str = ""
 
     @cached_property
     def _core(self) -> core.Analyzer:
@@ -60,7 +72,7 @@ class Analyzer:
 
     @cached_property
     def _normalizer(self) -> "Analyzer":
-        filters = [it for it in self.spec["filters"] if it["type"] in _NORMALIZING]
+        filters = [it for it in self.spec["filters"] if _is_normalizing(it)]
         return Analyzer(self.spec | {"tokenizer": _KEYWORD, "filters": filters}, None)
 
     def normalize(self, text: str) -> str:
@@ -81,16 +93,30 @@ def _split(tokenizer: str, options: Options | None = None) -> list[Json]:
     return parts.TOKENIZERS[tokenizer](options or Options(tokenizer, {}))
 
 
+def _before_lowercase(language: str) -> list[Json]:
+    match language:
+        case "english":
+            return [{"type": "possessive"}]
+        case "french":
+            return parts.FILTERS["elision"](Options(language, {}))
+        case "italian":
+            given = {"articles": _ITALIAN_ARTICLES, "articles_case": True}
+            return parts.FILTERS["elision"](Options(language, given))
+        case _:
+            return []
+
+
 def _language(name: str) -> Callable[[Options], list[Json]]:
     def read(options: Options) -> list[Json]:
-        is_english = name == "english"
+        stemmer = {"type": "porter"} if name == "english" else LIGHT.get(name)
         return [
             *_split("standard"),
-            *[{"type": "possessive"}] * is_english,
+            *_before_lowercase(name),
             LOWERCASE,
             *parts.stop_words(options, f"_{name}_"),
             *parts.protected(options.texts("stem_exclusion")),
-            *([{"type": "porter"}] if is_english else parts.snowball(name)),
+            *[GERMAN_SPELLING] * (name == "german"),
+            *([stemmer] if stemmer else parts.snowball(name)),
         ]
 
     return read
@@ -121,6 +147,7 @@ _ANALYZERS: dict[str, Callable[[Options], list[Json]]] = {
     "stop": lambda it: [*_split("lowercase"), *parts.stop_words(it, "_english_")],
     "pattern": _pattern,
     "snowball": _snowball,
+    **{it: _language(it) for it in LIGHT},
     **{
         it: _language(it)
         for it in ("english", "danish", "finnish", "hungarian", "norwegian", "russian", "swedish")
@@ -135,6 +162,7 @@ class Analysis:
         """Take flat settings, such as `analysis.filter.short.type`. Raises a 400."""
         self._defined: dict[str, dict[str, Json]] = {it: {} for it in _KINDS}
         self._gram_gap = int(settings.get("max_ngram_diff", 1))
+        self._shingle_gap = int(settings.get("max_shingle_diff", 3))
         self._analyzers: dict[str, Analyzer] = {}
         self._normalizers: dict[str, Analyzer] = {}
         for key, value in settings.items():
@@ -182,7 +210,7 @@ class Analysis:
                 raise illegal(f"unknown or unsupported analyzer [{values.shown(kind or name)}]")
             options.check_all_read()
             is_named = self.defines(name) or name in CORE_NAMES
-            self._analyzers[name] = Analyzer(spec, name if is_named else spec)
+            self._analyzers[name] = Analyzer(spec, name if is_named else spec, name)
         return self._analyzers[name]
 
     def normalizer(self, name: str) -> Analyzer:
@@ -195,9 +223,7 @@ class Analysis:
             options = Options(name, known[name])
             spec = self._chain(options, _KEYWORD)
             options.check_all_read()
-            if any(
-                it["type"] not in _NORMALIZING or it.get("keeps_original") for it in spec["filters"]
-            ):
+            if any(not _is_normalizing(it) or it.get("keeps_original") for it in spec["filters"]):
                 raise illegal(f"the normalizer [{name}] may only have filters of single characters")
             self._normalizers[name] = Analyzer(spec, spec)
         return self._normalizers[name]
@@ -214,7 +240,11 @@ class Analysis:
             own = values.one_or_many(listed, kind, STEPS_MAX)
             return [step for it in own for step in self._part(kind, it)]
 
-        return _spec([*self._part("tokenizer", tokenizer), *steps("filter")], steps("char_filter"))
+        spec = _spec([*self._part("tokenizer", tokenizer), *steps("filter")], steps("char_filter"))
+        kinds = [it["type"] for it in spec["filters"]]
+        if "shingles" in kinds and "synonyms" in kinds[kinds.index("shingles") :]:
+            raise illegal("Token filter [shingle] cannot be used to parse synonyms")
+        return spec
 
     def _part(self, kind: str, given: object) -> list[Json]:
         """Return the steps of a part that is named, or defined in place."""
@@ -235,12 +265,22 @@ class Analysis:
                 f"[max_gram] of [{name}] may exceed [min_gram] by at most {self._gram_gap}; "
                 "raise the setting [index.max_ngram_diff]"
             )
+        if of_type == "shingle":
+            self._check_shingles(name, steps[0])
         return steps
+
+    def _check_shingles(self, name: str, step: Json) -> None:
+        if step["max"] - step["min"] + step["keeps_words"] > self._shingle_gap:
+            raise illegal(
+                f"the sizes of the shingles of [{name}] may differ by at most {self._shingle_gap}; "
+                "raise the setting [index.max_shingle_diff]"
+            )
 
 
 def analysis_of(settings: Mapping[str, object]) -> Analysis:
     """Return the analysis of an index's settings. Indexes with equal ones share it."""
-    own = {k: it for k, it in settings.items() if k.startswith(("analysis.", "max_ngram_diff"))}
+    names = "analysis.", "max_ngram_diff", "max_shingle_diff"
+    own = {k: it for k, it in settings.items() if k.startswith(names)}
     return _parsed(values.dumps(own))
 
 

@@ -5,11 +5,13 @@ from collections.abc import Callable
 from html.entities import name2codepoint
 
 from phantomdb.server.search import values
+from phantomdb.server.search.analysis.light_stemmers import GERMAN_SPELLING, LIGHT, rewrites, rule
 from phantomdb.server.search.analysis.options import WORDS_MAX, Options, literal
 from phantomdb.server.search.errors import illegal, unsupported
 from phantomdb.server.search.values import Json
 
 GRAM_LENGTH_MAX = 255
+SHINGLE_WORDS_MAX = 16
 #: Returns the core's steps for a part. Those of a tokenizer are the tokenizer, and then filters.
 Part = Callable[[Options], list[Json]]
 
@@ -148,6 +150,8 @@ def _stemmer(options: Options) -> list[Json]:
             return snowball("english")
         case language if language in _SNOWBALL:
             return snowball(language)
+        case name if name.removeprefix("light_") in LIGHT:
+            return [LIGHT[name.removeprefix("light_")]]
         case language:
             raise unsupported(f"the stemmer [{values.shown(language)}]")
 
@@ -184,6 +188,28 @@ def _elision(options: Options) -> list[Json]:
     return [{"type": "elision", "articles": articles}]
 
 
+def _shingles(options: Options) -> list[Json]:
+    least = options.integer("min_shingle_size", 2, 2, SHINGLE_WORDS_MAX)
+    separator, filler = options.text("token_separator", " "), options.text("filler_token", "_")
+    if max(len(separator), len(filler)) > GRAM_LENGTH_MAX:
+        raise illegal(f"a shingle's separator or filler has at most {GRAM_LENGTH_MAX} characters")
+    own = {
+        "min": least,
+        "max": options.integer("max_shingle_size", 2, least, SHINGLE_WORDS_MAX),
+        "keeps_words": options.flag("output_unigrams", default=True),
+        "keeps_few_words": options.flag("output_unigrams_if_no_shingles"),
+    }
+    return [{"type": "shingles", "separator": separator, "filler": filler, **own}]
+
+
+def _replace_in_terms(options: Options) -> list[Json]:
+    values.choice(options.get("all", default=True), "all", ["true"])
+    [edit] = _pattern_replace(options)
+    return [
+        rewrites([rule(edit["pattern"], edit["replacement"])], is_stemmer=False, can_expand=True)
+    ]
+
+
 def _plain(kind: str) -> Part:
     return lambda _: [{"type": kind}]
 
@@ -203,6 +229,9 @@ FILTERS: dict[str, Part] = {
     "synonym": _synonyms,
     "synonym_graph": _synonyms,
     "elision": _elision,
+    "shingle": _shingles,
+    "pattern_replace": _replace_in_terms,
+    "german_normalization": lambda _: [GERMAN_SPELLING],
     "length": lambda it: [
         {"type": "length", "min": it.integer("min", 0), "max": it.integer("max", values.INT_MAX)}
     ],
@@ -232,10 +261,10 @@ def _html_strip(_options: Options) -> list[Json]:
 
 def _mapping(options: Options) -> list[Json]:
     table = {}
-    for rule in options.texts("mappings"):
-        old, arrow, new = rule.rpartition("=>")
+    for given in options.texts("mappings"):
+        old, arrow, new = given.rpartition("=>")
         if not arrow or not old.strip():
-            raise illegal(f"Invalid mapping rule [{values.shown(rule)}]")
+            raise illegal(f"Invalid mapping rule [{values.shown(given)}]")
         table[_unescaped(old.strip())] = _unescaped(new.strip())
     if not table:
         raise illegal(f"[{options.name}] requires [mappings]")

@@ -16,9 +16,13 @@ _CORE_TYPES = dict.fromkeys(_BITS, "long") | {
     **UNSCORED,
     "ip": "keyword",
     "scaled_float": "double",
+    "half_float": "float",
+    "date_nanos": "date",
     "dense_vector": "vector",
     "knn_vector": "vector",
 }
+#: The flags by which the core tells some of those types from their plain ones.
+_CORE_FLAGS = {"ip": "is_address", "half_float": "is_half", "date_nanos": "has_nanos"}
 #: Parameters that are accepted only with the value that describes the core's behaviour.
 _FIXED = {"coerce": True, "ignore_z_value": True}
 #: The parameters of all types that the core indexes.
@@ -33,7 +37,8 @@ PARAMETERS = {
     "keyword": ("ignore_above", "null_value", "normalizer"),
     "match_only_text": (),
     "wildcard": ("ignore_above", "null_value"),
-    "date": ("format", *_OF_VALUES),
+    **dict.fromkeys(("date", "date_nanos"), ("format", *_OF_VALUES)),
+    "half_float": _OF_VALUES,
     **dict.fromkeys((*_BITS, "double", "float", "boolean", "ip", "geo_point"), _OF_VALUES),
     "scaled_float": ("scaling_factor", *_OF_VALUES),
     "dense_vector": ("dims", "similarity", "index_options", "element_type"),
@@ -132,7 +137,7 @@ def parameter_of_level_1(mapping: Json) -> str | None:
     """Return a parameter of a field that a node below release level 1 would misread or refuse."""
     kind = str(mapping.get("type"))
     is_new = {
-        "type": kind in UNSCORED,
+        "type": kind in (*UNSCORED, "half_float", "date_nanos"),
         "format": kind == "date" and needs_level_1(str(mapping.get("format", ""))),
         "doc_values": kind == "binary" and "doc_values" in mapping,
         "fielddata": str(mapping.get("fielddata")).lower() == "true",
@@ -176,7 +181,7 @@ def for_core(path: str, mapping: Json, analysis: Analysis) -> Json:
     own = {key: mapping[key] for key in (*PARAMETERS[kind], "copy_to") if key in mapping}
     if not own.get("ignore_malformed", True):
         del own["ignore_malformed"]
-    if "format" in own or (kind == "date" and "ignore_malformed" in own):
+    if "format" in own or kind == "date_nanos" or (kind == "date" and "ignore_malformed" in own):
         own |= date_format(own.pop("format", DEFAULT_FORMAT.source)).for_core()
     if "normalizer" in own:
         own["normalizer"] = analysis.normalizer(own["normalizer"]).spec
@@ -184,8 +189,8 @@ def for_core(path: str, mapping: Json, analysis: Analysis) -> Json:
         own.setdefault("analyzer", "default")
     if kind == "scaled_float" and "scaling_factor" not in own:
         raise bad_mapping(f"Field [{path}] requires [scaling_factor]")
-    if kind == "ip":
-        own["is_address"] = True
+    if kind in _CORE_FLAGS:
+        own[_CORE_FLAGS[kind]] = True
     if kind in _BITS:
         own |= {"min": -(1 << _BITS[kind] - 1), "max": (1 << _BITS[kind] - 1) - 1}
     return {"path": path, "type": core_type(kind), **own}

@@ -23,8 +23,9 @@ from functools import cached_property
 from typing import Any
 
 from phantomdb.server.search import geo, values
-from phantomdb.server.search.analysis.analyzers import Analyzer, analysis_of
-from phantomdb.server.search.dates import DEFAULT_FORMAT, DateFormat, date_format
+from phantomdb.server.search.analysis.analyzers import Analyzer, analysis_of, needs_level_1
+from phantomdb.server.search.analysis.light_stemmers import LIGHT
+from phantomdb.server.search.dates import DEFAULT_FORMAT, NS_PER_MS, DateFormat, date_format
 from phantomdb.server.search.errors import SearchError, bad_mapping, illegal, misfit, unsupported
 from phantomdb.server.search.indexes import dynamic, field_types, routing
 from phantomdb.server.search.indexes.field_types import (
@@ -74,6 +75,11 @@ class Field:
         return self.mapping.get("type") == "ip"
 
     @property
+    def has_nanos(self) -> bool:
+        """Whether queries and sorts of its dates use nanoseconds. Aggregations never do."""
+        return self.mapping.get("type") == "date_nanos"
+
+    @property
     def has_terms(self) -> bool:
         """Whether queries of text apply to it."""
         return self.is_string and not self.is_address
@@ -100,7 +106,9 @@ class Field:
         return bool(self.mapping.get("ignore_malformed")) and self.mapping["type"] != "scaled_float"
 
     def rounded(self, value: Any) -> Any:
-        """Return a converted value as a `scaled_float` stores it. Those of other types stay."""
+        """Return a converted value as a `scaled_float` or `half_float` stores it. Others stay."""
+        if self.mapping.get("type") == "half_float":
+            return values.half_precision(value)
         factor = self.mapping.get("scaling_factor")
         return (
             (value * factor + 0.5) // 1 / factor
@@ -157,6 +165,29 @@ class Field:
             return int(found) if found == math.floor(found) else found
         return values.single_precision(found) if self.type == "float" else float(found)
 
+    def operand(
+        self,
+        value: object,
+        now_ms: Callable[[], int],
+        zone: tzinfo = UTC,
+        format_: DateFormat | None = None,
+        *,
+        rounds_up: bool = False,
+    ) -> str | int | float:
+        """Like `convert`, but in the unit that the core stores."""
+        found = self.convert(value, now_ms, zone, format_, rounds_up=rounds_up)
+        if not self.has_nanos:
+            return found
+        given = values.scalar(value, self.name)
+        return int(found) * NS_PER_MS + (format_ or self.format).finer_ns(
+            given, rounds_up=rounds_up
+        )
+
+    def show_date(self, stored: int, format_: DateFormat) -> str:
+        """Format a date that is in the unit that the core stores."""
+        ms, finer_ns = divmod(stored, NS_PER_MS if self.has_nanos else 1)
+        return format_.show(ms, finer_ns=finer_ns)
+
 
 def address_span(text: str, *, takes_network: bool) -> tuple[str, str]:
     """Return the first and last of the addresses that a text names, in the core's terms."""
@@ -190,6 +221,8 @@ class Definition:
         #: The path in documents and the mapping of every field and object, by name.
         self.properties = {name: (path, it) for name, path, it in _walk(self.mappings)}
         self.analysis = analysis_of(self.settings)
+        #: The analyzers that the core compiles once with the mapping, and knows by their names.
+        self.stored_analyzers: Json = stored.get("analyzers", {})
         #: The number of each nested object's level, from 1.
         self.levels = {path: at for at, path in enumerate(stored.get("nested", ()), 1)}
         copies: dict[str, list[str]] = {}
@@ -401,10 +434,18 @@ class Definition:
         for name, (_, it) in self.properties.items():
             if key := field_types.parameter_of_level_1(it):
                 yield f"the [{key}] of [{name}]"
+        normalizers = {it.name: it.normalizer.spec for it in self.fields.values() if it.normalizer}
+        for name, spec in (*self.stored_analyzers.items(), *normalizers.items()):
+            if needs_level_1(spec):
+                yield f"a token filter of [{name}]"
         for named in self.mappings.get("dynamic_templates", ()):
             [(name, template)] = named.items()
             for key in filter(None, map(field_types.parameter_of_level_1, dynamic.parts(template))):
                 yield f"the [{key}] of the dynamic template [{name}]"
+            for part in dynamic.parts(template):
+                for used in map(str, (part.get("analyzer"), part.get("search_analyzer"))):
+                    if used in LIGHT and not self.analysis.defines(used):
+                        yield f"the analyzer [{used}] of the dynamic template [{name}]"
 
     def with_values(self, unmapped: Mapping[str, Scalar]) -> "Definition":
         """Return it with a field for each wanted path."""

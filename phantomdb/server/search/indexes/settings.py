@@ -86,7 +86,6 @@ _LIMITS = {
     # The features that these limit are absent.
     "max_script_fields": 0,
     "max_rescore_window": 1,
-    "max_shingle_diff": 0,
     "max_slices_per_scroll": 1,
 }
 _SWITCHES = """requests.cache.enable queries.cache.enabled soft_deletes.enabled
@@ -117,6 +116,7 @@ _READERS: dict[str, Callable[[object, str], object]] = {
     "mapping.total_fields.limit": partial(_integer, 0, values.INT_MAX),
     "query.default_field": partial(_texts, _DEFAULT_FIELDS_MAX),
     "max_ngram_diff": partial(_integer, 0, values.INT_MAX),
+    "max_shingle_diff": partial(_integer, 0, values.INT_MAX),
     "knn": _flag,
     "knn.algo_param.ef_search": partial(_integer, 2, values.INT_MAX),
     "search.default_pipeline": values.text,
@@ -125,7 +125,8 @@ _READERS: dict[str, Callable[[object, str], object]] = {
 
 def is_fixed(name: str) -> bool:
     """Whether a setting cannot be changed once its index exists."""
-    return name.startswith("analysis.") or name in (*DEFAULTS, CREATED, "max_ngram_diff")
+    fixed = *DEFAULTS, CREATED, "max_ngram_diff", "max_shingle_diff"
+    return name.startswith("analysis.") or name in fixed
 
 
 def read_settings(given: object) -> Json:

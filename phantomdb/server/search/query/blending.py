@@ -56,12 +56,12 @@ class Blends:
             )
         return {"size": 0, "aggs": aggregations}
 
-    def apply(self, replies: Iterable[Json]) -> None:
-        """Set the boosts by the shards' replies to that request."""
+    def apply(self, replies: Iterable[list[Json]]) -> None:
+        """Set the boosts by the states in each shard's reply to that request."""
         counted = self._counted()
         counts: Counter[Term] = Counter()
-        for reply in replies:
-            for (level, terms), state in zip(counted.items(), reply["aggs"], strict=True):
+        for states in replies:
+            for (level, terms), state in zip(counted.items(), states, strict=True):
                 for own in [below for _, _, [below] in state["buckets"]] if level else [state]:
                     counts.update({terms[at]: count for at, count, _ in own["buckets"]})
 

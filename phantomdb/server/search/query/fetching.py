@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Self
 from phantomdb.base.budget import charge
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import geo, values
-from phantomdb.server.search.dates import DateFormat, date_format
+from phantomdb.server.search.dates import NS_PER_MS, DateFormat, date_format
 from phantomdb.server.search.errors import SearchError, misfit, unsupported
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Definition, Field
@@ -101,7 +101,7 @@ async def fetch(source: str, columns: Mapping[str, Column], pacer: Pacer) -> Jso
                 + (len(given) if isinstance(given, str) else 0)
                 + (_VALUE_BYTES * len(given) if isinstance(given, list) else 0)
             )
-            if (value := _indexed(column.field, given)) is not None:
+            if (value := _indexed(column, given)) is not None:
                 found.append(value)
             await pacer.pause()
         if column.is_sorted:
@@ -129,7 +129,8 @@ def leaves_of(
         yield path, value
 
 
-def _indexed(field: Field, given: object) -> Any:
+def _indexed(column: Column, given: object) -> Any:
+    field = column.field
     value = field.mapping.get("null_value") if given is None else given
     with suppress(SearchError):
         if field.type == "geo_point":
@@ -137,9 +138,10 @@ def _indexed(field: Field, given: object) -> Any:
         if field.type in ("vector", "binary"):
             return value if isinstance(value, list if field.type == "vector" else str) else None
         if field.type == "date":
-            is_exact = field.mapping.get("ignore_malformed", False)
-            return field.format.parse(values.scalar(value, field.name), is_exact=is_exact)
+            return _indexed_date(field, values.scalar(value, field.name))
         converted = field.convert("false" if (field.type, value) == ("boolean", "") else value, int)
+        if field.type == "float" and not column.is_sorted:
+            return converted  # Only the doc values of a `half_float` show its rounding.
         if not isinstance(converted, str):
             return field.rounded(converted) if field.is_real else int(converted)
         if len(converted.encode("utf-16-le", "replace")) <= 2 * field.mapping.get(
@@ -149,10 +151,18 @@ def _indexed(field: Field, given: object) -> Any:
     return None
 
 
+def _indexed_date(field: Field, value: values.Scalar) -> int | None:
+    ms = field.format.parse(value, is_exact=field.mapping.get("ignore_malformed", False))
+    if not field.has_nanos:
+        return ms
+    ns = ms * NS_PER_MS + field.format.finer_ns(value)
+    return ns if 0 <= ns <= values.LONG_MAX else None
+
+
 def _shown(column: Column, value: str | float) -> object:
     match column.field.type:
         case "date":
-            return column.format.show(int(value))
+            return column.field.show_date(int(value), column.format)
         case "boolean":
             return bool(value)
         case "float" if not column.is_sorted:

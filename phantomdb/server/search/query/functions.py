@@ -111,6 +111,8 @@ def _decay(leaves: Leaves, curve: str, given: object) -> tuple[Field, Json]:
     name, body = values.only_member(named, curve)
     body = values.members(body, curve, ("origin", "scale", "offset", "decay"))
     field = _numeric(leaves, name, "geo_point")
+    if field.has_nanos:
+        raise illegal(f"[{curve}] of the date_nanos field [{name}] is not supported")
     origin: object
     length: Callable[[object, str], float]
     if field.type == "date":

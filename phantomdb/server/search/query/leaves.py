@@ -290,7 +290,7 @@ class Leaves:
         compiled: Json = {"type": "range" if bounds else "exists", "field": field.position}
         for key, given in bounds.items():
             rounds_up = key in ("gt", "lte")
-            value = field.convert(given, self.now_ms, zone, format_, rounds_up=rounds_up)
+            value = field.operand(given, self.now_ms, zone, format_, rounds_up=rounds_up)
             if isinstance(value, str) or field.is_real:
                 compiled[key] = value
                 continue
@@ -350,6 +350,8 @@ class Leaves:
                 compiled |= {"type": kind.replace("match", "fuzzy"), "fuzziness": fuzziness}
             field = self.fields[name]
             compiled |= {"field": field.position, "analyzer": analyzer.for_core}
+            if analyzer.name in self.definition.stored_analyzers:
+                compiled["analyzer"] = analyzer.name
             if field.has_scores or kind.startswith("phrase"):
                 return _scored(field, compiled)
             words = analyzer.words(text, CLAUSES_MAX + 1, field.mapping["type"])

@@ -99,6 +99,8 @@ class Search(Page):
     is_scroll: bool = False
     #: Whether its hits will be deleted.
     is_delete: bool = False
+    #: The forms that `compilation` keeps. A changed copy of the search starts without any.
+    compiled: dict[object, object] = field(default_factory=dict, init=False, compare=False)
 
     @property
     def is_hybrid(self) -> bool:

@@ -22,7 +22,9 @@ from phantomdb.server.search.query.compiler import Compiler
 from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
 
 KEYS_MAX = 16
-_OPTIONS = ("order", "mode", "missing", "unmapped_type", "format")
+_OF_NESTED = ("nested", "nested_path", "nested_filter")
+_OPTIONS = ("order", "mode", "missing", "unmapped_type", "format", *_OF_NESTED)
+_EXTREMES = ("min", "max")
 _TIEBREAKS = ("_doc", "_shard_doc")
 #: Greater than every id, since it is longer than one may be.
 _ABOVE_IDS = "\U0010ffff" * 129
@@ -36,8 +38,9 @@ class Hit(NamedTuple):
     key: str
     score: float | None
     keys: list[Any]
-    version: int
-    seq_no: int
+    #: SQL can store a row without these two.
+    version: int | None
+    seq_no: int | None
     source: str | None
     #: For each of the request's `inner`, the offsets and the score of each matching object.
     inner: Sequence[Any] = ()
@@ -62,13 +65,16 @@ class SortKey:
 
     name: str
     is_descending: bool
-    takes_max: bool = False
+    #: How several values become one.
+    mode: str = "min"
     missing: values.Scalar = "_last"
     #: The field to assume in an index that lacks it, in which no document has a value.
     unmapped: Field | None = None
     format: DateFormat | None = None
     #: For `_geo_distance`: the core's `origin` and `unit_m`. `name` is then that of its field.
     distance: Json | None = None
+    #: The paths down to the nested objects that have the values, each with its filter or `None`.
+    nested: tuple[tuple[str, object], ...] = ()
 
     @property
     def is_field(self) -> bool:
@@ -92,9 +98,9 @@ class SortKey:
             return self.shown_missing(field)
         if field.type == "float":
             return values.shortest_single(value)
-        return (
-            self.format.show(value) if self.format and field.type == "date" else field.show(value)
-        )
+        if self.format and field.type == "date":
+            return field.show_date(value, self.format)
+        return field.show(value)
 
     def read(self, value: object, compiler: Compiler) -> object:
         """Return a value of `search_after` in the core's terms."""
@@ -112,7 +118,7 @@ class SortKey:
             return None
         if isinstance(value, int) and field.type in ("date", "boolean"):
             return values.integer(int(value), self.name, LONG_MIN, LONG_MAX)
-        return field.convert(value, compiler.now_ms, format_=self.format)
+        return field.operand(value, compiler.now_ms, format_=self.format)
 
     def constant(self, compiler: Compiler) -> Any:
         """Return the value of all documents of an index that lacks the field."""
@@ -121,10 +127,10 @@ class SortKey:
         return self._missing_value(self.unmapped, compiler)
 
     def _missing_value(self, field: Field, compiler: Compiler) -> Any:
-        """Convert `missing`. For a date, an integer is milliseconds in any format."""
+        """Convert `missing`. For a date, an integer has the stored unit in any format."""
         if field.type == "date" and type(self.missing) is int:
             return values.integer(self.missing, "missing", LONG_MIN, LONG_MAX)
-        return field.convert(self.missing, compiler.now_ms)
+        return field.operand(self.missing, compiler.now_ms)
 
     def is_behind(self, value: Any, other: Any) -> bool:
         """Whether a value sorts behind a different one."""
@@ -147,13 +153,36 @@ class SortKey:
         if self.distance:
             if field.type != "geo_point":
                 raise misfit(f"[_geo_distance] needs a geo_point field, which [{self.name}] is not")
-            own = {"field": field.position, "desc": self.is_descending, "max": self.takes_max}
-            return {"by": "distance", "missing_first": self.is_descending, **own, **self.distance}
+            own = self._of_column("distance", field, compiler)
+            return {"missing_first": self.is_descending, **own, **self.distance}
         check_has_column(field)
-        compiled = {"by": "field", "field": field.position, "desc": self.is_descending}
+        compiled = self._of_column("field", field, compiler)
         if self.missing not in ("_first", "_last"):
             compiled["missing"] = self._missing_value(field, compiler)
-        return compiled | {"max": self.takes_max, "missing_first": self.missing == "_first"}
+        return compiled | {"missing_first": self.missing == "_first"}
+
+    def _of_column(self, by: str, field: Field, compiler: Compiler) -> Json:
+        reduction: Json = {}
+        if self.mode not in _EXTREMES:
+            if field.is_string:
+                raise misfit(
+                    f"the sort mode [{self.mode}] needs numbers, but [{self.name}] has text"
+                )
+            reduction["mode"] = self.mode
+        if self.nested:
+            if self.mode == "median":
+                raise misfit("the sort mode [median] does not apply to nested objects")
+            reduction["nested"] = [_nested_level(*it, compiler) for it in self.nested]
+        own = {"field": field.position, "desc": self.is_descending, "max": self.mode == "max"}
+        # An older node would ignore the new members, but refuses the new name.
+        return {"by": f"reduced_{by}" if reduction else by, **own, **reduction}
+
+
+def _nested_level(path: str, query: object, compiler: Compiler) -> tuple[int, Json | None]:
+    if (level := compiler.definition.levels.get(path)) is None:
+        raise misfit(f"failed to find nested object under path [{path}]", "query_shard_exception")
+    with compiler.within(path):
+        return level, None if query is None else compiler.compile(query)
 
 
 def _id_of(value: object) -> str:
@@ -306,12 +335,13 @@ def _unmapped(name: str, given: object) -> Field:
 
 
 def _read_distance(options: Json) -> SortKey:
-    known = ("order", "mode", "unit", "distance_type", "ignore_unmapped")
+    known = ("order", "mode", "unit", "distance_type", "ignore_unmapped", *_OF_NESTED)
     name, origin = values.only_member(
         {k: it for k, it in options.items() if k not in known}, "_geo_distance"
     )
     values.choice(options.get("distance_type", "arc"), "distance_type", ["arc"])
-    key = _read_key({"": {k: it for k, it in options.items() if k in ("order", "mode")}})
+    key = _read_key({"": {k: it for k, it in options.items() if k in _OPTIONS and k in known}})
+    values.choice(key.mode, "mode", (*_EXTREMES, "avg", "median"))
     return replace(
         key,
         name=name,
@@ -338,8 +368,26 @@ def _read_key(given: object) -> SortKey:
     return SortKey(
         name,
         order == "desc",
-        values.choice(mode, "mode", ("min", "max")) == "max",
+        values.choice(mode, "mode", (*_EXTREMES, "sum", "avg", "median")),
         values.scalar(options.get("missing", "_last"), "missing"),
         _unmapped(name, options["unmapped_type"]) if "unmapped_type" in options else None,
         date_format(values.text(options["format"], "format")) if "format" in options else None,
+        nested=_read_nested(options),
     )
+
+
+def _read_nested(options: Json) -> tuple[tuple[str, object], ...]:
+    given = options.get("nested")
+    if "nested_path" in options or "nested_filter" in options:
+        if given is not None:
+            raise illegal("[nested] cannot be used with [nested_path] or [nested_filter]")
+        given = {"path": options.get("nested_path"), "filter": options.get("nested_filter")}
+    steps: list[tuple[str, object]] = []
+    while given is not None:
+        step = values.members(given, "nested", ("path", "filter", "nested"))
+        path = values.text(values.required(step, "path", "nested"), "path")
+        if steps and not path.startswith(f"{steps[-1][0]}."):
+            raise illegal(f"the nested path [{values.shown(path)}] lies outside its parent")
+        steps.append((path, step.get("filter")))
+        given = step.get("nested")
+    return tuple(steps)

@@ -17,6 +17,7 @@ from phantomdb.base.budget import (
 from phantomdb.base.errors import PhantomError
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
+from phantomdb.server.search.compilation import repeated_search
 from phantomdb.server.search.coordinator import Outdated, Pin, Result
 from phantomdb.server.search.cursors import PointInTime
 from phantomdb.server.search.encoding import encode
@@ -160,11 +161,11 @@ async def run_call(
 
 
 async def _search(call: Call) -> Json:
-    return await _answer(call, call.json())
+    search = repeated_search(call.body, call.parameters)
+    return await _answer(call, search or Search.read(call.json(), call.parameters))
 
 
-async def _answer(call: Call, body: object) -> Json:
-    search = Search.read(body, call.parameters)
+async def _answer(call: Call, search: Search) -> Json:
     call.allow(search.timeout_s + MERGE_S)
     if search.pipeline is not None or search.is_hybrid:
         search = await pipelines.resolve(call, search)
@@ -191,7 +192,7 @@ async def _answer(call: Call, body: object) -> Json:
 
 async def _count(call: Call) -> Json:
     body = call.json(("query", "min_score")) | {"size": 0, "track_total_hits": True}
-    found = await _answer(call, body)
+    found = await _answer(call, Search.read(body, call.parameters))
     return {"count": found["hits"]["total"]["value"], "_shards": found["_shards"]}
 
 
@@ -231,7 +232,8 @@ async def _answer_one_of_many(call: Call, body: bytes, whole: Budget) -> object:
     try:
         with Spending(part):
             part.check_time()
-            text = await encode(await _answer(call, parse(body)) | {"status": 200})
+            search = Search.read(parse(body), call.parameters)
+            text = await encode(await _answer(call, search) | {"status": 200})
             part.release(part.charged_bytes)
             # The rest is left for encoding the whole reply.
             if whole.reply_bytes + len(text) > whole.limit_bytes // 2 - _ERRORS_BYTES:

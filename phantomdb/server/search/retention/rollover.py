@@ -119,7 +119,7 @@ class Rollovers:
             await self.executor.run([call], trio.current_time() + _COUNT_S)
             if call.error:
                 raise changed_meanwhile(index) if call.sqlstate == OUTDATED else call.error
-            docs.append(call.reply["total"] if call.reply else 0)
+            docs.append(call.reply.total if call.reply else 0)
         if "size" in needed:
             shards = health.shards_of(self.topology, [index], await health.ask_nodes(self.topology))
             sizes += [max(it.size_bytes for it in own.started) for own in shards if own.started]

@@ -13,9 +13,10 @@ This module knows nothing of queries, and of replies only their size.
 
 import math
 from collections import defaultdict, deque
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from functools import partial
+from typing import Any, NamedTuple, Protocol
 
 import trio
 
@@ -25,6 +26,7 @@ from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, translated
 from phantomdb.server.search.shards.peers import Disconnected
+from phantomdb.server.search.shards.replies import ShardReply
 from phantomdb.server.search.values import Json
 
 #: The least wait before a hedge, and the wait once the budget is spent.
@@ -51,7 +53,7 @@ _BATCH_SHARE = 0.9
 #: The fewest indexes of a search whose shards on this node form a batch.
 _OWN_BATCH_MIN = 4
 #: The reply of a shard whose documents are counted in that of another.
-_MERGED: Json = {"total": 0, "max_score": None, "hits": []}
+_MERGED = ShardReply(total=0, max_score=None, hits=[], aggs=None)
 HITS_TOO_LARGE = "hits_too_large_exception"
 
 
@@ -76,6 +78,17 @@ class Shards(Protocol):
     async def call(self, node: int, topic: str, body: Json) -> Any:
         """Return a node's result, or raise its `PhantomError`."""
 
+    def start_here(self, call: Json, /) -> Callable[[], Awaitable[object]]:
+        """Begin a search on this node. The wait for its result can be cancelled and begun again."""
+
+
+class _Attempt(NamedTuple):
+    """The request of one call to one node."""
+
+    node: int
+    began: float
+    wait: Callable[[], Awaitable[object]]
+
 
 @dataclass(slots=True, eq=False)
 class ShardCall:
@@ -90,7 +103,7 @@ class ShardCall:
     staleness_ms: int = 0
     #: The only node to ask, if any. Afterwards, the node that answered or failed last.
     node: int = 0
-    reply: Json | None = None
+    reply: ShardReply | None = None
     error: SearchError | None = None
     sqlstate: str = ""
     #: What happened at each node that was asked.
@@ -210,7 +223,9 @@ class QueryExecutor:
 
         async with trio.open_nursery() as nursery:
             nursery.start_soon(ask)
-            await self._wait_for_turn(ended, hedges=len({it.table for it in calls}))
+            await self._wait_for_turn(
+                ended, trio.current_time(), hedges=len({it.table for it in calls})
+            )
             if not ended.is_set():
                 self._shunned_until[node] = trio.current_time() + SHUNNED_S
             await self._run_unanswered(calls, deadline)
@@ -238,10 +253,11 @@ class QueryExecutor:
                 self._unbatched_until[node] = trio.current_time() + _UNSERVED_S
             return
         is_used = False
-        for own, (groups, reply) in zip(tables.values(), merged, strict=True):
+        for own, (groups, given) in zip(tables.values(), merged, strict=True):
             answered = [it for it in own if it.group in groups]
             # If a hedge has answered for one of them, the reply would count that shard twice.
             if answered and all(it.reply is None for it in answered):
+                reply = ShardReply.of(given)
                 charge(_size_bytes(reply))
                 is_used = True
                 for call in answered:
@@ -260,7 +276,7 @@ class QueryExecutor:
             else:
                 for node in nodes:
                     if not call.is_settled:
-                        await self._ask(call, node, deadline)
+                        await self._finish(call, self._start(call, node, deadline))
             is_transient = nodes and not only and call.sqlstate == _UNREADABLE
             if call.is_settled or not is_transient or trio.current_time() > give_up_at:
                 return
@@ -286,25 +302,36 @@ class QueryExecutor:
         return sorted(nodes, key=lambda node: self._shunned_until.get(node, -math.inf) > now)
 
     async def _race(self, call: ShardCall, nodes: list[int], deadline: float) -> None:
-        async def ask(node: int, failed: trio.Event) -> None:
-            await self._ask(call, node, deadline)
+        attempt = self._start(call, nodes[0], deadline)
+        # This node nearly always answers in time, so its search needs no task until it is slow.
+        if nodes[0] == self._shards.own:
+            with trio.move_on_after(self._hedge_s) as waiting:
+                await self._finish(call, attempt)
+            if call.is_settled:
+                return
+            if not waiting.cancelled_caught:
+                nodes = nodes[1:]
+                attempt = self._start(call, nodes[0], deadline)
+
+        async def finish(attempt: _Attempt, failed: trio.Event) -> None:
+            await self._finish(call, attempt)
             if call.is_settled:
                 nursery.cancel_scope.cancel()
             failed.set()
 
         async with trio.open_nursery() as nursery:
-            for node in nodes:
-                failed = trio.Event()
-                nursery.start_soon(ask, node, failed)
-                if node != nodes[-1]:
-                    await self._wait_for_turn(failed)
-        if call.reply is not None:
+            nursery.start_soon(finish, attempt, failed := trio.Event())
+            for node in nodes[1:]:
+                await self._wait_for_turn(failed, attempt.began)
+                attempt = self._start(call, node, deadline)
+                nursery.start_soon(finish, attempt, failed := trio.Event())
+        if call.reply is not None and call.node in nodes:
             slow = [it for it in nodes[: nodes.index(call.node)] if not call.history.get(it)]
             self._shunned_until |= dict.fromkeys(slow, trio.current_time() + SHUNNED_S)
 
-    async def _wait_for_turn(self, failed: trio.Event, hedges: int = 1) -> None:
+    async def _wait_for_turn(self, failed: trio.Event, began: float, hedges: int = 1) -> None:
         """Wait until the next replica is due: the last one has failed, or is slow."""
-        with trio.move_on_after(self._hedge_s):
+        with trio.move_on_at(began + self._hedge_s):
             return await failed.wait()
         if self._hedges >= hedges:
             self._hedges -= hedges
@@ -315,11 +342,18 @@ class QueryExecutor:
         self._metrics.counts["hedges"] += 1
         return None
 
-    async def _ask(self, call: ShardCall, node: int, deadline: float) -> None:
-        began = trio.current_time()
+    def _start(self, call: ShardCall, node: int, deadline: float) -> _Attempt:
+        shards, began = self._shards, trio.current_time()
         call.history[node] = ""
+        body = _body_of(call, deadline - began)
+        if node == shards.own:
+            return _Attempt(node, began, shards.start_here(body))
+        return _Attempt(node, began, partial(shards.call, node, "search", body))
+
+    async def _finish(self, call: ShardCall, attempt: _Attempt) -> None:
+        node, began, wait = attempt
         try:
-            reply = await self._shards.call(node, "search", _body_of(call, deadline - began))
+            reply = ShardReply.of(await wait())
         except (PhantomError, SearchError) as failure:
             if not call.is_settled:
                 call.node, call.error = node, _shard_error(failure)
@@ -352,10 +386,10 @@ def _body_of(call: ShardCall, timeout_s: float) -> Json:
     }
 
 
-def _size_bytes(reply: Json) -> int:
+def _size_bytes(reply: ShardReply) -> int:
     """Estimate the memory of a parsed reply."""
-    hits_bytes = sum(_HIT_BYTES + len(hit[5] or "") for hit in reply.get("hits", ()))
-    return hits_bytes + _PARSED_FACTOR * len(values.dumps(reply.get("aggs")))
+    hits_bytes = sum(_HIT_BYTES + len(hit.source or "") for hit in reply.hits)
+    return hits_bytes + _PARSED_FACTOR * len(values.dumps(reply.aggs))
 
 
 def _shard_error(failure: PhantomError | SearchError) -> SearchError:

@@ -10,35 +10,35 @@ state may also have:
 
 from collections import Counter, defaultdict
 from collections.abc import Sequence
-from operator import itemgetter
+from operator import attrgetter
 from typing import Any
 
 from phantomdb.core.pacing import SLICE, Pacer
 from phantomdb.server.search.aggregations.metrics import add_exactly, merge_deviations
+from phantomdb.server.search.shards.replies import ShardHit, ShardReply
 from phantomdb.server.search.values import Json
 
 
-async def merge_replies(request: Json, replies: Sequence[Json]) -> Json:
+async def merge_replies(request: Json, replies: Sequence[ShardReply]) -> ShardReply:
     """Return the reply that one shard with all the documents would give. `skip` must be 0."""
-    pacer, hits = Pacer(), replies[0]["hits"]
+    pacer, hits = Pacer(), replies[0].hits
     for reply in replies[1:]:
-        hits = _sorted(hits + reply["hits"], request.get("sort", ()))[: request["size"]]
+        hits = _sorted(hits + reply.hits, request.get("sort", ()))[: request["size"]]
         await pacer.pause()
-    scores = [it["max_score"] for it in replies if it["max_score"] is not None]
-    return {
-        "total": sum(it["total"] for it in replies),
-        "max_score": max(scores, default=None),
-        "hits": hits,
-        "aggs": await _merge_all(request.get("aggs", ()), [it["aggs"] for it in replies], pacer),
-    }
+    return ShardReply(
+        total=sum(it.total for it in replies),
+        max_score=max((it.max_score for it in replies if it.max_score is not None), default=None),
+        hits=hits,
+        aggs=await _merge_all(request.get("aggs", ()), [it.aggs or [] for it in replies], pacer),
+    )
 
 
-def _sorted(hits: list[Any], keys: Sequence[Json]) -> list[Any]:
-    hits.sort(key=itemgetter(0))
+def _sorted(hits: list[ShardHit], keys: Sequence[Json]) -> list[ShardHit]:
+    hits.sort(key=attrgetter("key"))
     for at, key in reversed(list(enumerate(keys))):
-        present = [it for it in hits if it[2][at] is not None]
-        missing = [it for it in hits if it[2][at] is None]
-        present.sort(key=lambda it, at=at: it[2][at], reverse=key.get("desc", False))  # type: ignore[misc]
+        present = [it for it in hits if it.sort_values[at] is not None]
+        missing = [it for it in hits if it.sort_values[at] is None]
+        present.sort(key=lambda it, at=at: it.sort_values[at], reverse=key.get("desc", False))  # type: ignore[misc]
         hits = missing + present if key.get("missing_first") else present + missing
     return hits
 

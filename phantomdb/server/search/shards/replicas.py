@@ -4,7 +4,7 @@ Without a serving process this runs in the control plane, so a shard's reply is 
 Only a serving process takes requests for several shards, whose replies it merges.
 """
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import asdict
 
@@ -14,18 +14,19 @@ from phantomdb.base.budget import Budget, OverBudget, Spending, charge, ungroupe
 from phantomdb.base.errors import PhantomError
 from phantomdb.core import Node
 from phantomdb.core.pacing import Pacer
-from phantomdb.core.search import search_indexes, search_shard
+from phantomdb.core.search import search_indexes, start_search
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import values
 from phantomdb.server.search.shards.merging import merge_replies
 from phantomdb.server.search.shards.peers import Peers
+from phantomdb.server.search.shards.replies import ShardReply
 from phantomdb.server.search.values import Json
 
 #: The memory of a parsed reply, for each byte of its JSON.
 _PARSED_FACTOR = 4
 _MERGE_S = 3.0
 #: The groups of one index that have answered, and their merged reply.
-_Merged = tuple[list[int], Json | None]
+_Merged = tuple[list[int], ShardReply | None]
 
 
 class Replicas:
@@ -54,13 +55,13 @@ class Replicas:
 
         The coordinator asks again for each group that is left out, and so gets its error.
         """
-        indexes: list[tuple[Json, dict[int, Json]]] = [(it, {}) for it in call["indexes"]]
+        indexes: list[tuple[Json, dict[int, ShardReply]]] = [(it, {}) for it in call["indexes"]]
 
-        async def search(index: Json, group: int, replies: dict[int, Json]) -> None:
+        async def search(index: Json, group: int, replies: dict[int, ShardReply]) -> None:
             with suppress(PhantomError):
                 text = await self._search(index | {"group": group})
                 charge(_PARSED_FACTOR * len(text))
-                replies[group] = values.loads(text)
+                replies[group] = ShardReply.of(text)
 
         timeout_s = call["indexes"][0]["request"]["timeout_ms"] / 1_000
         budget = Budget(trio.current_time, timeout_s + _MERGE_S)
@@ -79,14 +80,23 @@ class Replicas:
         return merged
 
     async def _search(self, call: Json) -> bytes:
+        return await self.start(call)()
+
+    def start(self, call: Json) -> Callable[[], Awaitable[bytes]]:
+        """Begin a call of the topic `search`. The wait for its reply can be begun again."""
         request = call["request"]
         if call["staleness_ms"]:
             request = request | {"stale": self._lag_ms() <= call["staleness_ms"]}
-        reply = await search_shard(
+        wait = start_search(
             self._node, call["group"], call["table"], call["version"], values.dumps(request)
         )
-        self._metrics.counts["shards_served"] += 1
-        return reply
+
+        async def counted() -> bytes:
+            reply = await wait()
+            self._metrics.counts["shards_served"] += 1
+            return reply
+
+        return counted
 
     async def _status(self, _call: Json) -> Json:
         indexes = [asdict(it) for it in await search_indexes(self._node)]

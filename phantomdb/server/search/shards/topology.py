@@ -2,15 +2,17 @@
 
 from phantomdb.server.search.shards.layout import LayoutCopy
 from phantomdb.server.search.shards.peers import Peers
+from phantomdb.server.search.shards.replicas import Replicas
 
 
 class Topology:
     """The cluster's side of `executor.Shards`."""
 
-    def __init__(self, own: int, layout: LayoutCopy, peers: Peers) -> None:
+    def __init__(self, own: int, layout: LayoutCopy, peers: Peers, replicas: Replicas) -> None:
         self._layout = layout
         self.own = own
         self.call = peers.call
+        self.start_here = replicas.start
         self.is_reachable = peers.is_reachable
 
     @property

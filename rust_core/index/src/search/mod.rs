@@ -7,7 +7,7 @@
 //! mapping  the fields of an index, and their values in a document     request    what a shard is asked
 //! text     segments, analyzers and queries, on tantivy                run        one request over a generation
 //! sort     the best hits of each segment, and of all                  aggregate  collectors over columns
-//! geo      points and areas
+//! geo      points and areas                                           sort_values  nested and reduced sort keys
 //! ```
 
 mod aggregate;
@@ -16,6 +16,7 @@ mod mapping;
 mod request;
 mod run;
 mod sort;
+mod sort_values;
 mod text;
 
 use phantom_base::{Error, sqlstate};

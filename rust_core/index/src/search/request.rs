@@ -259,8 +259,11 @@ pub enum SortBy {
     #[default]
     Score,
     Id,
+    /// A sort with `nested` or `mode` has the alias, which makes an older release refuse it.
+    #[serde(alias = "reduced_field")]
     Field,
     /// The distance of a field's points from `origin`.
+    #[serde(alias = "reduced_distance")]
     Distance,
 }
 
@@ -277,6 +280,19 @@ pub struct Sort {
     pub origin: Point,
     /// The unit of a distance.
     pub unit_m: f64,
+    /// Replaces `max`.
+    pub mode: Option<SortMode>,
+    /// The levels down to the objects that have the values, each with a filter on its objects.
+    pub nested: Vec<(usize, Option<Query>)>,
+}
+
+/// How several numbers become one sort value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SortMode {
+    Sum,
+    Avg,
+    Median,
 }
 
 /// An aggregation. Options that its kind does not have are absent.

@@ -100,7 +100,7 @@ impl Search {
             query: compiler.plan(&request.query, has_scores)?,
             inner: inner.collect::<Result<_>>()?,
             post_filter: post_filter.transpose()?,
-            keys: Key::all(&request, mapping)?,
+            keys: Key::all(&request, compiler)?,
             aggregations: Aggregations::new(&request.aggs, compiler)?,
             format,
             generation,

@@ -9,9 +9,10 @@ use serde_json::Value;
 
 use super::bad_request;
 use super::geo::Point;
-use super::mapping::{Mapping, Scalar};
-use super::request::{Request, Sort, SortBy};
-use super::text::{Column, Kind, TextBody, key_of};
+use super::mapping::{Field, FieldType, Scalar};
+use super::request::{Request, Sort, SortBy, SortMode};
+use super::sort_values::{BoundObjects, Objects};
+use super::text::{Column, Compiler, Kind, TextBody, key_of};
 use crate::derived::Segment;
 
 /// Ranks of present values lie between those of missing ones.
@@ -55,6 +56,9 @@ pub struct Key {
     unit_m: f64,
     is_descending: bool,
     takes_greatest: bool,
+    /// Replaces `takes_greatest`, with the type of its result.
+    mode: Option<(SortMode, FieldType)>,
+    objects: Objects,
     missing_rank: u128,
     missing: Option<SortValue>,
     /// The value of `search_after`, if the request has one.
@@ -62,9 +66,12 @@ pub struct Key {
 }
 
 impl Key {
-    fn new(sort: &Sort, after: Option<&Value>, mapping: &Mapping) -> Result<Self> {
+    fn new(sort: &Sort, after: Option<&Value>, compiler: Compiler<'_>) -> Result<Self> {
         let at = sort.field.unwrap_or_default();
-        let field = (sort.by == SortBy::Field).then(|| mapping.field(at)).transpose()?;
+        let field = (sort.by == SortBy::Field).then(|| compiler.mapping.field(at)).transpose()?;
+        if sort.mode.is_some() && field.is_some_and(Field::is_textual) {
+            return Err(bad_request("the sort modes sum, avg and median need a numeric field"));
+        }
 
         // `missing` and `search_after` are encoded like the values that they are compared with.
         let convert = |value: &Value| {
@@ -92,6 +99,8 @@ impl Key {
             unit_m: sort.unit_m,
             is_descending: sort.desc,
             takes_greatest: sort.max,
+            mode: sort.mode.map(|mode| (mode, field.map_or(FieldType::Double, |it| it.ty))),
+            objects: Objects::new(&sort.nested, compiler)?,
             missing_rank: if sort.missing_first { MISSING_FIRST } else { MISSING_LAST },
             missing: sort.missing.as_ref().map(convert).transpose()?,
             after: after.filter(|it| !it.is_null()).map(convert).transpose()?,
@@ -99,13 +108,13 @@ impl Key {
     }
 
     /// The sort keys of a request.
-    pub fn all(request: &Request, mapping: &Mapping) -> Result<Vec<Self>> {
+    pub fn all(request: &Request, compiler: Compiler<'_>) -> Result<Vec<Self>> {
         let after = |at| request.after.as_ref().and_then(|after: &Vec<Value>| after.get(at));
         request
             .sort
             .iter()
             .enumerate()
-            .map(|(at, sort)| Self::new(sort, after(at), mapping))
+            .map(|(at, sort)| Self::new(sort, after(at), compiler))
             .collect()
     }
 
@@ -136,14 +145,17 @@ impl Key {
 struct BoundKey<'a> {
     key: &'a Key,
     column: Option<&'a Column>,
+    objects: BoundObjects<'a>,
     missing_rank: u128,
 }
 
 impl<'a> BoundKey<'a> {
     fn new(key: &'a Key, segment: &'a Segment<TextBody>) -> Result<Self> {
         let has_column = matches!(key.by, SortBy::Field | SortBy::Distance);
-        let column = if has_column { segment.body().column(0, key.field)? } else { None };
-        let mut bound = Self { key, column, missing_rank: key.missing_rank };
+        let column =
+            if has_column { segment.body().column(key.objects.level, key.field)? } else { None };
+        let objects = key.objects.bind(segment)?;
+        let mut bound = Self { key, column, objects, missing_rank: key.missing_rank };
         bound.missing_rank = bound.rank_of_value(key.missing.as_ref(), segment);
         Ok(bound)
     }
@@ -164,6 +176,9 @@ impl<'a> BoundKey<'a> {
         match self.key.by {
             SortBy::Score => Some(score_bits(score)),
             SortBy::Id => Some(doc.into()),
+            SortBy::Field if self.key.mode.is_some() || self.key.objects.level > 0 => {
+                self.reduce(doc, |bits| bits)
+            }
             SortBy::Field if self.key.takes_greatest => self.column?.of(doc).max(),
             SortBy::Field => self.column?.of(doc).min(),
             SortBy::Distance => self.distance(doc),
@@ -171,10 +186,21 @@ impl<'a> BoundKey<'a> {
     }
 
     fn distance(&self, doc: u32) -> Option<u64> {
-        let Key { origin, unit_m, takes_greatest, .. } = *self.key;
-        let points = self.column?.of(doc).map(|bits| Point::decode(Kind::int(bits)));
-        let distances = points.map(|point| float_bits(origin.distance_m(point) / unit_m));
-        if takes_greatest { distances.max() } else { distances.min() }
+        let Key { origin, unit_m, .. } = *self.key;
+        self.reduce(doc, |bits| {
+            float_bits(origin.distance_m(Point::decode(Kind::int(bits))) / unit_m)
+        })
+    }
+
+    /// One value for the converted values of all of a document's objects.
+    fn reduce(&self, doc: u32, convert: impl Fn(u64) -> u64) -> Option<u64> {
+        let column = self.column?;
+        let values = self.objects.of(doc).flat_map(|it| column.of(it)).map(convert);
+        match self.key.mode {
+            Some((mode, ty)) => mode.reduce(values.collect(), ty),
+            None if self.key.takes_greatest => values.max(),
+            None => values.min(),
+        }
     }
 
     #[inline]

@@ -78,6 +78,7 @@ trait Collector: Send {
 struct Source {
     field: usize,
     kind: Kind,
+    has_nanos: bool,
     /// The value for documents without one. A missing keyword is the ordinal after the last.
     missing_number: Option<u64>,
     missing_keyword: Option<String>,
@@ -104,6 +105,7 @@ impl Source {
         Ok(Self {
             field: agg.field,
             kind,
+            has_nanos: field.has_nanos,
             missing_number,
             missing_keyword,
             read: Values::default(),
@@ -120,6 +122,11 @@ impl Source {
         let after_last = column.map_or(0, Column::keyword_count) as u64;
         let missing = self.missing_number.or(self.missing_keyword.as_ref().map(|_| after_last));
         self.read.read(column, block.docs, missing);
+        if self.has_nanos {
+            for value in &mut self.read.values {
+                *value = Kind::in_ms(*value);
+            }
+        }
         Ok(column)
     }
 

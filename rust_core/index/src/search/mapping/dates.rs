@@ -87,6 +87,18 @@ impl DatePattern {
         let ms = instant_ms(local, offset) + fraction_ms(part("fraction").unwrap_or_default())?;
         cycles.checked_mul(CYCLE_MS)?.checked_add(ms)
     }
+
+    /// The nanoseconds of a matching text that `read` leaves out.
+    pub(super) fn finer_ns(&self, text: &str) -> Option<i64> {
+        let regex = self.regex()?;
+        let mut captures = regex.create_captures();
+        regex.captures(text, &mut captures);
+        let part = |name| captures.get_group_by_name(name).and_then(|it| text.get(it.range()));
+        let decimals = |name| Some(part(name)?.split_once('.')?.1);
+        let digits = decimals("epoch_millis")
+            .or_else(|| part("fraction").or_else(|| decimals("epoch_second"))?.get(3..))?;
+        format!("{digits:0<6.6}").parse().ok()
+    }
 }
 
 /// Reads `Z`, or a sign and pairs of digits for hours, minutes and seconds.

@@ -5,6 +5,8 @@ use std::net::IpAddr;
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
+use phantom_types::TypeId;
+use phantom_types::vector::converted;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -15,6 +17,9 @@ use crate::search::text::{Analyzer, VectorField};
 
 /// The limit on the bytes of a keyword, as in Lucene.
 const KEYWORD_BYTES_MAX: usize = 32_766;
+/// The greatest number of half precision.
+const HALF_MAX: f32 = 65_504.0;
+pub const NS_PER_MS: i64 = 1_000_000;
 
 /// The type of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -33,6 +38,7 @@ pub enum FieldType {
 
 /// One field.
 #[derive(Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are options of a stored mapping")]
 pub struct Field {
     pub path: String,
     #[serde(rename = "type")]
@@ -55,6 +61,12 @@ pub struct Field {
     is_address: bool,
     /// A double is rounded to a multiple of the inverse of this.
     scaling_factor: Option<f64>,
+    /// Whether a float is rounded to half precision.
+    #[serde(default)]
+    is_half: bool,
+    /// Whether a date is stored in nanoseconds. Aggregations and scores still use milliseconds.
+    #[serde(default)]
+    pub has_nanos: bool,
     pub vector: Option<VectorField>,
     /// The paths of the fields that also get its values.
     #[serde(default)]
@@ -98,6 +110,8 @@ impl Field {
         match (self.ty, self.max) {
             _ if self.is_address => "ip".to_owned(),
             _ if self.scaling_factor.is_some() => "scaled_float".to_owned(),
+            _ if self.is_half => "half_float".to_owned(),
+            _ if self.has_nanos => "date_nanos".to_owned(),
             (FieldType::GeoPoint, _) => "geo_point".to_owned(),
             (FieldType::Long, Some(..=0x7F)) => "byte".to_owned(),
             (FieldType::Long, Some(..=0x7FFF)) => "short".to_owned(),
@@ -152,6 +166,11 @@ impl Field {
                 let scaled = self.scaling_factor.map(|it| (real * it + 0.5).floor() / it);
                 Scalar::Float(Some(scaled.unwrap_or(real)).filter(|it| it.is_finite())?)
             }
+            FieldType::Float if self.is_half => {
+                let single = real()? as f32;
+                let half = converted(single, TypeId::HALFVEC).copysign(single);
+                Scalar::Float((half.abs() <= HALF_MAX).then_some(half.into())?)
+            }
             FieldType::Float => {
                 Scalar::Float(Some(f64::from(real()? as f32)).filter(|it| it.is_finite())?)
             }
@@ -160,6 +179,7 @@ impl Field {
                 (Some(false), _) | (_, Some("false" | "")) => 0,
                 _ => return None,
             }),
+            FieldType::Date if self.has_nanos => Scalar::Int(self.date_ns(&text_of(value)?)?),
             FieldType::Date => Scalar::Int(self.date_ms(&text_of(value)?)?),
         })
     }
@@ -174,6 +194,13 @@ impl Field {
             return read_format("iso", text).or_else(|| read_format("epoch_millis", text));
         }
         self.formats.iter().find_map(|it| read_format(it, text))
+    }
+
+    /// The same in nanoseconds, which reach from 1970 to 2262.
+    fn date_ns(&self, text: &str) -> Option<i64> {
+        let (pattern, ms) = self.patterns.iter().find_map(|it| Some((it, it.read(text)?)))?;
+        let ns = ms.checked_mul(NS_PER_MS)?.checked_add(pattern.finer_ns(text).unwrap_or(0))?;
+        (ns >= 0 && !text.starts_with("-0.")).then_some(ns)
     }
 
     /// Converts a value of a request, which has the type that the field stores.

@@ -16,7 +16,7 @@ use phantom_base::{Map, Result};
 use serde::Deserialize;
 use serde_json::Value;
 
-pub use self::field::{Field, FieldType, Scalar};
+pub use self::field::{Field, FieldType, NS_PER_MS, Scalar};
 pub(super) use self::walk::Event;
 use super::bad_request;
 use super::text::Analyzer;

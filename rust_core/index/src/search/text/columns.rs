@@ -11,7 +11,7 @@ use tantivy::{SegmentReader, f64_to_u64, i64_to_u64, u64_to_f64, u64_to_i64};
 
 use super::{RowSet, failed};
 use crate::search::bad_request;
-use crate::search::mapping::{Field, FieldType, Scalar};
+use crate::search::mapping::{Field, FieldType, NS_PER_MS, Scalar};
 
 /// A column keeps the sets of this many ranges, at one bit for each document.
 const RANGES_KEPT: usize = 4;
@@ -48,6 +48,11 @@ impl Kind {
     /// The integer that a value of an `Int` column stands for.
     pub fn int(value: u64) -> i64 {
         u64_to_i64(value)
+    }
+
+    /// Converts a value of a column of nanoseconds to one of milliseconds.
+    pub fn in_ms(value: u64) -> u64 {
+        i64_to_u64(Self::int(value).div_euclid(NS_PER_MS))
     }
 
     /// The number that a value stands for, as JSON.

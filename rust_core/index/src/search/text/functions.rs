@@ -31,6 +31,8 @@ struct Function {
     /// Whether the field's column has floats.
     #[serde(skip)]
     has_floats: bool,
+    #[serde(skip)]
+    has_nanos: bool,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -108,6 +110,7 @@ impl Function {
     fn of(&self, doc: u32, column: Option<&Column>, segment: &Segment<TextBody>) -> Result<f64> {
         let kind = if self.has_floats { Kind::Float } else { Kind::Int };
         let values = column.into_iter().flat_map(|column| column.of(doc));
+        let values = values.map(|it| if self.has_nanos { Kind::in_ms(it) } else { it });
         Ok(match self.formula {
             Formula::One => 1.0,
             Formula::Random { seed } => {
@@ -155,6 +158,7 @@ impl Functions {
         let mut bound = self.clone();
         for function in &mut bound.all {
             let field = function.field.map(|at| mapping.field(at)).transpose()?;
+            function.has_nanos = field.is_some_and(|it| it.has_nanos);
             function.has_floats = field.is_some_and(|it| matches!(Kind::of(it), Ok(Kind::Float)));
         }
         Ok(bound)

@@ -15,7 +15,7 @@ use tantivy::{
 };
 
 use super::directory::InMemory;
-use super::{Column, failed, field_name};
+use super::{Column, failed, field_name, field_of};
 use crate::derived::{Bytes, Checksums, binary_search};
 
 /// The sizes of a level's parts in a body.
@@ -78,6 +78,8 @@ pub struct Level {
     pub(super) searcher: Searcher,
     /// One for each field that the mapping had when the segment was built.
     columns: Vec<OnceLock<Result<Option<Column>>>>,
+    /// The results of `count_with_terms`, for the same fields.
+    counts_with_terms: Vec<OnceLock<Result<u64>>>,
     /// For each nested object, its document in the level above: u32, little endian, ascending.
     parents: Bytes,
 }
@@ -111,6 +113,7 @@ impl Level {
         Ok(Self {
             searcher: reader.try_into().map_err(failed)?.searcher(),
             columns: (0..field_count).map(|_| OnceLock::new()).collect(),
+            counts_with_terms: (0..field_count).map(|_| OnceLock::new()).collect(),
             parents: checksums
                 .detach(take(rest, layout.parents_bytes)?)
                 .ok_or_else(|| failed("it is damaged"))?,
@@ -134,6 +137,15 @@ impl Level {
         let Some(column) = self.columns.get(at) else { return Ok(None) };
         let opened = column.get_or_init(|| Column::open(self.reader(), &field_name(at)));
         opened.as_ref().map(Option::as_ref).map_err(Error::clone)
+    }
+
+    /// The number of documents with a term in a text field. A text of stop words has none.
+    pub(super) fn count_with_terms(&self, at: usize) -> Result<u64> {
+        let count = || {
+            let lengths = self.reader().get_fieldnorms_reader(field_of(at)).map_err(failed)?;
+            Ok((0..lengths.num_docs()).filter(|doc| lengths.fieldnorm_id(*doc) > 0).count() as u64)
+        };
+        self.counts_with_terms.get(at).map_or(Ok(0), |it| it.get_or_init(count).clone())
     }
 
     /// The document in the level above that has a nested object.

@@ -212,8 +212,12 @@ impl Words<'_> {
     fn statistics<'t>(&self, terms: impl Iterator<Item = &'t String>) -> Result<Statistics> {
         let mut sum = Statistics::default();
         sum.frequencies.extend(terms.map(|term| (term_of(self.at, term), 0)));
-        for Level { searcher, .. } in &self.levels {
-            sum.documents += searcher.doc_freq(&presence(self.at)).map_err(failed)?;
+        for level @ Level { searcher, .. } in &self.levels {
+            sum.documents += if self.field.ty == FieldType::Text {
+                level.count_with_terms(self.at)?
+            } else {
+                searcher.doc_freq(&presence(self.at)).map_err(failed)?
+            };
             sum.tokens += searcher.total_num_tokens(field_of(self.at)).map_err(failed)?;
             for (term, frequency) in &mut sum.frequencies {
                 *frequency += searcher.doc_freq(term).map_err(failed)?;

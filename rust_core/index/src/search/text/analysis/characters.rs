@@ -21,6 +21,8 @@ pub(super) enum CharFilter {
     Table { pattern: Pattern, table: Map<String, String> },
     /// Decodes the matches, which are HTML's references such as `&#233;` and `&#xE9;`.
     CodePoints { pattern: Pattern },
+    /// Drops the characters of a match that repeat the one before.
+    Squeeze { pattern: Pattern },
 }
 
 /// A text, and for each replacement its range there and in the text before.
@@ -37,12 +39,22 @@ fn code_point(reference: &str) -> Option<char> {
 }
 
 impl CharFilter {
-    fn apply(&self, text: &str) -> Result<Rewritten> {
+    fn pattern(&self) -> &Pattern {
         let (Self::Replace { pattern, .. }
         | Self::Table { pattern, .. }
-        | Self::CodePoints { pattern }) = self;
+        | Self::CodePoints { pattern }
+        | Self::Squeeze { pattern }) = self;
+        pattern
+    }
+
+    /// The result for a text; `None` if nothing in it matches.
+    pub fn rewritten(&self, text: &str) -> Result<Option<String>> {
+        self.pattern().0.is_match(text).then(|| Ok(self.apply(text)?.text)).transpose()
+    }
+
+    fn apply(&self, text: &str) -> Result<Rewritten> {
         let (mut out, mut copied) = (Rewritten::default(), 0);
-        for groups in pattern.0.captures_iter(text) {
+        for groups in self.pattern().0.captures_iter(text) {
             let Some(old) = groups.get_match().map(|it| it.range()) else { continue };
             out.text.push_str(&text[copied..old.start]);
             let (start, found) = (out.text.len(), &text[old.clone()]);
@@ -52,6 +64,10 @@ impl CharFilter {
                 }
                 Self::Table { table, .. } => {
                     out.text.push_str(table.get(found).map_or(found, String::as_str));
+                }
+                Self::Squeeze { .. } => {
+                    let mut last = None;
+                    out.text.extend(found.chars().filter(|it| last.replace(*it) != Some(*it)));
                 }
                 Self::CodePoints { .. } => out.text.push(code_point(found).unwrap_or('\u{FFFD}')),
             }

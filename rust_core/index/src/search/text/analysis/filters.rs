@@ -6,9 +6,11 @@ use tantivy::tokenizer::{
     AsciiFoldingFilter, Language, RawTokenizer, Stemmer, StopWordFilter, TextAnalyzer, TokenFilter,
 };
 
+use super::rewrites::Rewrites;
+use super::shingles::Shingles;
 use super::synonyms::{Rule, Synonyms};
 use super::tokenizers::Grams;
-use super::{Analyzer, Token, Tokens, porter};
+use super::{Analyzer, Extent, Token, Tokens, porter};
 use crate::search::bad_request;
 
 const APOSTROPHES: [char; 3] = ['\'', '\u{2019}', '\u{FF07}'];
@@ -35,6 +37,8 @@ pub(super) enum Spec {
         grams: Grams,
         keeps_original: bool,
     },
+    Shingles(Shingles),
+    Rewrites(Rewrites),
     #[serde(untagged)]
     Simple(Simple),
 }
@@ -97,6 +101,8 @@ pub(super) enum Filter {
     Stop(TextAnalyzer, bool),
     Synonyms(Synonyms),
     Grams(Grams, bool),
+    Shingles(Shingles),
+    Rewrites(Rewrites),
 }
 
 /// A filter of tantivy, for one term at a time.
@@ -127,6 +133,8 @@ impl Filter {
     pub fn new(spec: Spec, before: &Analyzer) -> Result<Self> {
         Ok(match spec {
             Spec::Simple(simple) => Self::Simple(simple),
+            Spec::Shingles(shingles) => Self::Shingles(shingles),
+            Spec::Rewrites(rewrites) => Self::Rewrites(rewrites),
             Spec::Fold { keeps_original } => {
                 Self::Fold(of_tantivy(AsciiFoldingFilter), keeps_original)
             }
@@ -146,10 +154,17 @@ impl Filter {
     }
 
     pub fn can_expand(&self) -> bool {
-        matches!(self, Self::Fold(_, true) | Self::Synonyms(_) | Self::Grams(..))
+        matches!(
+            self,
+            Self::Fold(_, true)
+                | Self::Synonyms(_)
+                | Self::Grams(..)
+                | Self::Shingles(_)
+                | Self::Rewrites(Rewrites { can_expand: true, .. })
+        )
     }
 
-    pub fn apply<'a>(&self, mut tokens: Vec<Token<'a>>) -> Result<Vec<Token<'a>>> {
+    pub fn apply<'a>(&self, mut tokens: Vec<Token<'a>>, extent: Extent) -> Result<Vec<Token<'a>>> {
         let mut out = Tokens::default();
         match self {
             Self::Simple(simple) => {
@@ -173,6 +188,8 @@ impl Filter {
                 return Ok(tokens);
             }
             Self::Synonyms(synonyms) => return synonyms.apply(&tokens),
+            Self::Shingles(shingles) => return shingles.apply(&tokens, extent),
+            Self::Rewrites(rewrites) => return rewrites.apply(tokens),
             Self::Fold(folder, keeps_original) => {
                 let mut folder = folder.clone();
                 for token in tokens {

@@ -6,6 +6,8 @@
 mod characters;
 mod filters;
 mod porter;
+mod rewrites;
+mod shingles;
 mod synonyms;
 mod tokenizers;
 
@@ -58,6 +60,13 @@ impl Token<'_> {
         let Self { start, end, position, branch, is_protected, .. } = *self;
         Token { text: text.into(), start, end, position, branch, is_protected }
     }
+}
+
+/// The length of a text, before filters have removed any of its tokens.
+#[derive(Clone, Copy)]
+struct Extent {
+    positions: u32,
+    bytes: u32,
 }
 
 /// The output of one step of an analyzer.
@@ -159,7 +168,9 @@ impl Analyzer {
         } else {
             characters::split(&self.char_filters, &self.tokenizer, text)?
         };
-        self.filters.iter().try_fold(tokens, |tokens, filter| filter.apply(tokens))
+        let positions = tokens.last().map_or(0, |it| it.position + 1);
+        let extent = Extent { positions, bytes: text.len() as u32 };
+        self.filters.iter().try_fold(tokens, |tokens, filter| filter.apply(tokens, extent))
     }
 
     /// Whether its output can be much larger than the text, or have several terms at one position.
