@@ -413,11 +413,13 @@ class Resp:
 class Serving:
     """The node's end of the sockets of one serving process (`phantomdb.core.remote`)."""
 
-    def __new__(cls, reactor: Reactor, events: int, queries: int, first_token: int) -> Self:
+    def __new__(
+        cls, reactor: Reactor, events: int, queries: int, first_token: int, is_main: bool
+    ) -> Self:
         """Take over two sockets, and route the events of Redis and search clients to the first.
 
-        This ends the clients of the former process, which must be closed. `first_token` is a
-        multiple of 2**40 that no earlier process had.
+        A main process ends the clients of the former processes, which must be closed.
+        `first_token` is a multiple of 2**40 that no earlier process had.
         """
 
     def send(self, message: bytes) -> None:

@@ -29,6 +29,8 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 os.environ.setdefault("PHANTOMDB_AUTO_ANALYZE_S", "0")
 # Nor may the load of earlier tests move the leaders of a shared cluster.
 os.environ.setdefault("PHANTOMDB_BALANCE_AFTER_S", "0")
+# Some tests look for the one serving process, whatever the cores of their machine.
+os.environ.setdefault("PHANTOMDB_SERVING_PROCESSES", "1")
 
 # The same examples in each run, however long the machine takes over one of them.
 hypothesis.settings.register_profile(

@@ -46,7 +46,7 @@ async def _serve_here(supervisor: Any) -> None:
 
     def note(topic: str, *_: object) -> None:
         if topic == "ready":
-            supervisor._on_ready()
+            supervisor._has_started.set()
 
     await supervisor._is_open.wait()
     connection = SimpleNamespace(subscribe=lambda _tags: None)
@@ -55,7 +55,14 @@ async def _serve_here(supervisor: Any) -> None:
     calls = SimpleNamespace(on_note={}, on_call={}, note=note)
     timer = SimpleNamespace(interrupts=0)
     async with trio.open_nursery() as nursery:
-        services = child.Child(supervisor._setup(1), connection, calls, ask, timer, nursery)
+        services = child.Child(
+            supervisor._setup(1, 0)._replace(process_count=1),
+            connection,
+            calls,
+            ask,
+            timer,
+            nursery,
+        )
         _services.append(services)
         for event in _held:
             services._take(event)

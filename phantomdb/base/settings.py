@@ -45,6 +45,9 @@ SESSION_THREADS_MAX = 64
 _SMALL_MACHINE_CORES = 4
 #: The most session threads that a node starts by default.
 _SESSION_THREADS_DEFAULT_MAX = 16
+#: The most serving processes, and the most by default. One thread passes on all their requests.
+SERVING_PROCESSES_MAX = 16
+_SERVING_PROCESSES_DEFAULT_MAX = 8
 #: How often, by default, tables are checked for stale statistics.
 AUTO_ANALYZE_S_DEFAULT = 10.0
 #: How long, by default, a node must be hot before shards move away from it.
@@ -117,6 +120,8 @@ class Slots:
     DESCRIPTORS_MIN: ClassVar[int] = 64
     #: Each session thread holds an epoll instance and two eventfds.
     _PER_SESSION_THREAD: ClassVar[int] = 3
+    #: Each secondary serving process has three sockets, and their far ends until it has started.
+    _PER_SERVING_PROCESS: ClassVar[int] = 6
     #: Descriptors that every node holds: standard streams, listeners, event loops and lock files.
     _FIXED: ClassVar[int] = 24
     _TABLE_FILES_MAX: ClassVar[int] = 2_048
@@ -128,17 +133,21 @@ class Slots:
     _REJECTED_MAX: ClassVar[int] = 256
 
     @classmethod
-    def descriptors_needed(cls, session_threads: int) -> int:
-        """Return the fewest file descriptors that a node with these threads can run with."""
-        return cls.DESCRIPTORS_MIN + session_threads * cls._PER_SESSION_THREAD
+    def descriptors_needed(cls, session_threads: int, serving_processes: int = 1) -> int:
+        """Return the fewest file descriptors that a node with so many of each can run with."""
+        return cls.DESCRIPTORS_MIN + cls._held_by(session_threads, serving_processes)
 
     @classmethod
-    def of(cls, descriptors: int, session_threads: int = 0) -> Self:
+    def _held_by(cls, threads: int, processes: int) -> int:
+        return threads * cls._PER_SESSION_THREAD + (processes - 1) * cls._PER_SERVING_PROCESS
+
+    @classmethod
+    def of(cls, descriptors: int, session_threads: int = 0, serving_processes: int = 1) -> Self:
         """Divide a process's file descriptors, reserving some for the engine.
 
         Without the reserve, a flood of connections would stop the node from creating its next file.
         """
-        descriptors -= cls._FIXED + session_threads * cls._PER_SESSION_THREAD
+        descriptors -= cls._FIXED + cls._held_by(session_threads, serving_processes)
         connections = descriptors - min(descriptors // 2, cls._FILES_MAX)
         small = min(connections // 4, cls._SMALL_LISTENER_MAX)
         table_files = min(descriptors // 8, cls._TABLE_FILES_MAX)
@@ -226,6 +235,8 @@ class NodeSettings:
     tracked_statements: int = TRACKED_STATEMENTS_DEFAULT
     #: The threads that serve SQL and Redis clients; `None` chooses by the number of cores.
     session_threads: int | None = None
+    #: The processes that run Redis commands and searches; `None` chooses by the number of cores.
+    serving_processes: int | None = None
 
     #: The maximum length of a DNS label.
     NAME_MAX: ClassVar[int] = 63
@@ -237,6 +248,12 @@ class NodeSettings:
         if cores <= _SMALL_MACHINE_CORES:
             return 0
         return min(cores // 2, _SESSION_THREADS_DEFAULT_MAX)
+
+    def serving_processes_on(self, cores: int) -> int:
+        """Return the number of serving processes on a machine with this many usable cores."""
+        if not (self.listen_resp or self.listen_search):
+            return 1
+        return self.serving_processes or min(max(cores // 3, 1), _SERVING_PROCESSES_DEFAULT_MAX)
 
     @classmethod
     def is_name(cls, text: str) -> bool:

@@ -17,6 +17,7 @@ from phantomdb.base.settings import (
     LOG_BYTES_MIN,
     MEMORY_BYTES_MIN,
     SCRUB_INTERVAL_S_DEFAULT,
+    SERVING_PROCESSES_MAX,
     SESSION_THREADS_MAX,
     SLOW_STATEMENT_MS_DEFAULT,
     SNAPSHOT_BYTES_PER_S_MIN,
@@ -256,6 +257,15 @@ def _join_entry(text: str) -> Address | Source:
     ),
 )
 @click.option(
+    "--serving-processes",
+    type=click.IntRange(1, SERVING_PROCESSES_MAX),
+    default=None,
+    help=(
+        "Processes that run Redis commands and searches, on a node with such a listener.  "
+        "[default: a third of the usable cores, from 1 to 8]"
+    ),
+)
+@click.option(
     "--log-retention",
     type=_Bytes(LOG_BYTES_MIN),
     default="1GiB",
@@ -463,6 +473,7 @@ def start(
     memory: int | None,
     sql_memory: int | None,
     session_threads: int | None,
+    serving_processes: int | None,
     log_retention: int,
     snapshot_rate: int,
     slow_statement_ms: int,
@@ -545,6 +556,7 @@ def start(
         splits_hot=split_hot,
         scrub_interval_s=scrub_interval_s,
         session_threads=session_threads,
+        serving_processes=serving_processes,
         log_bytes=log_retention,
         snapshot_bytes_per_s=snapshot_rate,
         network=Network(network),

@@ -7,7 +7,13 @@ runs unchanged in either process. They support only the commands that those serv
 
 from phantomdb.core.remote.connection import CoreConnection, FrameSocket
 from phantomdb.core.remote.node import RemoteNode
-from phantomdb.core.remote.reactor import FromNode, RemoteEvent, RemoteReactor, SearchLeft
+from phantomdb.core.remote.reactor import (
+    FromNode,
+    RemoteEvent,
+    RemoteReactor,
+    SearchLeft,
+    SharedCommands,
+)
 from phantomdb.core.remote.route import TOKENS, VERSION, Route
 
 __all__ = [
@@ -21,4 +27,5 @@ __all__ = [
     "RemoteReactor",
     "Route",
     "SearchLeft",
+    "SharedCommands",
 ]

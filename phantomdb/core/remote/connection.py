@@ -70,9 +70,15 @@ class CoreConnection:
     def _query(self, *command: object) -> Any:
         return cbor2.loads(self._queries.call(cbor2.dumps([command])))
 
-    def subscribe(self, tags: Sequence[int]) -> None:
-        """Receive the peers' messages that have these tags, instead of the control plane."""
-        self._post("subscribe", [cbor2.dumps(tag) for tag in tags])
+    def subscribe(self, tags: Sequence[int], start: bytes = b"") -> None:
+        """Receive the peers' messages with these tags whose encoded fields begin with `start`."""
+        self._post("subscribe", [cbor2.dumps(tag) + start for tag in tags])
+
+    def share(
+        self, commands: Sequence[bytes], segments: Sequence[str], reserved_texts: Sequence[str]
+    ) -> None:
+        """Set the requests of secondary processes (`rust_core/reactor/src/traffic/sharing.rs`)."""
+        self._post("share", commands, segments, reserved_texts)
 
     # `Reactor`.
 

@@ -1,7 +1,7 @@
 """`RemoteReactor`: dispatches the core's events in a serving process."""
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import cast
 
 import cbor2
@@ -12,6 +12,7 @@ from phantomdb.core.events import Ended, Event, decode_event
 from phantomdb.core.reactor import Reactor
 from phantomdb.core.remote.connection import CoreConnection
 from phantomdb.core.remote.route import TOKENS
+from phantomdb.core.resp import Mode
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +29,16 @@ class FromNode:
     message: bytes
 
 
-RemoteEvent = Event | SearchLeft | FromNode
+@dataclass(frozen=True, slots=True)
+class SharedCommands:
+    """Like `RespCommands`, for a secondary process. The reply must repeat the mode."""
+
+    connection: int
+    mode: Mode
+    commands: list[list[bytes]] = field(repr=False)
+
+
+RemoteEvent = Event | SearchLeft | FromNode | SharedCommands
 
 
 class RemoteReactor(Reactor):
@@ -36,8 +46,8 @@ class RemoteReactor(Reactor):
 
     on_event: Callable[[RemoteEvent], None]
 
-    def __init__(self, connection: CoreConnection, world: World, generation: int) -> None:
-        super().__init__(cast("_core.Reactor", connection), world, generation * TOKENS)
+    def __init__(self, connection: CoreConnection, world: World, number: int) -> None:
+        super().__init__(cast("_core.Reactor", connection), world, number * TOKENS)
         self.connection = connection
         #: At least as new as every event so far.
         self.catalog_version = 0
@@ -54,6 +64,10 @@ class RemoteReactor(Reactor):
                             self.catalog_version = raw[1]
                         case "search_left":
                             self.on_event(SearchLeft(raw[1]))
+                        case "shared_commands":
+                            role, database, protocol = raw[2]
+                            mode = Mode(role, database, protocol, shortcut=True)
+                            self.on_event(SharedCommands(raw[1], mode, raw[3]))
                         case "node":
                             self.on_event(FromNode(raw[1]))
                         case _:

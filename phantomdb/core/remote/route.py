@@ -12,13 +12,15 @@ TOKENS = 1 << 40
 class Route:
     """Sends the events of Redis and search clients to one process, and executes its commands."""
 
-    def __init__(self, reactor: Reactor, events: int, queries: int, generation: int) -> None:
-        """Take over two sockets. `generation` counts the node's serving processes from 1.
+    def __init__(
+        self, reactor: Reactor, events: int, queries: int, number: int, *, is_main: bool
+    ) -> None:
+        """Take over two sockets. `number` counts the node's serving processes from 1.
 
-        The former route must be closed. Its Redis clients are disconnected now, and its pending
-        searches fail.
+        For a main process, all former routes must be closed. Their Redis clients are disconnected
+        now, and their pending searches fail.
         """
-        self._core = _core.Serving(reactor.core, events, queries, generation * TOKENS)
+        self._core = _core.Serving(reactor.core, events, queries, number * TOKENS, is_main)
 
     def send(self, message: bytes) -> None:
         """Send the process a `FromNode` event, without waiting."""

@@ -66,7 +66,8 @@ class Launcher:
         self._cores = cores
         self._descriptors = descriptors
         self._session_threads = settings.session_threads_on(cores)
-        self._slots = Slots.of(descriptors, self._session_threads)
+        self._serving_processes = settings.serving_processes_on(cores)
+        self._slots = Slots.of(descriptors, self._session_threads, self._serving_processes)
         self._stopping = Stopping(settings.limits)
         self._console = Console()
         self._joining: Joining | None = None
@@ -104,7 +105,7 @@ class Launcher:
         """Run until a signal or an operator ends it; `say_ready` is called with the ready line."""
         settings = self._settings
         check_reachable(settings)
-        check_descriptors(self._descriptors, self._session_threads)
+        check_descriptors(self._descriptors, self._session_threads, self._serving_processes)
         self._certificates = Certificates(settings)
         listeners = Listeners.open(settings, self._world)
         try:
@@ -212,6 +213,7 @@ class Launcher:
             _reachable(listeners.resp[0].address, own.pg).host if listeners.resp else "",
             str(_reachable(listeners.search[0].address, own.pg)) if listeners.search else "",
             listeners.children.listen,
+            self._serving_processes,
         )
 
     def _open_admin(self, admin: AdminApi, parts: Parts, nursery: trio.Nursery) -> None:

@@ -4,6 +4,8 @@ Every node with a listener reports to the others. The one with the lowest ID swe
 all. During a partition there may be two, which is harmless.
 """
 
+from collections.abc import Callable
+
 import trio
 
 from phantomdb.core.resp import Resp
@@ -40,6 +42,8 @@ class Maintenance:
         self._evictor = Evictor(pool, store, self._uses, self._sweeper.large_bytes)
         self._reported_bytes = 0
         self._changed = trio.Event()
+        #: Called after the settings or the bindings have been applied.
+        self.on_change: Callable[[], None] = lambda: None
         peers.handlers |= {"report": self._on_report, "settings": self._on_settings}
         peers.handlers["uses"] = self._on_uses
 
@@ -111,6 +115,7 @@ class Maintenance:
             self.shortcut_users.close_all()
         self._evictor.invalidate()
         self._configure(is_full=self._store.is_full)
+        self.on_change()
         self._changed.set()
         self._changed = trio.Event()
 

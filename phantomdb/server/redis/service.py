@@ -1,7 +1,7 @@
 """The Redis service of a node: builds its parts, takes the core's events, and runs its tasks."""
 
 import logging
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import asdict
 from functools import partial
@@ -11,6 +11,7 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.world import Random
 from phantomdb.core import Node
+from phantomdb.core.remote import SharedCommands
 from phantomdb.core.resp import (
     RespBindings,
     RespClosed,
@@ -24,10 +25,11 @@ from phantomdb.core.sql.pool import SUPERUSER, Pool
 from phantomdb.server.redis.broker import Broker
 from phantomdb.server.redis.clients import dispatch
 from phantomdb.server.redis.clients.logins import Logins
+from phantomdb.server.redis.clients.shared import SharedClient, shared_commands
 from phantomdb.server.redis.clients.state import Client, Server
 from phantomdb.server.redis.commands import execute
 from phantomdb.server.redis.commands.table import Args
-from phantomdb.server.redis.maintenance import Maintenance
+from phantomdb.server.redis.maintenance import REFRESH_S, UNLIMITED_S, Maintenance
 from phantomdb.server.redis.peers import Peers
 from phantomdb.server.redis.replies import ReplyError, encode, encode_scalar
 from phantomdb.server.redis.scripts import evaluation
@@ -78,6 +80,8 @@ class CacheService:
         """
         self._node = node
         self._nursery: trio.Nursery | None = None
+        #: In a secondary process, the catalog's version at the last commands of each role.
+        self._role_versions: dict[str, int] = {}
         peers = self.peers = Peers(node.id, linked, node.send_control)
         pool, waiters = Pool(node, SUPERUSER), Waiters(peers)
         broker, shard_broker = (Broker(peers, node.resp.push, it) for it in ("", "s"))
@@ -138,6 +142,40 @@ class CacheService:
                 self._nursery.start_soon(self._repeat, what, step)
             task_status.started()
 
+    def use_secondaries(
+        self,
+        share: Callable[[Sequence[bytes]], None],
+        counts: Callable[[], Awaitable[dict[str, int]]],
+    ) -> None:
+        """Call `share` with the commands that other processes may run, whenever they may change."""
+        server = self._server
+        server.secondary_counts = counts
+        server.maintenance.on_change = lambda: share(shared_commands(server))
+
+    def start_secondary(self, nursery: trio.Nursery) -> None:
+        """Replace `run` in a process that only takes shared commands."""
+        self._nursery = nursery
+        self._server.runner.start(nursery)
+        nursery.start_soon(self._repeat, "read the shards of keys", self._read_shards)
+        nursery.start_soon(self._repeat, "watch the clock", self._watch_clock)
+
+    async def _read_shards(self) -> None:
+        await self._server.store.tables.read_shards()
+        await trio.sleep(REFRESH_S)
+
+    async def _watch_clock(self) -> None:
+        self._server.store.clock.observe(trio.current_time())
+        await trio.sleep(UNLIMITED_S)
+
+    def take_shared(self, event: SharedCommands, catalog_version: int) -> None:
+        """Start a batch in a secondary process, without waiting."""
+        client = SharedClient(self._server, event.connection, event.mode)
+        # This process sees no logins, so any change may have given the name to another role.
+        if client.role != SUPERUSER and self._role_versions.get(client.role) != catalog_version:
+            self._role_versions[client.role] = catalog_version
+            self._server.runner.close_sessions(client.role)
+        self._start(client, event.commands)
+
     def take(self, event: RespEvent) -> None:
         """Handle an event, without waiting."""
         server = self._server
@@ -145,6 +183,7 @@ class CacheService:
             server.store.bindings.replace(event.bindings)
             texts = {it.key_prefix: select_json(it) for it in event.bindings if it.key_prefix}
             self._node.resp.set_bound_gets(event.number, texts)
+            server.maintenance.on_change()
             return
         assert self._nursery is not None, "the core admits clients only after `run` has started"
         match event:

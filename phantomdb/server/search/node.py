@@ -31,7 +31,6 @@ class NodeSearch:
         #: The pending reads, by connection.
         self._reads: dict[int, trio.CancelScope] = {}
         nursery.start_soon(self.service.run)
-        nursery.start_soon(self.service.enforcer.run)
 
     def take(self, request: HttpRequest) -> None:
         """Start serving a request."""

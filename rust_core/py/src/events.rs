@@ -64,7 +64,7 @@ fn tuple_of_resp(py: Python<'_>, event: RespEvent) -> PyResult<Bound<'_, PyTuple
             let (trust, said) = trust_of(admission);
             ("resp_opened", conn.number(), from, trust, said).into_pyobject(py)
         }
-        RespEvent::Commands(conn, commands) => {
+        RespEvent::Commands(conn, commands, _) => {
             ("resp_commands", conn.number(), commands).into_pyobject(py)
         }
         RespEvent::Ended(conn) => ("resp_ended", conn.number()).into_pyobject(py),

@@ -68,6 +68,10 @@ impl Intake {
         self.channel.socket().as_fd()
     }
 
+    pub(crate) fn channel(&self) -> &Channel {
+        &self.channel
+    }
+
     /// Whether the next turn must read without waiting for an event.
     pub(crate) fn is_readable(&self) -> bool {
         self.state == State::Readable

@@ -24,7 +24,7 @@ use crate::intake::Intake;
 use crate::net::real::RealNet;
 use crate::session_threads::SessionThreads;
 use crate::sleeper::Sleeper;
-use crate::traffic::{Command, Event};
+use crate::traffic::{Channel, Command, Event};
 use crate::view::{Counters, Pace, View, Window};
 use crate::waiting::{UnansweredEvent, Waiting};
 
@@ -47,10 +47,10 @@ struct Inbox {
     commands: Vec<Command>,
     core: Option<(NodeCore, Arc<Runtime>)>,
     security: Option<Security>,
-    /// The socket of a new serving process.
-    intake: Option<Intake>,
-    /// `commands` has those of a large frame, so the frames behind it may be read.
-    resumes_intake: bool,
+    /// The sockets of new serving processes.
+    intakes: Vec<Intake>,
+    /// The first tokens of the processes whose large frames are in `commands`, so that later frames may be read.
+    resumed_intakes: Vec<u64>,
     /// A request to stop, with the timeout for the final sync.
     stop: Option<Duration>,
 }
@@ -132,7 +132,7 @@ impl Reactor {
             connections,
             world,
             session_threads: None,
-            intake: None,
+            intakes: Vec::new(),
             pace: Pace::default(),
             turns: Turns::default(),
         };
@@ -162,14 +162,14 @@ impl Reactor {
         self.put(|inbox| inbox.commands.extend(commands));
     }
 
-    /// Reads commands from the socket of a new serving process, instead of the former one's.
+    /// Reads commands from the socket of a new serving process, until its channel is closed.
     pub fn read_from(&self, intake: Intake) {
-        self.put(|inbox| inbox.intake = Some(intake));
+        self.put(|inbox| inbox.intakes.push(intake));
     }
 
     /// Continues reading that socket, after the commands that were posted so far.
-    pub fn resume_intake(&self) {
-        self.put(|inbox| inbox.resumes_intake = true);
+    pub fn resume_intake(&self, channel: &Channel) {
+        self.put(|inbox| inbox.resumed_intakes.push(channel.first_token));
     }
 
     fn put(&self, change: impl FnOnce(&mut Inbox)) {
@@ -239,7 +239,7 @@ struct Thread {
     connections: Connections,
     world: World,
     session_threads: Option<SessionThreads>,
-    intake: Option<Intake>,
+    intakes: Vec<Intake>,
     pace: Pace,
     turns: Turns,
 }
@@ -337,24 +337,27 @@ impl Thread {
         std::mem::take(&mut self.shared.inbox.lock())
     }
 
-    /// Appends the serving process's commands to the posted ones. Returns whether more may be unread.
+    /// Appends the serving processes' commands to the posted ones. Returns whether more may be unread.
     fn read_intake(&mut self, inbox: &mut Inbox) -> bool {
         let has_event = self.sleeper.net.take_intake_event();
-        if let Some(mut intake) = inbox.intake.take() {
+        for mut intake in inbox.intakes.drain(..) {
             if self.sleeper.net.watch_intake(intake.fd()).is_err() {
                 intake.end();
             }
-            self.intake = Some(intake);
+            self.intakes.retain(|it| !it.channel().is_closed());
+            self.intakes.push(intake);
         }
-        let Some(intake) = &mut self.intake else { return false };
-        if inbox.resumes_intake {
-            intake.resume();
+        for intake in &mut self.intakes {
+            if inbox.resumed_intakes.contains(&intake.channel().first_token) {
+                intake.resume();
+            }
+            // The sockets share one readiness event.
+            if has_event {
+                intake.mark_readable();
+            }
+            intake.read(&mut inbox.commands);
         }
-        if has_event {
-            intake.mark_readable();
-        }
-        intake.read(&mut inbox.commands);
-        intake.is_readable()
+        self.intakes.iter().any(Intake::is_readable)
     }
 
     /// Publishes a snapshot, then queues the events, so the snapshot is never older than they are.

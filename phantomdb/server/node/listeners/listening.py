@@ -104,9 +104,11 @@ def _refusals(where: Address | Path) -> Iterator[None]:
         raise UsageError(f"cannot listen on {where}: {error.strerror or error}") from error
 
 
-def check_descriptors(descriptors: int, session_threads: int = 0) -> None:
+def check_descriptors(
+    descriptors: int, session_threads: int = 0, serving_processes: int = 1
+) -> None:
     """Raise `UsageError` if the file descriptor limit is too low for a node."""
-    needed = Slots.descriptors_needed(session_threads)
+    needed = Slots.descriptors_needed(session_threads, serving_processes)
     if descriptors < needed:
         raise UsageError(
             f"this process may open only {descriptors} files and connections",

@@ -30,7 +30,11 @@ class Setup(NamedTuple):
     """The configuration that a node passes to its serving process at start."""
 
     version: str
-    generation: int
+    #: Counts the node's serving processes from 1, across restarts.
+    number: int
+    #: Its place among the current ones, where the main process has 0, and their number.
+    rank: int
+    process_count: int
     #: The cluster, the node's id and its incarnation.
     identity: tuple[int, int, int]
     #: The port of the Redis listener; 0 if there is none.

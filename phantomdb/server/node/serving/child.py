@@ -3,7 +3,7 @@
 import gc
 import logging
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -24,6 +24,7 @@ from phantomdb.core.remote import (
     RemoteNode,
     RemoteReactor,
     SearchLeft,
+    SharedCommands,
 )
 from phantomdb.core.resp import RespEvent
 from phantomdb.server.admin.search_metrics import SearchMetrics
@@ -33,7 +34,7 @@ from phantomdb.server.node.serving.counts import Report
 from phantomdb.server.node.serving.timer import TICK_S, StretchTimer
 from phantomdb.server.node.world import RealWorld
 from phantomdb.server.search.shards.layout import Layout, LayoutCopy
-from phantomdb.server.search.shards.peers import Peers
+from phantomdb.server.search.shards.peers import Peers, least_token
 from phantomdb.server.search.shards.replicas import Replicas
 from phantomdb.server.search.shards.topology import Topology
 
@@ -42,6 +43,11 @@ if TYPE_CHECKING:
     from phantomdb.server.search.node import NodeSearch
 
 logger = logging.getLogger("phantomdb.node.serving.child")
+
+#: The routes of searches and documents, which need no state of the main process.
+_SHARED_SEGMENTS = ("_search", "_msearch", "_count", "_mget", "_bulk", "_doc", "_create", "_update")
+#: The main process has the positions of scrolls. A URL may escape the letters of that word.
+_RESERVED_TEXTS = ("scroll", "%6", "%7")
 
 
 class _Flusher(trio.abc.Instrument):
@@ -118,7 +124,7 @@ class Child:
         world = self._world = RealWorld.make()
         self._setup, self._calls, self._timer, self._nursery = setup, calls, timer, nursery
         self._layout = layout = LayoutCopy(lambda known: Layout(*ask_node("layout", known)))
-        self._reactor = reactor = RemoteReactor(connection, world, setup.generation)
+        self._reactor = reactor = RemoteReactor(connection, world, setup.number)
         node = self._node = RemoteNode(
             reactor, setup.identity, lambda: layout.get().members, world.clock.wall_ns
         )
@@ -128,10 +134,10 @@ class Child:
         self._has_feature = Features(partial(ask_node, "has_feature")).has
         self._is_upgraded, self._asked_at = False, -math.inf
         self._metrics = SearchMetrics()
-        self._peers = Peers(node, lambda: self._searching, world.random)
+        self._peers = Peers(node, lambda: self._searching, world.random, setup.rank)
         replicas = Replicas(node, layout.lag_ms, self._metrics, setup.search_address)
         replicas.serve(self._peers, merges=True)
-        self._topology = Topology(node.id, layout, self._peers)
+        self._topology = Topology(node.id, layout, self._peers, replicas)
         self._search = self._make_search() if setup.search_address else None
         self._cache = self._make_cache() if setup.resp_port else None
         #: The Redis listener's events, until the cache has read its settings.
@@ -163,9 +169,9 @@ class Child:
         return CacheService(
             self._node,
             self._world.random,
-            lambda: self._caching,
+            lambda: () if setup.rank else self._caching,
             address=(setup.resp_host, setup.resp_port),
-            is_restart=self._node.incarnation > 1 or setup.generation > 1,
+            is_restart=self._node.incarnation > 1 or setup.number > setup.process_count,
             is_upgraded=self._has_streams,
             has_level=partial(self._has_feature, messages.LEVEL_1),
             read_changes=partial(self._calls.call, "changes"),
@@ -180,11 +186,38 @@ class Child:
 
     async def run(self) -> None:
         """Start the services, and tell the node that they are ready."""
+        self._nursery.start_soon(self._reactor.run)
+        self._nursery.start_soon(self._keep_reporting)
+        if self._setup.rank:
+            self._start_secondary()
+        else:
+            await self._start_main()
+
+    def _start_secondary(self) -> None:
+        # This brings the replies to its calls, and the calls of its rank on other nodes.
+        token_start = cbor2.dumps(least_token(self._setup.rank))[:2]
+        self._reactor.connection.subscribe([SearchPart.tag], token_start)
+        if self._cache is not None:
+            self._cache.start_secondary(self._nursery)
+        self._on_resp = self._cache.take if self._cache else lambda _bindings: None
+        self._calls.note("ready")
+
+    def _share(self, commands: Sequence[bytes]) -> None:
+        self._reactor.connection.share(commands, _SHARED_SEGMENTS, _RESERVED_TEXTS)
+
+    async def _start_main(self) -> None:
         nursery = self._nursery
         tags = [CacheRequest.tag, CacheAnswer.tag] if self._cache else []
         self._reactor.connection.subscribe([*tags, SearchPart.tag])
-        nursery.start_soon(self._reactor.run)
-        nursery.start_soon(self._keep_reporting)
+        if self._setup.process_count > 1:
+            self._share(())
+            if self._cache is not None:
+                self._cache.use_secondaries(
+                    self._share, partial(self._calls.call, "secondary_counts")
+                )
+        if self._search is not None:
+            nursery.start_soon(self._search.service.enforcer.run)
+
         if self._cache is not None:
             await nursery.start(self._cache.run)
             self._on_resp = self._cache.take
@@ -204,6 +237,8 @@ class Child:
         match event:
             case SearchRequest(request) if self._search is not None:
                 self._search.take(request)
+            case SharedCommands() if self._cache is not None:
+                self._cache.take_shared(event, self._reactor.catalog_version)
             case SearchLeft(connection) if self._search is not None:
                 self._search.on_left(connection)
             case ControlReceived(peer, message):

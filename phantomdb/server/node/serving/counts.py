@@ -26,27 +26,38 @@ class Counts:
     def __init__(self, search: SearchMetrics) -> None:
         self._search = search
         self._retired: Counter[str] = Counter()
-        self._counts: Mapping[str, int] = {}
+        #: The last report of each current process, by its rank.
+        self._reports: dict[int, Report] = {}
         self._gauges: Mapping[str, int] = {}
         self.restarts = 0
         self.interrupts = 0
 
-    def add(self, report: Report) -> None:
-        """Take a report of the current process."""
-        self._counts, self._gauges = report.cache_counts, report.cache_gauges
+    def add(self, report: Report, rank: int = 0) -> None:
+        """Take a report of a current process. Only the main one has clients, and so gauges."""
+        self._reports[rank] = report
+        if rank == 0:
+            self._gauges = report.cache_gauges
         self._search.add(report.search)
         self.interrupts += report.interrupts
 
     def retire(self) -> None:
-        """Keep the totals of a process that has ended."""
-        self._retired.update(self._counts)
-        self._counts, self._gauges = dict.fromkeys(self._counts, 0), dict.fromkeys(self._gauges, 0)
+        """Keep the totals of the processes, which have ended."""
+        self._retired.update(self.cache_counts())
+        self._reports, self._gauges = {}, dict.fromkeys(self._gauges, 0)
         self.restarts += 1
+
+    def cache_counts(self, first_rank: int = 0) -> dict[str, int]:
+        """Return the sums of the Redis totals of the current processes, from a rank on."""
+        totals = Counter[str]()
+        for rank, report in self._reports.items():
+            if rank >= first_rank:
+                totals.update(report.cache_counts)
+        return dict(totals)
 
     def cache(self, shortcut: Mapping[str, int]) -> dict[str, int]:
         """Return the Redis listener's metrics by name, given the core's own counters."""
         totals = self._retired.copy()
-        totals.update(self._counts)
+        totals.update(self.cache_counts())
         totals.update(shortcut)
         every = {**totals, **self._gauges, "shortcut_commands": shortcut["commands"]}
         return {f"resp_{name}": count for name, count in every.items()}

@@ -1,7 +1,7 @@
-"""Starts a node's serving process, answers its calls, and replaces it when it ends or is stuck.
+"""Starts a node's serving processes, answers their calls, and replaces all if one ends or is stuck.
 
-A node with a Redis or search listener starts the process with itself, and any other node with the
-first page of the console. Nothing here waits for the process without a deadline.
+A node with a Redis or search listener starts them with itself, and any other node starts one with
+the first page of the console. Nothing here waits for a process without a deadline.
 """
 
 import logging
@@ -54,6 +54,7 @@ class Listening:
     search_address: str
     #: Opens the SQL listener for the node's own children.
     children: Callable[[], Address]
+    process_count: int = 1
 
     @property
     def modules(self) -> list[str]:
@@ -62,8 +63,39 @@ class Listening:
         return cache + (["phantomdb.server.search.node"] if self.search_address else [])
 
 
+@dataclass(slots=True)
+class _Child:
+    """A serving process. `number` and `rank` are as in `Setup`."""
+
+    number: int
+    rank: int
+    process: Process
+    route: Route
+    calls: Calls
+    is_ready: bool = False
+
+    async def refresh_report(self) -> None:
+        """Wait for a new report, unless the process is busy or stuck."""
+        process = self.process
+
+        async def give_up_when_busy() -> None:
+            await trio.sleep(_FRESH_S)
+            first, idle = process.sample(), 0
+            while idle < 2 and (sample := process.sample()).cpu_s < first.cpu_s + _FRESH_S:  # noqa: PLR2004
+                idle = 0 if sample.is_ready else idle + 1
+                await trio.sleep(_FRESH_S)
+            nursery.cancel_scope.cancel()
+
+        with trio.move_on_after(_FRESH_S_MAX):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(give_up_when_busy)
+                with suppress(EOFError):
+                    await self.calls.call("report")
+                nursery.cancel_scope.cancel()
+
+
 class Supervisor:
-    """Keeps one serving process running, once one is needed."""
+    """Keeps the serving processes running, once they are needed."""
 
     def __init__(
         self,
@@ -83,19 +115,23 @@ class Supervisor:
         self._counts = Counts(search_metrics)
         self._is_needed = trio.Event()
         self._is_open = trio.Event()
-        #: Set once the first process is ready, or has ended.
+        #: Set once the first processes are ready, or have ended.
         self._has_started = trio.Event()
-        self._current: tuple[Process, Calls] | None = None
-        self._is_ready = False
+        #: By rank.
+        self._current: list[_Child] = []
+        self._numbers = count(1)
         #: Set, and replaced, when `_current` gets a value.
         self._replaced = trio.Event()
         self._points: list[str] = []
-        #: The processor time of the former processes, and of the current one.
+        #: The processor time of the former processes, and of the current ones.
         self._retired_s = self._used_s = 0.0
         self._visits = count(1)
         self._routes: dict[int, AdminRoute] = {}
         #: The handlers of the process's calls, by topic.
-        self.on_call: dict[str, CallHandler] = {"route": self._route}
+        self.on_call: dict[str, CallHandler] = {
+            "route": self._route,
+            "secondary_counts": self._secondary_counts,
+        }
         if listening.modules:
             self._is_needed.set()
 
@@ -103,10 +139,10 @@ class Supervisor:
         """Run until cancelled, and then end the process."""
         await self._is_needed.wait()
         pause_s = 0.0
-        for generation in count(1):
+        while True:
             started_at = trio.current_time() + pause_s
             try:
-                why = await self._run_one(generation, pause_s)
+                why = await self._run_all(pause_s)
             except OSError as error:
                 why = f"cannot be started: {error}"
                 await trio.sleep_until(started_at)
@@ -125,9 +161,9 @@ class Supervisor:
 
     def on_link_changed(self, peer: int) -> None:
         """Tell the process which nodes are linked, after a link to `peer` has come or gone."""
-        if self._current is not None:
+        for child in self._current:
             searching, caching = (sorted(self._links.reading(it)) for it in (SEARCH, CACHE))
-            self._current[1].note("links", searching, caching, peer)
+            child.calls.note("links", searching, caching, peer)
 
     def cache_stats(self) -> dict[str, int]:
         """Return the metrics of the Redis listener, as of the last report; none without one."""
@@ -135,49 +171,38 @@ class Supervisor:
 
     def used_s(self) -> float:
         """Return the processor time of all serving processes so far."""
-        if self._current is not None:
-            self._used_s = max(self._used_s, self._current[0].sample().cpu_s)
+        self._used_s = max(self._used_s, sum(it.process.sample().cpu_s for it in self._current))
         return self._retired_s + self._used_s
 
     def stats(self) -> dict[str, int]:
         """Return the metrics of the process itself."""
         counts = self._counts
         return {
-            "serving_up": int(self._is_ready),
+            "serving_up": int(self._is_ready()),
             "serving_restarts": counts.restarts,
             "serving_interrupts": counts.interrupts,
         }
 
-    async def refresh_stats(self) -> None:
-        """Wait for a new report, unless the process is busy or stuck."""
-        if self._current is None or not self._is_ready:
-            return
-        process, calls = self._current
+    async def refresh_stats(self, first_rank: int = 0) -> None:
+        """Wait for new reports of the processes from a rank on, unless they are busy or stuck."""
+        async with trio.open_nursery() as nursery:
+            for child in self._current[first_rank:]:
+                if child.is_ready:
+                    nursery.start_soon(child.refresh_report)
 
-        async def give_up_when_busy() -> None:
-            await trio.sleep(_FRESH_S)
-            first, idle = process.sample(), 0
-            while idle < 2 and (sample := process.sample()).cpu_s < first.cpu_s + _FRESH_S:  # noqa: PLR2004
-                idle = 0 if sample.is_ready else idle + 1
-                await trio.sleep(_FRESH_S)
-            nursery.cancel_scope.cancel()
-
-        with trio.move_on_after(_FRESH_S_MAX):
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(give_up_when_busy)
-                with suppress(EOFError):
-                    await calls.call("report")
-                nursery.cancel_scope.cancel()
+    async def _secondary_counts(self) -> dict[str, int]:
+        await self.refresh_stats(first_rank=1)
+        return self._counts.cache_counts(first_rank=1)
 
     async def page(self, visit: Mapping[str, object], route: AdminRoute) -> bytes:
         """Render a page of the console. Raises `Refused` if the process ends meanwhile."""
         self._is_needed.set()
-        while self._current is None:
+        while not self._current:
             await self._replaced.wait()
         number = next(self._visits)
         self._routes[number] = route
         try:
-            return bytes(await self._current[1].call("page", number, visit))
+            return bytes(await self._current[0].calls.call("page", number, visit))
         except EOFError:
             raise Refused("the console is restarting", hint="Load the page again.") from None
         finally:
@@ -188,57 +213,75 @@ class Supervisor:
             raise Refused("the request has ended")
         return await self._routes[number](path, query)
 
-    async def _run_one(self, generation: int, pause_s: float) -> str:
-        """Run one process after a pause, during which its clients wait. Return why it ended."""
-        process = Process()
-        route = Route(self._node.reactor, *process.detach(), generation)
-        why = None
+    async def _run_all(self, pause_s: float) -> str:
+        """Run the processes after a pause, during which clients wait. Return why one has ended."""
+        children: list[_Child] = []
+        ended: list[tuple[_Child, str | None]] = []
+        processes = [Process() for _ in range(self._listening.process_count)]
+
+        async def run(child: _Child) -> None:
+            ended.append((child, await self._run_one(child, pause_s)))
+            nursery.cancel_scope.cancel()
+
         try:
             async with trio.open_nursery() as nursery:
-                calls = Calls(route.send, nursery)
-                calls.on_call |= self.on_call
-                self._current = process, calls
+                for rank, process in enumerate(processes):
+                    children.append(self._connect(process, rank, nursery))
+                    nursery.start_soon(run, children[-1])
+                self._current = children
                 self._replaced.set()
                 self._replaced = trio.Event()
                 self.on_link_changed(0)
-                try:
-                    await trio.sleep(pause_s)
-                    pid = process.start([self._listening.name, *self._listening.modules])
-                    logger.info("started the serving process %d", pid)
-                    why = await self._watch(process, calls, generation)
-                except EOFError:
-                    pass
-                except OSError as error:
-                    why = f"cannot be started: {error}"
-                except Exception:
-                    # Nothing that the process sends may end the node.
-                    logger.exception("a message of the serving process failed")
-                    why = "sent an invalid message"
-                finally:
-                    self._current, self._is_ready = None, False
-                    calls.close()
-                    nursery.cancel_scope.cancel()
         finally:
-            route.close()
-            ended = await process.end(0 if why else EXIT_S)
-        return why or ended
+            self._current = []
+            for child in children:
+                child.calls.close()
+                child.route.close()
+            patience_s = 0 if any(why for _, why in ended) else EXIT_S
+            exits = [await it.end(patience_s) for it in processes]
+        first, why = ended[0]
+        return why or exits[first.rank]
 
-    async def _watch(self, process: Process, calls: Calls, generation: int) -> str:
+    def _connect(self, process: Process, rank: int, nursery: trio.Nursery) -> _Child:
+        number = next(self._numbers)
+        route = Route(self._node.reactor, *process.detach(), number, is_main=rank == 0)
+        calls = Calls(route.send, nursery)
+        calls.on_call |= self.on_call
+        return _Child(number, rank, process, route, calls)
+
+    async def _run_one(self, child: _Child, pause_s: float) -> str | None:
+        """Run a process until it must be killed, and return why; `None` if it is exiting."""
+        try:
+            await trio.sleep(pause_s)
+            pid = child.process.start([self._listening.name, *self._listening.modules])
+            logger.info("started the serving process %d", pid)
+            return await self._watch(child)
+        except EOFError:
+            return None
+        except OSError as error:
+            return f"cannot be started: {error}"
+        except Exception:
+            # Nothing that the process sends may end the node.
+            logger.exception("a message of the serving process failed")
+            return "sent an invalid message"
+
+    async def _watch(self, child: _Child) -> str:
         """Handle a process's messages until it is stuck, and return why. Raises `EOFError`."""
+        process, calls = child.process, child.calls
         watchdog, control = Watchdog(), process.control
         answers: list[object] = []
 
         def on_report(cpu_s: float, fields: list[object]) -> None:
             watchdog.heard(cpu_s)
-            self._on_report(Report(*fields))  # type: ignore[arg-type]
+            self._on_report(Report(*fields), child.rank)  # type: ignore[arg-type]
 
         calls.on_note |= {
-            "setup": lambda: answers.append(self._setup(generation)),
+            "setup": lambda: answers.append(self._setup(child.number, child.rank)),
             "layout": lambda known: answers.append(self._layouts.current(known)),
             "has_feature": lambda feature: answers.append(self._has_feature(feature)),
             "alive": watchdog.heard,
             "report": on_report,
-            "ready": self._on_ready,
+            "ready": lambda: self._on_ready(child),
         }
         await self._is_open.wait()
         patience_s = REPORT_S + SAMPLE_S
@@ -261,11 +304,13 @@ class Supervisor:
                 if unread.cancelled_caught:
                     return "does not read its socket"
 
-    def _setup(self, generation: int) -> Setup:
+    def _setup(self, number: int, rank: int) -> Setup:
         node, listening = self._node, self._listening
         return Setup(
             VERSION,
-            generation,
+            number,
+            rank,
+            listening.process_count,
             (node.cluster, node.id, node.incarnation),
             listening.resp_port,
             listening.resp_host,
@@ -274,11 +319,15 @@ class Supervisor:
             self._points,
         )
 
-    def _on_report(self, report: Report) -> None:
-        self._counts.add(report)
-        if report.points is not None:
+    def _on_report(self, report: Report, rank: int) -> None:
+        self._counts.add(report, rank)
+        if report.points is not None and rank == 0:
             self._points = report.points
 
-    def _on_ready(self) -> None:
-        self._is_ready = True
-        self._has_started.set()
+    def _on_ready(self, child: _Child) -> None:
+        child.is_ready = True
+        if self._is_ready():
+            self._has_started.set()
+
+    def _is_ready(self) -> bool:
+        return bool(self._current) and all(it.is_ready for it in self._current)

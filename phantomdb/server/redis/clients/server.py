@@ -1,5 +1,6 @@
 """Commands about the server: INFO, CONFIG, COMMAND and SCRIPT."""
 
+from collections import Counter
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict
@@ -52,11 +53,12 @@ _STATS = {
 }
 
 
-def totals(server: Server) -> dict[str, int]:
+async def totals(server: Server) -> Mapping[str, int]:
     """Return this node's counts since its start, with those of the core's shortcut."""
-    own, core = asdict(server.store.counts), server.node.resp.counters()
-    summed = {name: own.get(name, 0) + core.get(name, 0) for name in own | core}
-    return summed | {"shortcut_commands": core["commands"]}
+    summed = Counter(await server.secondary_counts() if server.secondary_counts else {})
+    summed.update(asdict(server.store.counts))
+    summed.update(server.node.resp.counters())
+    return summed
 
 
 def _human(size_bytes: int) -> str:
@@ -71,8 +73,10 @@ async def _usages(server: Server) -> dict[int, Usage] | None:
     return None
 
 
-def _sections(server: Server, usages: dict[int, Usage] | None) -> dict[str, Mapping[str, object]]:
-    node, settings, counts = server.node, server.maintenance.settings, totals(server)
+async def _sections(
+    server: Server, usages: dict[int, Usage] | None
+) -> dict[str, Mapping[str, object]]:
+    node, settings, counts = server.node, server.maintenance.settings, await totals(server)
     limit = settings.limit
     uptime_s = node.stats()["uptime_ms"] // 1_000
     used = sum(usage.size_bytes for usage in (usages or {}).values())
@@ -120,10 +124,11 @@ async def _info(client: Client, args: Args) -> Reply:
     wanted = {shown(word).lower() for word in args}
     wants_all = not wanted or bool(wanted & {"all", "default", "everything"})
     usages = await _usages(client.server) if wants_all or wanted & {"memory", "keyspace"} else None
+    sections = await _sections(client.server, usages)
     return Verbatim(
         "\r\n".join(
             f"# {title}\r\n" + "".join(f"{name}:{value}\r\n" for name, value in fields.items())
-            for title, fields in _sections(client.server, usages).items()
+            for title, fields in sections.items()
             if wants_all or title.lower() in wanted
         )
     )
@@ -200,7 +205,7 @@ async def _check_events(server: Server, flags: str) -> None:
 
 @TABLE.add("config|resetstat", 2, ADMIN)
 async def _resetstat(client: Client, _args: Args) -> Reply:
-    client.server.baseline = totals(client.server)
+    client.server.baseline = dict(await totals(client.server))
     return OK
 
 

@@ -1,5 +1,6 @@
 """The state of one connection, and of the server that all connections of a node share."""
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import TypeAlias
@@ -65,6 +66,8 @@ class Server:
     clients: "dict[int, Client]" = field(default_factory=dict)
     #: The totals at the last CONFIG RESETSTAT, which INFO subtracts. Metrics never reset.
     baseline: dict[str, int] = field(default_factory=dict)
+    #: Returns the totals of the secondary serving processes, if there are any.
+    secondary_counts: Callable[[], Awaitable[dict[str, int]]] | None = None
 
 
 @dataclass(slots=True)
@@ -122,6 +125,11 @@ class Client:
     def subscriptions(self) -> int:
         """The number of channels and patterns."""
         return len(self.channels) + len(self.patterns) + len(self.shard_channels)
+
+    @property
+    def gets_messages(self) -> bool:
+        """Whether a message could land inside a reply that is sent in pieces."""
+        return self.subscriptions > 0
 
     @property
     def is_plain(self) -> bool:
@@ -191,7 +199,7 @@ class Client:
         scalar = encode_scalar(reply)
         for at, piece in enumerate((scalar,) if scalar else pieces(reply, self.protocol)):
             if at:
-                if self._out_bytes > _BUFFER_BYTES_MAX and not self.subscriptions:
+                if self._out_bytes > _BUFFER_BYTES_MAX and not self.gets_messages:
                     self.flush()
                 await trio.lowlevel.checkpoint()
             self._out.append(piece)

@@ -37,14 +37,24 @@ class Disconnected(PhantomError):
     sqlstate = "08006"
 
 
+def least_token(rank: int) -> int:
+    """Return that of a serving process. All its tokens share the first two of their eight bytes."""
+    return rank << 56
+
+
 class Peers:
     """Makes calls, and serves those of other nodes."""
 
-    def __init__(self, node: Node, connected: Callable[[], frozenset[int]], random: Random) -> None:
+    def __init__(
+        self, node: Node, connected: Callable[[], frozenset[int]], random: Random, rank: int = 0
+    ) -> None:
+        """`rank` is that of the serving process."""
         self._node = node
         self._connected = connected
         # A reply to an earlier process of this node must not match a new call.
-        self._calls = Calls[bytes](first_token=int.from_bytes(random.randbytes(7)))
+        self._calls = Calls[bytes](
+            first_token=least_token(rank) + int.from_bytes(random.randbytes(6))
+        )
         self._incomplete: dict[int, dict[tuple[int, bool], bytearray]] = {}
         #: The handler of each topic. It may raise `PhantomError`, or return JSON as `bytes`.
         self.handlers: dict[str, Handler] = {}

@@ -7,7 +7,7 @@ use minicbor::decode::Error;
 use minicbor::{Decoder, Encoder};
 use phantom_base::{GroupId, NodeId};
 use phantom_reactor::net::ConnId;
-use phantom_reactor::traffic::{Command, RespCommand};
+use phantom_reactor::traffic::{Command, RespCommand, Sharing};
 use phantom_wire::http::Response;
 
 use crate::resp::{Resp, mode_of};
@@ -76,6 +76,11 @@ fn command(name: &str, input: &mut Decoder<'_>) -> Result<Command, Error> {
                 let conns = input.decode::<Vec<u64>>()?.into_iter().map(ConnId::of).collect();
                 RespCommand::Push(conns, bytes(input)?)
             }
+            "share" => RespCommand::Share(Sharing {
+                commands: byte_strings(input)?.into_iter().collect(),
+                segments: input.decode::<Vec<String>>()?.into_iter().collect(),
+                reserved_texts: input.decode()?,
+            }),
             "close" => RespCommand::Close(conn(input)?),
             "set_clock_gain" => RespCommand::SetClockGain(input.i64()?),
             "set_bound_gets" => RespCommand::SetBoundGets(input.u64()?, input.decode()?),

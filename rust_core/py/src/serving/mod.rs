@@ -40,10 +40,17 @@ struct Shared {
 #[pymethods]
 impl Serving {
     #[new]
-    fn new(reactor: Py<Reactor>, events: RawFd, queries: RawFd, first_token: u64) -> Self {
+    fn new(
+        reactor: Py<Reactor>,
+        events: RawFd,
+        queries: RawFd,
+        first_token: u64,
+        is_main: bool,
+    ) -> Self {
         let channel = Channel::open(own(events).into(), first_token, &RealSpawner);
         let resp = Resp::new(reactor);
-        resp.post(RespCommand::RouteTo(Arc::clone(&channel)));
+        let route = if is_main { RespCommand::RouteTo } else { RespCommand::AddRoute };
+        resp.post(route(Arc::clone(&channel)));
         let (queries, sessions) = (own(queries).into(), Mutex::new(Some(Set::new())));
         let shared = Arc::new(Shared { resp, channel, queries, sessions });
         let intake =
@@ -102,7 +109,7 @@ impl FrameHandler for Shared {
 
     fn post_and_resume(&self, commands: Vec<Command>) {
         self.resp.reactor().post(commands);
-        self.resp.reactor().resume_intake();
+        self.resp.reactor().resume_intake(&self.channel);
     }
 
     fn shut_down(&self) {

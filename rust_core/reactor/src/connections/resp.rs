@@ -212,7 +212,10 @@ impl RespClient {
         if self.access.session() != before {
             (context.closed, context.opened) = (before, self.access.session());
         }
-        context.events.extend(commands.map(|it| Event::Resp(RespEvent::Commands(id, it))));
+        if let Some(commands) = commands {
+            let mode = self.session.plain_mode().cloned();
+            context.events.push_back(Event::Resp(RespEvent::Commands(id, commands, mode)));
+        }
     }
 
     /// Whether its opening was reported, so that the serving process has state for it.
@@ -293,6 +296,8 @@ impl Connections {
             }
             RespCommand::SetBoundGets(..) => {}
             RespCommand::RouteTo(channel) => self.route_to(net, channel, now),
+            RespCommand::AddRoute(channel) => self.add_route(channel),
+            RespCommand::Share(sharing) => self.serving.sharing = sharing,
         }
     }
 

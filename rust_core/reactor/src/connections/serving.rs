@@ -5,8 +5,9 @@
 //! so neither can delay the other. It also gets the completions of its own commands, and the peer
 //! messages that it has subscribed to.
 //!
-//! Each serving process has its own `Channel`. Replacing the channel ends all that the former
-//! process knew of: Redis connections close, and pending searches fail with an unknown outcome.
+//! Each serving process has its own `Channel`. The *main* one has the state of all clients, and
+//! *secondary* ones take a share of the requests that need none. Replacing the main channel ends all that the former
+//! processes knew of: Redis connections close, and pending searches fail with an unknown outcome.
 
 use std::sync::Arc;
 
@@ -16,58 +17,115 @@ use phantom_wire::http::Response;
 use super::ending::Ending;
 use super::{Conn, Connections, Part};
 use crate::net::Net;
-use crate::traffic::{Channel, Event, Message};
+use crate::traffic::{Channel, Event, Message, RespEvent, Sharing};
 
 /// The control plane's tokens are below this. Each serving process has a later range of this size.
 const TOKENS: u64 = 1 << 40;
 const RESTARTED: &str = "the search service has restarted; the outcome of a write is unknown";
 
-/// The route to the current serving process.
+/// The route to one serving process.
 #[derive(Debug)]
-pub struct Route {
+struct Route {
     channel: Arc<Channel>,
     /// The last catalog version that was sent.
     catalog_version: Option<u64>,
+    unsent: Vec<Message>,
+}
+
+/// The routes to the current serving processes.
+#[derive(Debug, Default)]
+pub struct Routes {
+    /// The main process is first.
+    all: Vec<Route>,
+    pub sharing: Sharing,
+}
+
+impl Routes {
+    /// Queues an event for its processes, or returns it if it is for the control plane.
+    fn queue(&mut self, event: Event) -> Option<Event> {
+        let count = self.all.len();
+        let at = match &event {
+            Event::Resp(bindings @ RespEvent::Bindings(..)) => {
+                self.queue_for_all(|| Message::Event(Event::Resp(bindings.clone())));
+                return None;
+            }
+            Event::Resp(_) | Event::Search { .. } if count == 1 => 0,
+            Event::Resp(_) | Event::Search { .. } => {
+                self.sharing.spread(&event).unwrap_or(0) % count
+            }
+            // The result for a former process is dropped.
+            Event::Ended(token, _) | Event::Results(token, _) if *token >= TOKENS => {
+                self.all.iter().position(|it| it.channel.first_token / TOKENS == token / TOKENS)?
+            }
+            // The main process has the widest subscriptions, so it is asked last.
+            Event::Control(_, message) => {
+                match self.all.iter().rposition(|it| it.channel.is_subscribed(message)) {
+                    Some(at) => at,
+                    None => return Some(event),
+                }
+            }
+            _ => return Some(event),
+        };
+        self.all[at].unsent.push(match event {
+            Event::Resp(RespEvent::Commands(conn, commands, Some(mode))) if at > 0 => {
+                Message::SharedCommands(conn, commands, mode)
+            }
+            event => Message::Event(event),
+        });
+        None
+    }
+
+    fn queue_for_all(&mut self, message: impl Fn() -> Message) {
+        for route in &mut self.all {
+            route.unsent.push(message());
+        }
+    }
+
+    fn send(&mut self, version: u64) {
+        for route in self.all.iter_mut().filter(|it| !it.unsent.is_empty()) {
+            if route.catalog_version.replace(version) != Some(version) {
+                route.unsent.insert(0, Message::CatalogVersion(version));
+            }
+            route.channel.send(std::mem::take(&mut route.unsent));
+        }
+    }
 }
 
 impl Connections {
-    /// Sends the serving process its events, and returns the others.
+    /// Sends the serving processes their events, and returns the others.
     pub(super) fn divert(&mut self, events: Vec<Event>) -> Vec<Event> {
         let left = std::mem::take(&mut self.board.left);
-        let Some(Route { channel, catalog_version }) = &mut self.serving else { return events };
-        let (mut messages, mut others) = (Vec::new(), Vec::new());
-        for event in events {
-            match &event {
-                Event::Resp(_) | Event::Search { .. } => messages.push(Message::Event(event)),
-                Event::Ended(token, _) | Event::Results(token, _) if *token >= TOKENS => {
-                    if token / TOKENS == channel.first_token / TOKENS {
-                        messages.push(Message::Event(event));
-                    }
-                }
-                Event::Control(_, message) if channel.is_subscribed(message) => {
-                    messages.push(Message::Event(event));
-                }
-                _ => others.push(event),
-            }
+        let routes = &mut self.serving;
+        if routes.all.is_empty() {
+            return events;
         }
-        messages.extend(left.into_iter().map(Message::SearchLeft));
-        if let Some(front) = self.backend.front().filter(|_| !messages.is_empty()) {
-            messages.extend(self.resp.refresh(&front).map(|it| Message::Event(Event::Resp(it))));
-            let version = self.resp.catalog_version;
-            if catalog_version.replace(version) != Some(version) {
-                messages.insert(0, Message::CatalogVersion(version));
+        let others = events.into_iter().filter_map(|it| routes.queue(it)).collect();
+        for conn in left {
+            routes.queue_for_all(|| Message::SearchLeft(conn));
+        }
+
+        let has_unsent = routes.all.iter().any(|it| !it.unsent.is_empty());
+        if let Some(front) = self.backend.front().filter(|_| has_unsent) {
+            if let Some(bindings) = self.resp.refresh(&front) {
+                routes.queue(Event::Resp(bindings));
             }
-            channel.send(messages);
+            routes.send(self.resp.catalog_version);
         }
         others
     }
 
-    /// Routes events to a new serving process. The former one must post no more commands.
+    /// Routes events to a new main process. The former processes must post no more commands.
     pub(super) fn route_to(&mut self, net: &mut dyn Net, channel: Arc<Channel>, now: Nanos) {
         self.threads.reroute();
         self.forget_serving_process(net, now);
+        self.serving = Routes::default();
+        self.add_route(channel);
+    }
+
+    /// Adds a serving process to the current ones.
+    pub(super) fn add_route(&mut self, channel: Arc<Channel>) {
         self.events.push_back(Event::Resp(self.resp.bindings()));
-        self.serving = Some(Route { channel, catalog_version: None });
+        self.serving.all.push(Route { channel, catalog_version: None, unsent: Vec::new() });
     }
 
     /// Ends this thread's connections and requests for which the serving process had state.

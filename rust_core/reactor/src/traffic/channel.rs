@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use phantom_base::Spawner;
 use phantom_base::sync::{Condvar, Mutex};
+use phantom_wire::resp::{Command, Mode};
 use rustix::net::SendFlags;
 
 use super::encoding::encode;
@@ -31,6 +32,8 @@ const OVERHEAD_BYTES: usize = 64;
 pub enum Message {
     /// An event of a client, a completion, or a peer's message.
     Event(Event),
+    /// Redis commands for a secondary process, which knows only this mode of their connection.
+    SharedCommands(ConnId, Vec<Command>, Mode),
     /// A search client has disconnected while its request was pending.
     SearchLeft(ConnId),
     /// The catalog's version, which is at least as new as the messages that follow.
@@ -59,7 +62,7 @@ struct Outbox {
 pub struct Channel {
     socket: UnixStream,
     /// The start of the range of tokens that the process uses.
-    pub(crate) first_token: u64,
+    pub first_token: u64,
     outbox: Mutex<Outbox>,
     changed: Condvar,
 }
@@ -96,6 +99,10 @@ impl Channel {
     pub(crate) fn is_subscribed(&self, message: &[u8]) -> bool {
         let (outbox, fields) = (self.outbox.lock(), message.get(1..).unwrap_or_default());
         !outbox.is_closed && outbox.tags.iter().any(|tag| fields.starts_with(tag))
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.outbox.lock().is_closed
     }
 
     /// Sends a batch without waiting. After `close`, it is dropped.
@@ -179,16 +186,21 @@ impl Channel {
 
 /// Estimates the memory of a message.
 fn size_of(message: &Message) -> usize {
-    let Message::Event(event) = message else { return OVERHEAD_BYTES };
+    let of_commands = |commands: &[Command]| -> usize {
+        commands.iter().flatten().map(|it| it.len() + size_of_val(it)).sum()
+    };
+    let event = match message {
+        Message::Event(event) => event,
+        Message::SharedCommands(_, commands, _) => return OVERHEAD_BYTES + of_commands(commands),
+        Message::SearchLeft(_) | Message::CatalogVersion(_) => return OVERHEAD_BYTES,
+    };
     let payload_bytes = match event {
         Event::Ended(_, it) | Event::Results(_, it) | Event::Control(_, it) => it.len(),
         Event::Search { request, .. } => {
             let headers = request.headers.iter().map(|(name, value)| name.len() + value.len());
             request.path.len() + request.query.len() + request.body.len() + headers.sum::<usize>()
         }
-        Event::Resp(RespEvent::Commands(_, commands)) => {
-            commands.iter().flatten().map(|word| word.len() + size_of_val(word)).sum()
-        }
+        Event::Resp(RespEvent::Commands(_, commands, _)) => of_commands(commands),
         _ => 0,
     };
     OVERHEAD_BYTES + payload_bytes

@@ -26,6 +26,11 @@ fn write(message: &Message, out: &mut Out<'_>) -> Written {
     match message {
         Message::CatalogVersion(version) => out.encode(("catalog_version", version)),
         Message::SearchLeft(conn) => out.encode(("search_left", conn.number())),
+        Message::SharedCommands(conn, commands, mode) => {
+            out.array(4)?.str("shared_commands")?.u64(conn.number())?;
+            out.encode((&mode.role, mode.database, 2 + u8::from(mode.is_resp3)))?;
+            return write_commands(commands, out);
+        }
         Message::Event(Event::Resp(event)) => return write_resp(event, out),
         Message::Event(Event::Core(it)) => out.array(2)?.str("node")?.bytes(it),
         Message::Event(Event::Control(peer, it)) => {
@@ -44,19 +49,26 @@ fn write(message: &Message, out: &mut Out<'_>) -> Written {
     .map(drop)
 }
 
+fn write_commands(commands: &[phantom_wire::resp::Command], out: &mut Out<'_>) -> Written {
+    out.array(commands.len() as u64)?;
+    for words in commands {
+        out.array(words.len() as u64)?;
+        words.iter().try_for_each(|word| out.bytes(word).map(drop))?;
+    }
+    Ok(())
+}
+
 fn write_resp(event: &RespEvent, out: &mut Out<'_>) -> Written {
     match event {
         RespEvent::Opened(conn, from, admission) => {
             let (trust, said) = trust_of(admission.clone());
             out.encode(("resp_opened", conn.number(), from, trust, said))
         }
-        RespEvent::Commands(conn, commands) => {
-            out.array(3)?.str("resp_commands")?.u64(conn.number())?.array(commands.len() as u64)?;
-            for words in commands {
-                out.array(words.len() as u64)?;
-                words.iter().try_for_each(|word| out.bytes(word).map(drop))?;
-            }
-            Ok(out)
+        RespEvent::Commands(conn, commands, _) => {
+            return write_commands(
+                commands,
+                out.array(3)?.str("resp_commands")?.u64(conn.number())?,
+            );
         }
         RespEvent::Ended(conn) => out.encode(("resp_ended", conn.number())),
         RespEvent::Closed(conn) => out.encode(("resp_closed", conn.number())),

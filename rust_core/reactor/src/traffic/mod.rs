@@ -6,6 +6,7 @@
 mod channel;
 mod encoding;
 mod resp;
+mod sharing;
 
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use phantom_wire::pg::Admission;
 pub use self::channel::{Channel, Message, read_frame, write_frame};
 pub use self::encoding::{binding_fields, trust_of};
 pub use self::resp::{RespCommand, RespEvent};
+pub use self::sharing::Sharing;
 use crate::net::{ConnId, ListenerId};
 
 /// A link's random ID, chosen by the dialling node and sent on both streams.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use phantom_wire::pg::Admission;
 use phantom_wire::resp::{Binding, Command, Mode};
 
-use super::Channel;
+use super::{Channel, Sharing};
 use crate::net::ConnId;
 
 /// An event of the Redis listener.
@@ -13,8 +13,8 @@ use crate::net::ConnId;
 pub enum RespEvent {
     /// A client has sent its first bytes: its address, and how it authenticates. Answered by `Reply`.
     Opened(ConnId, String, Admission),
-    /// Commands to execute. Answered by `Reply`.
-    Commands(ConnId, Vec<Command>),
+    /// Commands to execute, and the result of `RespSession::plain_mode`. Answered by `Reply`.
+    Commands(ConnId, Vec<Command>, Option<Mode>),
     /// The client sends no more, or the node is stopping, so blocking commands must end.
     Ended(ConnId),
     /// The connection is gone.
@@ -42,4 +42,8 @@ pub enum RespCommand {
     SetBoundGets(u64, Vec<(String, String)>),
     /// Sends the events of this listener and of search to a new serving process.
     RouteTo(Arc<Channel>),
+    /// Adds a secondary serving process, until the next `RouteTo`.
+    AddRoute(Arc<Channel>),
+    /// Sets the requests that secondary processes may take.
+    Share(Sharing),
 }

@@ -154,6 +154,11 @@ impl RespSession {
         }
     }
 
+    /// The connection's mode, if that is all of its state that commands on keys depend on.
+    pub fn plain_mode(&self) -> Option<&Mode> {
+        Some(&self.mode).filter(|it| it.has_shortcut && it.role.is_some())
+    }
+
     /// Continues in `mode`, after the control plane has answered all commands that it was given.
     pub fn resume(&mut self, mode: Mode) {
         if matches!(self.state, State::Delegated) {
