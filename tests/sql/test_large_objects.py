@@ -117,6 +117,16 @@ def test_the_tables_are_hidden_and_protected(databases):
         assert result(db, "UPDATE pg_large_objects.objects SET owner = 6182") == "42501"
 
 
+def test_a_rollback_of_drop_owned_keeps_the_sessions_role(databases):
+    with databases[1].connect() as db:
+        db.execute("CREATE ROLE large_reader; SELECT lo_create(1)")
+        db.execute("GRANT SELECT ON LARGE OBJECT 1 TO large_reader; SET ROLE large_reader")
+        with db.transaction(force_rollback=True):
+            db.execute("DROP OWNED BY large_reader")
+        assert db.execute("SELECT current_user").fetchone() == ("large_reader",)
+        db.execute("RESET ROLE; DROP OWNED BY large_reader; DROP ROLE large_reader")
+
+
 def test_absent_features_are_refused(databases):
     with databases[1].connect() as db:
         db.execute("SELECT lo_create(1)")

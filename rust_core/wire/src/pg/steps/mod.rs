@@ -77,7 +77,6 @@ impl Steps {
 
     /// Enters the next step under its role, and returns the request that binds it. Returns `None` after the last.
     fn begin_next(&mut self, settings: &mut Settings) -> Option<Request> {
-        self.restore_role(settings);
         while let Some(step) = self.added.pop() {
             self.left.push_front(step);
         }
@@ -321,6 +320,16 @@ impl PgSession {
 
     /// Binds the next step, or ends the steps with the row count of the last.
     fn next_step(&mut self, mut steps: Box<Steps>, rows: u64) -> Option<(Activity, Outcome)> {
+        // A routine that a step calls would otherwise save the step's role, which a rollback would then restore.
+        steps.restore_role(&mut self.settings);
+        if steps
+            .added
+            .first()
+            .or(steps.left.front())
+            .is_some_and(|it| it.owner.is_some() || it.element_of.is_some())
+        {
+            self.transaction.save_settings(&self.settings);
+        }
         let Some(request) = steps.begin_next(&mut self.settings) else {
             if steps.is_call {
                 self.return_call_row(&steps.of, steps.result.take());
