@@ -35,6 +35,11 @@ CASES = [
     (f"{OUT} CSV FORCE QUOTE k, b", ""),
     ("COPY (SELECT 1 AS a, 'x' AS b) TO STDOUT (FORMAT csv, FORCE_QUOTE (b))", ""),
     ("COPY (SELECT 1 AS a) TO STDOUT (FORMAT csv, FORCE_QUOTE (b))", ""),
+    ("COPY (INSERT INTO copied (k) VALUES (901), (902) RETURNING k) TO STDOUT", ""),
+    ("COPY (UPDATE copied SET a = 'new' WHERE k = 901 RETURNING *) TO STDOUT CSV", ""),
+    ("COPY (DELETE FROM copied WHERE k > 900) TO STDOUT", ""),
+    ("COPY (DELETE FROM copied WHERE k > 900 RETURNING a) TO STDOUT", ""),
+    (OUT, ""),
 ]
 
 

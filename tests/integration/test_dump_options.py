@@ -23,6 +23,16 @@ CREATE INDEX ON shop.items (total DESC) INCLUDE (name, n) WHERE n > 0;
 CREATE TABLE copied (LIKE shop.items INCLUDING ALL);
 INSERT INTO shop.items VALUES (uuid_nil(), DEFAULT, 'Tea', 3, 1.5);
 CREATE UNLOGGED TABLE scratch (k serial, n int GENERATED ALWAYS AS IDENTITY);
+ALTER SEQUENCE scratch_n_seq SET LOGGED;
+CREATE DOMAIN weight AS int CONSTRAINT positive CHECK (VALUE > 0);
+COMMENT ON CONSTRAINT positive ON DOMAIN weight IS 'in grams';
+CREATE TYPE parcel AS (id int, label text, mass weight);
+CREATE TABLE parcels OF parcel (label DEFAULT '?', PRIMARY KEY (id) INCLUDE (label));
+CREATE INDEX parcels_lower ON parcels (lower(label));
+ALTER INDEX parcels_lower ALTER 1 SET STATISTICS 50;
+CREATE FUNCTION label_of(parcels) RETURNS text LANGUAGE sql AS 'SELECT $1.label';
+CREATE EXTENSION bloom;
+CREATE INDEX ON parcels USING bloom (id, label) WITH (length = 64);
 """
 #: PostgreSQL would print the view otherwise.
 MORE = """

@@ -177,3 +177,11 @@ DROP SCHEMA do_blocks CASCADE
 
 DO $$ DECLARE a int; b text; BEGIN
     FOREACH a, b IN ARRAY ARRAY[(1, 'x'::text), (2, 'y'::text)] LOOP RAISE NOTICE '% %', a, b; END LOOP; END $$
+
+SET plpgsql.check_asserts = off
+
+DO $$ BEGIN ASSERT 1 / 0 = 1; END $$
+
+RESET plpgsql.check_asserts
+
+DO $$ BEGIN ASSERT false; END $$

@@ -79,3 +79,11 @@ DROP ROLE publisher
 SELECT (SELECT count(*) FROM pg_publication_rel), (SELECT count(*) FROM pg_publication_namespace)
 DROP PUBLICATION a, missing
 DROP PUBLICATION IF EXISTS a, b, c, d, missing
+
+SET client_min_messages = error
+
+CREATE PUBLICATION of_current FOR TABLES IN SCHEMA CURRENT_SCHEMA
+
+SELECT pnnspid = current_schema::regnamespace FROM pg_publication_namespace JOIN pg_publication p ON p.oid = pnpubid WHERE pubname = 'of_current'
+
+DROP PUBLICATION of_current

@@ -38,6 +38,13 @@ QUERIES = {
         SELECT concat_ws(' ', castsource, casttarget, castcontext, castmethod, castfunc)
         FROM pg_cast WHERE castsource < 10000 AND casttarget < 10000
         ORDER BY castsource, casttarget""",
+    "setting_flags": """
+        SELECT array_to_string(name || pg_settings_get_flags(name), ' ')
+        FROM pg_settings ORDER BY name""",
+    "foreign_keys": """
+        SELECT concat_ws(' ', fktable::oid, array_to_string(fkcols, ','), pktable::oid,
+            array_to_string(pkcols, ','), is_array, is_opt)
+        FROM pg_get_catalog_foreign_keys()""",
     "pg_type": """
         SELECT concat_ws(' ', oid, typname, typcategory, typispreferred, typbyval, typalign,
             typstorage, typinput::oid, typoutput::oid, typreceive::oid, typsend::oid, typmodin::oid,

@@ -293,3 +293,27 @@ def test_ctid_of_a_parent_whose_child_has_more_columns(database):
         assert db.execute("SELECT count(ctid) FROM ONLY t").fetchone() == (1,)
         with pytest.raises(FeatureNotSupported, match="ctid"):
             db.execute("SELECT ctid FROM t")
+
+
+PARTITIONS = """
+    CREATE TABLE top (k int PRIMARY KEY) PARTITION BY LIST (k);
+    CREATE TABLE middle (k int NOT NULL) PARTITION BY LIST (k);
+    CREATE TABLE low PARTITION OF middle FOR VALUES IN (1);
+    CREATE TABLE other PARTITION OF top DEFAULT"""
+ATTACH = "ALTER TABLE top ATTACH PARTITION middle FOR VALUES IN (1)"
+LAST_STATEMENTS = {
+    "invalid index": f"{PARTITIONS}; ALTER TABLE ONLY middle ADD PRIMARY KEY (k); {ATTACH}",
+    "moving a row": f"""{PARTITIONS}; {ATTACH}; CREATE TABLE child (k int REFERENCES middle);
+        INSERT INTO top VALUES (1); UPDATE top SET k = 2""",
+    "typed table": """CREATE TYPE pair AS (a int, b int); CREATE TABLE pairs OF pair;
+        ALTER TYPE pair DROP ATTRIBUTE b CASCADE""",
+    "anyarray": "SELECT to_json(histogram_bounds) FROM pg_stats",
+    "bytes of type numeric": "SELECT record_image_lt(ROW(1.0), ROW(2.0))",
+    "hash of a JSON value": "SELECT hash_array(ARRAY['1'::jsonb])",
+}
+
+
+@pytest.mark.parametrize("subject", LAST_STATEMENTS)
+def test_a_refusal_names_its_subject(database, subject):
+    with database.connect() as db, pytest.raises(FeatureNotSupported, match=subject):
+        db.execute(LAST_STATEMENTS[subject])

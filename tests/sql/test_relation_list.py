@@ -14,8 +14,6 @@ ABSENT = {
     "PostgreSQL's memory and log": """
         pg_backend_memory_contexts pg_shmem_allocations pg_stat_recovery_prefetch pg_stat_wal""",
     "statistics have another form, which pg_stats shows": "pg_statistic",
-    "pg_depend does not record exactly the relations and columns that a routine uses": """
-        routine_column_usage routine_sequence_usage routine_table_usage""",
 }
 RELATIONS = """
     SELECT relname, oid::regclass::text FROM pg_class

@@ -135,3 +135,7 @@ SELECT sum(k) OVER (ORDER BY k GROUPS 1 PRECEDING) FROM t
 SELECT sum(k) OVER (ORDER BY k RANGE 1 PRECEDING) FROM t
 
 SELECT sum(k) OVER (ORDER BY k ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING EXCLUDE CURRENT ROW) FROM t
+
+SELECT i, lag(i, 1, 6 / (i - 2)) OVER w, lead(NULL::int, nullif(i, 2), 6 / (i - 1)) OVER w FROM generate_series(1, 3) i WINDOW w AS (ORDER BY i) ORDER BY i
+
+SELECT lag(sum(i), 1, 6 / (sum(i) - 2)) OVER (ORDER BY i) FROM generate_series(1, 3) i GROUP BY i ORDER BY i

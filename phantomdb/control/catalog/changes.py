@@ -34,6 +34,7 @@ from phantomdb.control.catalog.decisions import (
     WrongObjectType,
 )
 from phantomdb.control.catalog.descriptors import (
+    INDEX_BIT,
     PG_CLASS,
     SERIAL,
     Comment,
@@ -87,6 +88,8 @@ def _with_object_oid(comment: Comment, table: Table) -> Comment:
     """Replace the object's position in a comment that LIKE has copied with the object's OID."""
     if comment.column:
         return replace(comment, oid=table.oid)
+    if comment.oid == 0:
+        return replace(comment, oid=table.oid | INDEX_BIT)
     if comment.class_oid == PG_STATISTIC_EXT:
         return replace(comment, oid=table.statistics[comment.oid - 1].oid)
     parts = table.indexes if comment.class_oid == PG_CLASS else table.checks

@@ -49,6 +49,8 @@ _FIELDS_WITH_RULES = 16
 PG_CLASS = 1259
 #: Makes the OID of a constraint from that of its table, index or trigger.
 CONSTRAINT_BIT = 1 << 29
+#: Makes the OID of a primary key's index.
+INDEX_BIT = 1 << 30
 #: The kinds of objects in descriptors.
 TABLE = 0
 SEQUENCE = 2
@@ -245,17 +247,19 @@ class Check:
     is_not_valid: bool = False
     #: NO INHERIT: children do not get it.
     is_no_inherit: bool = False
+    #: The comment on a domain's constraint.
+    comment: str | None = None
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Check":
         """Decode the stored form."""
-        return cls(*fields[:6])
+        return cls(*fields[:7])
 
     def fields(self) -> list[Any]:
         """Return the stored form."""
-        more = [True] if self.is_not_valid else []
-        if self.is_no_inherit:
-            more = [self.is_not_valid, True]
+        more = [self.is_not_valid, self.is_no_inherit, self.comment]
+        while more and not more[-1]:
+            more.pop()
         return [self.oid, self.name, self.condition, self.shown, *more]
 
     @property

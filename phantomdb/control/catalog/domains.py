@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from phantomdb.base.errors import Conflict, NotSupported
-from phantomdb.control.catalog.decisions import Decision, UndefinedObject, skipped
+from phantomdb.control.catalog.decisions import Decision, DuplicateObject, UndefinedObject, skipped
 from phantomdb.control.catalog.descriptors import (
     COMPOSITE_BITS,
     DOMAIN_BITS,
@@ -100,6 +100,22 @@ class ValidateCheck:
 
 
 @dataclass(frozen=True, slots=True)
+class RenameCheck:
+    """RENAME CONSTRAINT."""
+
+    name: str
+    new: str
+
+
+@dataclass(frozen=True, slots=True)
+class CommentCheck:
+    """COMMENT ON CONSTRAINT. An empty text removes the comment."""
+
+    name: str
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
 class AlterDomain:
     """ALTER DOMAIN.
 
@@ -108,7 +124,9 @@ class AlterDomain:
     """
 
     name: str
-    action: SetDefault | SetNotNull | AddCheck | DropCheck | ValidateCheck
+    action: (
+        SetDefault | SetNotNull | AddCheck | DropCheck | ValidateCheck | RenameCheck | CommentCheck
+    )
     existing: UserType
     related: tuple[Table, ...]
     #: The types that are made of the domain.
@@ -128,6 +146,12 @@ class AlterDomain:
             if not (isinstance(action, DropCheck) and action.if_exists):
                 raise UndefinedObject(message)
             return Decision(notices=(skipped(message),))
+        if isinstance(action, RenameCheck | CommentCheck) and action.name not in names:
+            message = f'constraint "{action.name}" for domain {self.name} does not exist'
+            raise UndefinedObject(message)
+        if isinstance(action, RenameCheck) and action.new in names:
+            message = f'constraint "{action.new}" for domain {self.name} already exists'
+            raise DuplicateObject(message)
         holders = {domain.oid, *(it.oid for it in self.types)}
         users = (it for it in self.related if any(user_type_of(of) in holders for of in it.columns))
         changed: list[Table | UserType] = [self._changed(numbers), *users]
@@ -144,6 +168,12 @@ class AlterDomain:
                 checks = (*checks, replace(check, oid=numbers[0]))
             case DropCheck(name):
                 checks = tuple(it for it in checks if it.name != name)
+            case RenameCheck(name, new):
+                checks = tuple(replace(it, name=new) if it.name == name else it for it in checks)
+            case CommentCheck(name, text):
+                checks = tuple(
+                    replace(it, comment=text or None) if it.name == name else it for it in checks
+                )
             case ValidateCheck(name):
                 checks = tuple(
                     replace(it, is_not_valid=False) if it.name == name else it for it in checks

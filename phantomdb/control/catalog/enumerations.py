@@ -32,6 +32,7 @@ from phantomdb.control.catalog.foreign_keys import (
     CASCADE_HINT,
     MANY,
     Draft,
+    drop_dependent_defaults,
     has_unique_key,
     shown,
     without_keys,
@@ -40,6 +41,7 @@ from phantomdb.control.catalog.foreign_keys import (
 from phantomdb.control.catalog.routines import triggers
 from phantomdb.control.catalog.routines.descriptor import named_in
 from phantomdb.control.catalog.statistics_objects import without_statistics
+from phantomdb.control.catalog.typed_tables import type_of
 from phantomdb.control.catalog.views import dependent_views, views_using_column
 
 #: Positions are below this.
@@ -316,6 +318,9 @@ def drop_type_dependents(
     """
     name = of.name if of.schema == "public" else f"{of.schema}.{of.name}"
     before = sorted(tables, key=lambda table: table.oid)
+    for table in before:
+        if type_of(table) == of.oid:
+            yield from _drop_typed_table(draft, tables, table, f"type {name}")
     # A view that names the type is reported under it, even if it also reads a dropped column.
     naming = [it for it in before if it.view and any(ty.oid == of.oid for ty in it.view.types)]
     others = [it for it in before if it not in naming]
@@ -328,6 +333,30 @@ def drop_type_dependents(
                 yield from drop_expressions(draft, table, of.stored_name, description)
                 views = [(table, description)] if table in naming else []
                 yield from drop_views(draft, tables, views)
+
+
+def _drop_typed_table(
+    draft: Draft, tables: Sequence[Table], typed: Table, description: str
+) -> Iterator[tuple[str, str]]:
+    """Drop a table with its children, its sequences, and all that depends on those."""
+    what = f"table {shown(typed)}"
+    gone = {it.oid: it for it in draft.family(typed)}
+    yield what, description
+    yield from ((f"table {shown(it)}", what) for it in gone.values() if it.inheritance.parents)
+    for it in tables:
+        if it.sequence and it.sequence.owner and it.sequence.owner[0] in gone:
+            gone[it.oid] = it
+
+    relations = list(gone.values())
+    yield from drop_dependent_defaults(draft, tables, relations)
+    yield from drop_views(draft, (), [(it, what) for it, _ in dependent_views(tables, relations)])
+    for table in relations:
+        for child, key in list(draft.references(table)):
+            if child.oid not in gone:
+                yield f"constraint {key.name} on table {shown(child)}", what
+                draft.put(without_keys(draft.get(child.oid) or child, [key]))
+    for table in relations:
+        draft.drop(table)
 
 
 def _drop_columns(

@@ -17,7 +17,6 @@ from phantomdb.control.catalog.descriptors import (
     Hint,
     Table,
 )
-from phantomdb.control.catalog.publishing import UNLOGGED
 
 _INT_MAX = 2**31 - 1
 
@@ -123,12 +122,13 @@ _OF_BTREE: Known = {
     "fillfactor": _FILLFACTOR,
     "vacuum_cleanup_index_scale_factor": _Number(0.0, 1e10),
 }
-#: Those of gin, gist, hash and brin.
+#: Those of gin, gist, hash, brin and bloom.
 _OF_INVERTED: tuple[Known, ...] = (
     {"fastupdate": _Flag(), "gin_pending_list_limit": _Number(64, _INT_MAX)},
     {"buffering": _Flag(allows_auto=True), "fillfactor": _FILLFACTOR},
     {"fillfactor": _FILLFACTOR},
     {"autosummarize": _Flag(), "pages_per_range": _Number(1, 131_072)},
+    {"length": _Number(1, 4096), **{f"col{it}": _Number(1, 4095) for it in range(1, 33)}},
 )
 OF_COLUMNS: Known = {"n_distinct": _DISTINCT, "n_distinct_inherited": _DISTINCT}
 
@@ -170,9 +170,9 @@ def checked(parameters: Iterable[tuple[str, str]], known: Known) -> dict[str, st
 
 def with_checked_hints(table: Table) -> Table:
     """Check the parameters of a new table or view, and of its primary key."""
-    # LIKE has copied the hints of columns.
-    hints = [hint for hint in table.hints if hint.column or hint == UNLOGGED]
-    parameters = [hint for hint in table.hints if not hint.column and hint != UNLOGGED]
+    # LIKE has copied the hints of columns. Names in capitals are not parameters.
+    hints = [hint for hint in table.hints if hint.column or hint.name.isupper()]
+    parameters = [hint for hint in table.hints if not hint.column and not hint.name.isupper()]
     for of, known in ((TABLE_ITSELF, of_relation(table)), (PRIMARY_KEY, _OF_BTREE)):
         written = ((it.name, it.value) for it in parameters if it.of == of)
         hints += [Hint(of, 0, name, value) for name, value in checked(written, known).items()]

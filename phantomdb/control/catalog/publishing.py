@@ -9,6 +9,8 @@ from phantomdb.control.catalog.descriptors import TABLE_ITSELF, Hint, Table
 CONVERTED = "CONVERTED"
 #: The hint of an unlogged table.
 UNLOGGED = Hint(TABLE_ITSELF, 0, "UNLOGGED", "")
+#: The name of a sequence's hint after SET LOGGED or SET UNLOGGED.
+PERSISTENCE = "PERSISTENCE"
 
 
 def without_publishing_hints(decision: Decision) -> Decision:
@@ -16,6 +18,8 @@ def without_publishing_hints(decision: Decision) -> Decision:
     objects = dict(decision.objects)
     for oid, table in decision.objects.items():
         if isinstance(table, Table):
-            kept = (it for it in table.hints if it.name not in (CONVERTED, UNLOGGED.name))
+            kept = (
+                it for it in table.hints if it.name not in (CONVERTED, UNLOGGED.name, PERSISTENCE)
+            )
             objects[oid] = replace(table, hints=tuple(kept))
     return replace(decision, objects=objects)

@@ -88,3 +88,15 @@ INSERT INTO doc VALUES (4, 'c', 1, '{"s": "x"}')
 INSERT INTO doc VALUES (4, 'c', 1, '1')
 
 SELECT n FROM doc WHERE JSON_VALUE(content, '$.s') = 'x'
+
+CREATE TABLE shown (j jsonb, t text CHECK (t IS JSON OBJECT WITH UNIQUE KEYS), CHECK (JSON_EXISTS(j, '$.a ? (@ > $low)' PASSING 0 AS low, t AS "T" TRUE ON ERROR)), a varchar(3) GENERATED ALWAYS AS (JSON_VALUE(j, '$.b' RETURNING varchar(3) DEFAULT 'no' ON EMPTY)) STORED, b jsonb GENERATED ALWAYS AS (JSON_QUERY(j, '$.b' WITH WRAPPER EMPTY OBJECT ON EMPTY ERROR ON ERROR)) STORED)
+
+CREATE UNIQUE INDEX shown_key ON shown (JSON_VALUE(j, '$.a' RETURNING int))
+
+INSERT INTO shown VALUES ('{"a": 1}', '{}'), ('{"a": 2, "b": "long"}', NULL), ('{"a": 1}', NULL) ON CONFLICT (JSON_VALUE(j, '$.a' RETURNING int)) DO NOTHING RETURNING *
+
+INSERT INTO shown VALUES ('{"a": 0}', '{}')
+
+SELECT replace(pg_get_indexdef('shown_key'::regclass, 1, false), '::jsonpath', '')
+
+SELECT count(*) FROM (SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'shown'::regclass UNION SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 'shown'::regclass) t (text) WHERE text ~ 'JSON'

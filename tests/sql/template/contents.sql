@@ -64,3 +64,7 @@ CREATE UNIQUE INDEX ON counted (count);
 INSERT INTO notes (person, body) VALUES (4, 'after the view');
 CREATE PUBLICATION of_people FOR TABLE shop.people;
 SELECT lo_from_bytea(5001, 'large');
+CREATE TYPE parcel AS (id int, label text);
+CREATE TABLE parcels OF parcel (PRIMARY KEY (id) INCLUDE (label));
+CREATE INDEX parcels_lower ON parcels (lower(label));
+ALTER INDEX parcels_lower ALTER 1 SET STATISTICS 50;

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from phantomdb.base.errors import Notice, NotSupported, PhantomError
-from phantomdb.control.catalog import partitions, policies, statistics_objects
+from phantomdb.control.catalog import partitions, policies, statistics_objects, typed_tables
 from phantomdb.control.catalog.alter import hints, rules
 from phantomdb.control.catalog.alter.rules import (
     Altered,
@@ -111,7 +111,7 @@ def _require_alterable(name: str, table: Table | None, kinds: set[str]) -> Table
             "set_column_hint",
         }:
             return table
-        if table.kind == "view" and kinds == {"set_default"}:
+        if (table.kind, *kinds) in (("view", "set_default"), ("sequence", "set_hint")):
             return table
     return _require_table(name, table)
 
@@ -229,6 +229,7 @@ class AlterTable:
             return Decision()  # Nothing changes, whatever the kind of relation.
         kinds = {action.kind for action in self.actions}
         before = _require_alterable(name, before, kinds)
+        typed_tables.check_actions(before, (it.kind for it in self.actions))
         if before.name != name and kinds == {"rename"}:
             return RenameIndex(name, self.names[1], self.if_exists, self.existing).decide(numbers)
         if before.name != name and "set_owner" in kinds:
@@ -499,7 +500,7 @@ def _drop_column(table: Table, name: str, *, if_exists: bool) -> Altered:
     column = table.columns[at]
     sequences: Others = {column.default[0]: None} if isinstance(column.default, tuple) else {}
     distribution.check_drop(table, at + 1)
-    keyless = without_key(table) if at + 1 in table.primary_key else table
+    keyless = without_key(table) if rules.is_in_key(table, at + 1) else table
     return without_column(keyless, at), None, sequences
 
 
@@ -512,7 +513,7 @@ def without_column(table: Table, at: int) -> Table:
     for generated in table.generated_from(at):
         table = without_column(table, generated)
     distribution.check_drop(table, at + 1)
-    if at + 1 in table.primary_key:
+    if rules.is_in_key(table, at + 1):
         raise NotSupported("DROP COLUMN of a primary key is not supported")
     column = table.columns[at]
     gone = f"........pg.dropped.{at + 1}........"

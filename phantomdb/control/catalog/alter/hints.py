@@ -6,7 +6,7 @@ from typing import Literal
 from phantomdb.base.errors import NotSupported, UsageError
 from phantomdb.control.catalog.alter import replica_identity
 from phantomdb.control.catalog.alter.rules import Altered, column_index
-from phantomdb.control.catalog.decisions import UndefinedObject
+from phantomdb.control.catalog.decisions import UndefinedObject, WrongObjectType
 from phantomdb.control.catalog.descriptors import PRIMARY_KEY, TABLE_ITSELF, Hint, Table
 from phantomdb.control.catalog.indexes import find_index
 from phantomdb.control.catalog.parameters import (
@@ -15,7 +15,7 @@ from phantomdb.control.catalog.parameters import (
     of_index,
     of_relation,
 )
-from phantomdb.control.catalog.publishing import CONVERTED
+from phantomdb.control.catalog.publishing import CONVERTED, PERSISTENCE
 
 #: The hint of CLUSTER ON, which at most one index has.
 CLUSTER = "CLUSTER"
@@ -83,6 +83,8 @@ def set_column_hint(
 def set_hint(table: Table, on: Hinted, name: str, value: str | None) -> Altered:
     """Set a hint, or remove it if there is no value."""
     of = _index_number(table, on.name) if on.kind == "index" else TABLE_ITSELF
+    if table.sequence and name != PERSISTENCE:
+        raise WrongObjectType(f'"{table.name}" is not a table')
     if name == CLUSTER and table.partitioning:
         raise NotSupported("cannot mark index clustered in partitioned table")
     if name == replica_identity.HINT and value:

@@ -20,6 +20,7 @@ from phantomdb.control.catalog.descriptors import (
     SERIAL,
     Column,
     Comment,
+    Hint,
     Table,
 )
 from phantomdb.control.catalog.distribution import tables as distribution
@@ -128,7 +129,18 @@ def drop_identity(table: Table, name: str, *, if_exists: bool) -> Altered:
     return table, skipped(message)
 
 
-def add_key(table: Table, name: str, columns: tuple[str, ...]) -> Altered:
+def _including(number: int) -> Hint:
+    return Hint(PRIMARY_KEY, number, "INCLUDE", "")
+
+
+def is_in_key(table: Table, number: int) -> bool:
+    """Return whether a column is in the primary key, or in its INCLUDE."""
+    return number in table.primary_key or _including(number) in table.hints
+
+
+def add_key(
+    table: Table, name: str, columns: tuple[str, ...], included: tuple[str, ...] = ()
+) -> Altered:
     """ADD PRIMARY KEY. An earlier action has given the table empty storage."""
     check_keyless(table)
     if table.has_constraint(name):
@@ -147,7 +159,10 @@ def add_key(table: Table, name: str, columns: tuple[str, ...]) -> Altered:
         key.append(at + 1)
         keyed = with_column(keyed, at, replace(keyed.columns[at], not_null=True))
     distribution.check_primary_key(table, key)
-    return replace(keyed, primary_key=tuple(key), primary_key_name=name), None
+    for column in (it for it in included if table.find(it) is None):
+        raise UndefinedColumn(f'column "{column}" named in key does not exist')
+    hints = (*table.hints, *(_including(column_index(table, it) + 1) for it in included))
+    return replace(keyed, primary_key=tuple(key), primary_key_name=name, hints=hints), None
 
 
 def without_key(table: Table) -> Table:

@@ -9,7 +9,13 @@ from phantomdb.control.catalog.decisions import (
     WrongObjectType,
     updated,
 )
-from phantomdb.control.catalog.descriptors import CONSTRAINT_BIT, PG_CLASS, Comment, Table
+from phantomdb.control.catalog.descriptors import (
+    CONSTRAINT_BIT,
+    INDEX_BIT,
+    PG_CLASS,
+    Comment,
+    Table,
+)
 from phantomdb.control.catalog.indexes import find_index
 from phantomdb.control.catalog.namespaces import CommentSchema
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
@@ -20,8 +26,6 @@ from phantomdb.control.catalog.statements.syntax import List, ObjectType, String
 
 #: The OID of `pg_constraint`.
 _PG_CONSTRAINT = 2606
-#: Makes the OID of a primary key's index (`rust_core/query/src/catalog/system/numbers.rs`).
-_INDEX_BIT = 1 << 30
 
 
 def comment_on(
@@ -69,7 +73,7 @@ def _on_relation(context: Context, objtype: ObjectType, name: str, text: str) ->
 
 def _index_oid(table: Table, name: str) -> int:
     if table.primary_key and table.primary_key_name == name:
-        return table.oid | _INDEX_BIT
+        return table.oid | INDEX_BIT
     index = find_index(table, name)
     if index is None:
         raise UndefinedTable(f'relation "{name}" does not exist')

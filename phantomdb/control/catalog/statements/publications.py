@@ -143,8 +143,6 @@ def _check_table(context: Context, table: Table) -> None:
 
 
 def _schemas(context: Context, objects: Sequence[PublicationObjSpec]) -> dict[int, str]:
-    if any(it.pubobjtype is PublicationObjSpecType.CURRENT_SCHEMA for it in objects):
-        raise unsupported("TABLES IN SCHEMA CURRENT_SCHEMA", hint="Name the schema.")
     names = (it.name for it in objects if it.pubobjtype is PublicationObjSpecType.SCHEMA)
     return {it.oid: it.name for it in context.existing_schemas(*names)}
 

@@ -97,7 +97,6 @@ class PublicationObjSpecType(Enum):
 
     TABLE = 1
     SCHEMA = 2
-    CURRENT_SCHEMA = 3
 
 
 @dataclass(frozen=True, slots=True)

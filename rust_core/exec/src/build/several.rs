@@ -119,6 +119,13 @@ impl Builder<'_> {
                 .filter(|it| it.partitioning.is_some())
                 .cloned()
                 .collect(),
+            referenced: self
+                .inputs
+                .tables
+                .iter()
+                .flat_map(|it| it.declared_keys())
+                .map(|it| it.parent)
+                .collect(),
             route: route.map_or_else(|| Expr::null(TypeId::OID), |it| it.condition.clone()),
             source: self.inserted_rows(query)?,
             shared: (moves && !inserters.is_empty()).then(|| earlier.clone()),

@@ -121,6 +121,11 @@ impl BoundName {
         (self.kind != Kind::Global).then_some(self.oid)
     }
 
+    /// The OID of the table and the column's number, if the body reads or assigns that column.
+    pub fn used_column(self) -> Option<(u32, u32)> {
+        (self.kind == Kind::Used).then_some((self.oid, self.part))
+    }
+
     /// Whether the name still has its meaning.
     pub fn is_valid_in(self, catalog: &CatalogSnapshot) -> bool {
         match (self.kind, catalog.table_by_oid(self.oid)) {

@@ -72,11 +72,16 @@ impl Column {
     /// The OIDs of the relations that its default expression names, each once.
     pub fn default_relations(&self) -> Set<u32> {
         let Some(ColumnDefault::Expression(text)) = &self.default else { return Set::new() };
-        let oid_before = |(at, _): (usize, &str)| {
-            text.get(..at)?.strip_suffix('\'')?.rsplit_once('\'')?.1.parse().ok()
-        };
-        text.match_indices(REGCLASS_CAST).filter_map(oid_before).collect()
+        relations_in(text).collect()
     }
+}
+
+/// The OIDs of the relations that a stored expression names.
+pub(super) fn relations_in(text: &str) -> impl Iterator<Item = u32> {
+    let oid_before = |(at, _): (usize, &str)| {
+        text.get(..at)?.strip_suffix('\'')?.rsplit_once('\'')?.1.parse().ok()
+    };
+    text.match_indices(REGCLASS_CAST).filter_map(oid_before)
 }
 
 impl Check {
@@ -197,6 +202,7 @@ mod tests {
     fn columns_are_known_by_their_numbers() {
         let condition = r#"(($2 > 1) AND ("a$1"($3) <> 'it''s $1'::text) AND ($2 < 9))"#.to_owned();
         let check = Check {
+            comment: None,
             is_no_inherit: false,
             oid: 1,
             name: "c".into(),

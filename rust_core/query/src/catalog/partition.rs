@@ -180,7 +180,7 @@ impl Table {
             (
                 names,
                 formulas,
-                it.keys.iter().map(|key| key.collation).collect::<Vec<_>>(),
+                it.keys.iter().map(|key| (key.collation, key.pattern_class)).collect::<Vec<_>>(),
                 it.method.clone(),
                 it.is_unique,
                 it.is_constraint,
@@ -256,6 +256,13 @@ impl Table {
 }
 
 impl CatalogSnapshot {
+    /// Whether all partitions of a table have one of its indexes.
+    pub fn is_index_complete(&self, table: &Table, index: &str) -> bool {
+        self.partitions(table)
+            .iter()
+            .all(|it| it.name_like(table, index).is_some_and(|own| self.is_index_complete(it, own)))
+    }
+
     /// The table of which this one is a partition.
     pub fn parent_of(&self, table: &Table) -> Option<&Arc<Table>> {
         self.table_by_oid(table.partition.as_ref()?.parent)

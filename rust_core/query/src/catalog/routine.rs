@@ -354,7 +354,9 @@ impl Routine {
             _ => None,
         });
         let defaults = self.parameters.iter().filter_map(|it| it.default.as_deref());
-        let named = defaults.flat_map(|text| types_in(text).chain(routines_in(text)));
+        let named = defaults.flat_map(|text| {
+            types_in(text).chain(routines_in(text)).chain(super::check::relations_in(text))
+        });
         let called = self.standard_body.iter().flat_map(|_| routines_in(&self.source));
         let of_body = self.bound_names().filter_map(BoundName::dependency).chain(called);
         let of_aggregate =
@@ -367,7 +369,7 @@ impl Routine {
     }
 
     /// The objects that a standard body named when it was bound.
-    fn bound_names(&self) -> impl Iterator<Item = BoundName> {
+    pub fn bound_names(&self) -> impl Iterator<Item = BoundName> {
         self.standard_body.iter().flat_map(|_| BoundName::all_in(&self.source))
     }
 

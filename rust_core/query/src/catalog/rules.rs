@@ -109,6 +109,8 @@ pub struct Check {
     pub is_not_valid: bool,
     /// NO INHERIT: children do not get it.
     pub is_no_inherit: bool,
+    /// The comment on a domain's constraint. A table has its own list of comments.
+    pub comment: Option<String>,
 }
 
 /// A FOREIGN KEY constraint. Each row has a NULL in one of its columns, or matches a parent row.
@@ -434,16 +436,17 @@ fn write_formulas<W: Write>(
 }
 
 impl Check {
-    /// Writes [oid, name, condition, condition as it is shown], then NOT VALID and NO INHERIT, up to the last that is true.
+    /// Writes [oid, name, condition, condition as it is shown], then NOT VALID, NO INHERIT and the comment, up to the last that is set.
     ///
     /// # Errors
     /// Errors from the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        let flags = [self.is_not_valid, self.is_no_inherit];
+        let flags = [self.is_not_valid, self.is_no_inherit, self.comment.is_some()];
         let count = flags.iter().rposition(|it| *it).map_or(0, |last| last + 1);
         out.array(4 + count as u64)?.u32(self.oid)?.str(&self.name)?;
         out.str(&self.condition)?.str(&self.shown)?;
-        flags[..count].iter().try_for_each(|flag| out.bool(*flag).map(drop))
+        flags[..count.min(2)].iter().try_for_each(|flag| out.bool(*flag).map(drop))?;
+        self.comment.iter().try_for_each(|text| out.str(text).map(drop))
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -452,8 +455,9 @@ impl Check {
         let (condition, shown) = (input.str()?.to_owned(), input.str()?.to_owned());
         let is_not_valid = fields > 4 && input.bool()?;
         let is_no_inherit = fields > 5 && input.bool()?;
-        skip(input, fields, 6)?;
-        Ok(Self { oid, name, condition, shown, is_not_valid, is_no_inherit })
+        let comment = if fields > 6 { input.decode()? } else { None };
+        skip(input, fields, 7)?;
+        Ok(Self { oid, name, condition, shown, is_not_valid, is_no_inherit, comment })
     }
 }
 

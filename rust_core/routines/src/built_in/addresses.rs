@@ -49,6 +49,12 @@ fn check_lengths(kind: &str, names: usize, arguments: usize) -> Result<(), Error
         "type" | "cast" | "domain constraint" | "large object" if names != 1 => {
             "name list length must be exactly 1"
         }
+        "access method" | "database" | "extension" | "language" | "publication" | "role"
+        | "schema" | "subscription" | "tablespace"
+            if names > 1 =>
+        {
+            "name list length must be exactly 1"
+        }
         _ if names == 0 => "name list length must be at least 1",
         "cast" | "domain constraint" if arguments != 1 => "argument list length must be exactly 1",
         "operator" if arguments != 2 => "argument list length must be exactly 2",

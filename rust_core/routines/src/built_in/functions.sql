@@ -15,8 +15,8 @@ SELECT datcollversion FROM pg_catalog.pg_database WHERE oid = $1
 SELECT CASE lower($2)
     WHEN 'can_order' THEN amname = 'btree'
     WHEN 'can_unique' THEN amname = 'btree'
-    WHEN 'can_multi_col' THEN amname IN ('btree', 'brin', 'gin', 'gist')
-    WHEN 'can_exclude' THEN amname NOT IN ('brin', 'gin')
+    WHEN 'can_multi_col' THEN amname IN ('btree', 'bloom', 'brin', 'gin', 'gist')
+    WHEN 'can_exclude' THEN amname NOT IN ('bloom', 'brin', 'gin')
     WHEN 'can_include' THEN amname IN ('btree', 'gist', 'spgist')
 END
 FROM pg_catalog.pg_am WHERE oid = $1 AND amtype = 'i'
@@ -24,7 +24,7 @@ FROM pg_catalog.pg_am WHERE oid = $1 AND amtype = 'i'
 -- pg_index_has_property
 SELECT CASE lower($2)
     WHEN 'clusterable' THEN amname IN ('btree', 'gist')
-    WHEN 'index_scan' THEN amname NOT IN ('brin', 'gin')
+    WHEN 'index_scan' THEN amname NOT IN ('bloom', 'brin', 'gin')
     WHEN 'bitmap_scan' THEN amname NOT IN ('hnsw', 'ivfflat')
     WHEN 'backward_scan' THEN amname IN ('btree', 'hash')
 END

@@ -284,6 +284,10 @@ impl Body {
         let instruction = code.loaded.program.code.get(self.at);
         let op = &instruction.ok_or_else(|| Error::internal("a routine's program has no end"))?.op;
 
+        if matches!(op, Op::Assert { .. }) && !cx.host.settings().checks_asserts() {
+            return Ok(None);
+        }
+
         // Evaluate the remaining operands. An ASSERT that holds skips its message.
         while let Some(operand) = code.operands[self.at].get(self.operands.values.len())
             && self.operands.answer.is_none()

@@ -139,6 +139,11 @@ impl super::Settings {
         self.set_any(name, value)
     }
 
+    /// Whether PL/pgSQL runs ASSERT.
+    pub fn checks_asserts(&self) -> bool {
+        self.values.get("plpgsql.check_asserts").is_none_or(|value| value == "on")
+    }
+
     /// The value of `max_connections`.
     pub fn sessions_max(&self) -> usize {
         self.sessions_max
@@ -370,6 +375,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(SHARD_COPIES, Kind::Integer(1, 5, Unit::None), "3")),
     setting("password_encryption", Kind::Word(&["scram-sha-256"]), "scram-sha-256"),
     setting("plan_cache_mode", Kind::Word(&["auto", "force_generic_plan", "force_custom_plan"]), "auto"),
+    hidden(setting("plpgsql.check_asserts", Kind::Bool, "on")),
     setting("quote_all_identifiers", Kind::Bool, "off"),
     setting("random_page_cost", Kind::Real(0.0, f64::MAX), "4"),
     hidden(setting("role", Kind::Role, "none")),

@@ -215,6 +215,8 @@ pub(super) fn actions(
         (kind @ (At::AtSetLogged | At::AtSetUnLogged), _) => {
             Ok(hints::persistence(binder, table, kind == At::AtSetUnLogged))
         }
+        (At::AtAddOf, Some(Node::TypeName(name))) => super::typed::tie(binder, table, name),
+        (At::AtDropOf, _) => Ok(vec![super::typed::untie(table)?]),
         (At::AtDropOids, _) => Ok(Vec::new()),
         (At::AtAddInherit, _) if binder.is_maintained(0) => Ok(Vec::new()),
         (At::AtAddInherit, Some(Node::RangeVar(range))) => {
@@ -386,7 +388,11 @@ fn key_actions(binder: &mut Binder<'_>, found: Constraints, table: &Table) -> Ve
         }
         let name =
             if key.name.is_empty() { key::free_name(binder, table, "", "pkey") } else { key.name };
-        actions.push(Action::AddKey { name: name.clone(), columns: key.columns });
+        actions.push(Action::AddKey {
+            name: name.clone(),
+            columns: key.columns,
+            included: key.included,
+        });
         if !key.parameters.is_empty() {
             actions.push(Action::SetParameters {
                 on: HintTarget::Index(name),

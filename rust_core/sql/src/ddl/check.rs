@@ -32,6 +32,7 @@ pub(super) fn new_checks(
         let (condition, shown) = kept_condition(binder, table, node)?;
         let (name, is_not_valid) = (constraint.conname.clone(), constraint.skip_validation);
         let mut check = Check {
+            comment: None,
             oid: 0,
             name,
             condition,
@@ -98,6 +99,7 @@ pub(super) fn kept_condition(
         _ => keyword(expr),
     };
     let check = Check {
+        comment: None,
         is_no_inherit: false,
         oid: 0,
         name: String::new(),

@@ -130,7 +130,7 @@ pub(super) fn inherited_column(
     let Defined { column: own, sequence: None, generation: None, .. } =
         with_constraints(binder, defined, definition, table, found)?
     else {
-        return Err(Error::unsupported("an identity or a generated column in PARTITION OF"));
+        return Err(Error::unsupported("an identity or a generated column in OF or PARTITION OF"));
     };
     Ok(Column { default: own.default.or(column.default), ..own })
 }

@@ -3,15 +3,16 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{CatalogSnapshot, Column};
+use phantom_query::catalog::{CatalogSnapshot, Column, UserType};
 use phantom_types::TypeId;
 use phantom_types::codec::row::COLUMNS_MAX;
 use phantom_types::record::DEPTH_MAX;
 
 use super::column::{self, Constraints};
+use super::typed;
 use super::user_type::{self, change};
 use crate::bind::{Binder, inner};
-use crate::schema::UserTypeAction;
+use crate::schema::{TableName, UserTypeAction};
 use crate::statement::Body;
 
 /// The levels of rows and arrays in the values of a type.
@@ -65,13 +66,13 @@ fn attribute(
     Ok(column)
 }
 
-/// ADD, DROP and ALTER ATTRIBUTE. Stored values describe their own fields, so no other object may hold any.
-pub(crate) fn alter_composite(
-    binder: &mut Binder<'_>,
-    alter: &protobuf::AlterTableStmt,
-) -> Result<Body> {
-    let (range, catalog) =
-        (alter.relation.as_ref().expect("ALTER TYPE has a name"), binder.context.catalog);
+/// The composite type that ALTER TYPE names, after its qualified and its written name.
+fn altered<'c>(
+    binder: &mut Binder<'c>,
+    range: Option<&protobuf::RangeVar>,
+) -> Result<((TableName, String), &'c UserType)> {
+    let range = range.expect("ALTER TYPE has a name");
+    let catalog = binder.context.catalog;
     let name = user_type::changed_type(binder, &words_of(range), |it| {
         format!("\"{it}\" is not a composite type")
     })?;
@@ -85,8 +86,7 @@ pub(crate) fn alter_composite(
     binder.rest_on(old.ty());
 
     // Refuse a type that is nested in another type.
-    let (mut columns, is_own) =
-        (old.columns.clone(), |it: &Column| it.ty.user_type() == Some(old.ty()));
+    let is_own = |it: &Column| it.ty.user_type() == Some(old.ty());
     if let Some(user) = catalog.user_types().find(|it| it.columns.iter().any(is_own)) {
         return Err(Error::unsupported(format!(
             "altering a type that type \"{}\" uses",
@@ -94,9 +94,44 @@ pub(crate) fn alter_composite(
         )));
     }
 
-    // Apply the commands to a copy of the attributes.
+    Ok((name, old))
+}
+
+/// RENAME ATTRIBUTE.
+pub(super) fn rename_attribute(
+    binder: &mut Binder<'_>,
+    rename: &protobuf::RenameStmt,
+) -> Result<Body> {
+    let (name, old) = altered(binder, rename.relation.as_ref())?;
+    typed::check_unused(binder, old, rename.behavior())?;
+    let position = |name: &str| old.columns.iter().position(|it| it.name == name);
+    let Some(at) = position(&rename.subname) else {
+        return Err(Error::new(
+            sqlstate::UNDEFINED_COLUMN,
+            format!("column \"{}\" does not exist", rename.subname),
+        ));
+    };
+    if position(&rename.newname).is_some() {
+        let message =
+            format!("column \"{}\" of relation \"{}\" already exists", rename.newname, old.name);
+        return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+    }
+
+    let mut columns = old.columns.clone();
+    columns[at].name.clone_from(&rename.newname);
+    Ok(change(vec![name], UserTypeAction::SetAttributes([old.columns.clone(), columns])))
+}
+
+/// ADD, DROP and ALTER ATTRIBUTE. Stored values describe their own fields, so no other object may hold any.
+pub(crate) fn alter_composite(
+    binder: &mut Binder<'_>,
+    alter: &protobuf::AlterTableStmt,
+) -> Result<Body> {
+    let (name, old) = altered(binder, alter.relation.as_ref())?;
+    let mut columns = old.columns.clone();
     for command in &alter.cmds {
         let Some(Node::AlterTableCmd(command)) = inner(Some(command)) else { continue };
+        typed::check_unused(binder, old, command.behavior())?;
         let new = match inner(command.def.as_deref()) {
             Some(Node::ColumnDef(definition)) => Some(attribute(binder, definition, &old.name)?),
             _ => None,
@@ -117,7 +152,7 @@ pub(crate) fn alter_composite(
         }
     }
 
-    if columns.iter().any(is_own) {
+    if columns.iter().any(|it| it.ty.user_type() == Some(old.ty())) {
         let message = format!("composite type {} cannot be made a member of itself", old.name);
         return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }

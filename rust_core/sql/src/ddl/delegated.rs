@@ -3,6 +3,7 @@
 //! Most need only a line in `describe`. The binder still resolves names that depend on the search path, reads
 //! values that depend on settings, and removes passwords.
 
+use pg_query::protobuf::PublicationObjSpecType as Listed;
 use pg_query::protobuf::{self, GrantTargetType, ObjectType, VariableSetKind};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
@@ -310,6 +311,10 @@ fn take_published(
     let mut names = Vec::new();
     for object in listed {
         let Some(Node::PublicationObjSpec(object)) = &mut object.node else { continue };
+        if object.pubobjtype() == Listed::PublicationobjTablesInCurSchema {
+            object.name = binder.first_schema()?;
+            object.set_pubobjtype(Listed::PublicationobjTablesInSchema);
+        }
         let Some(published) = object.pubtable.take() else { continue };
         if published.where_clause.is_some() {
             return Err(Error::unsupported("a row filter in a publication"));

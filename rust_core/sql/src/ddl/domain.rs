@@ -11,6 +11,7 @@ use phantom_query::catalog::{CatalogSnapshot, Check, Column, ColumnDefault, Tabl
 use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
 use super::check;
+use super::collation::words;
 use super::column::{self, Constraints};
 use super::rewrite::{is_null, null_values};
 use super::user_type::{self, change};
@@ -129,6 +130,13 @@ pub(crate) fn domain_statement(binder: &mut Binder<'_>, node: &Node) -> Result<O
     let mut body = match (node, as_of_type(node)) {
         (Node::CreateDomainStmt(create), _) => create_domain(binder, create),
         (Node::AlterDomainStmt(alter), _) => alter_domain(binder, alter),
+        (Node::RenameStmt(it), _) if it.rename_type() == ObjectType::ObjectDomconstraint => {
+            let action = DomainAction::RenameCheck(it.subname.clone(), it.newname.clone());
+            change_domain(binder, &words(it.object.as_deref()), |_, _, _| Ok(action))
+        }
+        (Node::CommentStmt(it), _) if it.objtype() == ObjectType::ObjectDomconstraint => {
+            comment_on_check(binder, it)
+        }
         (_, Some(of_type)) => Ok(super::schema_statement(binder, &of_type)?
             .expect("a TYPE statement is a schema change")),
         _ => return Ok(None),
@@ -248,6 +256,7 @@ fn domain_check(
         names.find(|it| !it.is_empty() && !is_taken(it)).expect("some numbered name is unused");
     Ok(Check {
         is_no_inherit: false,
+        comment: None,
         oid: 0,
         name,
         condition,
@@ -256,9 +265,40 @@ fn domain_check(
     })
 }
 
+fn comment_on_check(binder: &mut Binder<'_>, comment: &protobuf::CommentStmt) -> Result<Body> {
+    let Some(Node::List(names)) = inner(comment.object.as_deref()) else {
+        unreachable!("the grammar names a domain and a constraint")
+    };
+    binder.dependencies.additions |= phantom_types::Addition::Level(1).bit();
+    let action =
+        DomainAction::CommentCheck(words(names.items.last()).concat(), comment.comment.clone());
+    change_domain(binder, &words(names.items.first()), |_, _, _| Ok(action))
+}
+
 fn alter_domain(binder: &mut Binder<'_>, alter: &protobuf::AlterDomainStmt) -> Result<Body> {
-    let words = strings_of(&alter.type_name);
-    let name = user_type::changed_type(binder, &words, |it| format!("{it} is not a domain"))?;
+    change_domain(binder, &strings_of(&alter.type_name), |binder, base, checks| {
+        Ok(match (alter.subtype.as_str(), inner(alter.def.as_deref())) {
+            ("T", _) => {
+                DomainAction::SetDefault(domain_default(binder, alter.def.as_deref(), base)?)
+            }
+            (kind @ ("N" | "O"), _) => DomainAction::SetNotNull(kind == "O"),
+            ("X", _) => DomainAction::DropCheck(alter.name.clone(), alter.missing_ok),
+            ("V", _) => DomainAction::Validate(alter.name.clone()),
+            (_, Some(Node::Constraint(it))) => {
+                DomainAction::AddCheck(domain_check(binder, it, base, checks)?)
+            }
+            _ => return Err(Error::unsupported("ALTER DOMAIN of this form")),
+        })
+    })
+}
+
+/// Binds a change of a domain. `action_for` takes its base type and its constraints.
+fn change_domain(
+    binder: &mut Binder<'_>,
+    words: &[&str],
+    action_for: impl FnOnce(&mut Binder<'_>, &Column, &[Check]) -> Result<DomainAction>,
+) -> Result<Body> {
+    let name = user_type::changed_type(binder, words, |it| format!("{it} is not a domain"))?;
     let Some(bound) = binder.context.catalog.user_type(&name.0.0, &name.0.1).cloned() else {
         let message = format!("type \"{}\" does not exist", name.1);
         return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
@@ -268,16 +308,7 @@ fn alter_domain(binder: &mut Binder<'_>, alter: &protobuf::AlterDomainStmt) -> R
         return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
     };
     let base = Column { name: bound.name.clone(), ..base.clone() };
-    let action = match (alter.subtype.as_str(), inner(alter.def.as_deref())) {
-        ("T", _) => DomainAction::SetDefault(domain_default(binder, alter.def.as_deref(), &base)?),
-        (kind @ ("N" | "O"), _) => DomainAction::SetNotNull(kind == "O"),
-        ("X", _) => DomainAction::DropCheck(alter.name.clone(), alter.missing_ok),
-        ("V", _) => DomainAction::Validate(alter.name.clone()),
-        (_, Some(Node::Constraint(it))) => {
-            DomainAction::AddCheck(domain_check(binder, it, &base, &bound.checks)?)
-        }
-        _ => return Err(Error::unsupported("ALTER DOMAIN of this form")),
-    };
+    let action = action_for(binder, &base, &bound.checks)?;
     let validates = matches!(
         action,
         DomainAction::AddCheck(Check { is_not_valid: false, .. })

@@ -24,7 +24,7 @@ pub(super) fn index_of(
     table: &Arc<Table>,
 ) -> Result<NewIndex> {
     let method = &constraint.access_method;
-    if matches!(method.as_str(), "gin" | "brin" | "hnsw" | "ivfflat") {
+    if matches!(method.as_str(), "gin" | "brin" | "bloom" | "hnsw" | "ivfflat") {
         let message = format!("access method \"{method}\" does not support exclusion constraints");
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }

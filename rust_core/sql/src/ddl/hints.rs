@@ -5,11 +5,11 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{Hint, Table};
-use phantom_types::TypeId;
+use phantom_types::{TypeId, quoted};
 
 use super::table_options::is_own;
 use crate::bind::{Binder, inner, strings_of};
-use crate::schema::{Action, CreateTable, HintTarget};
+use crate::schema::{Action, CreateTable, HintTarget, Step};
 
 fn word_of(value: Option<&protobuf::Node>) -> Option<String> {
     Some(match inner(value)? {
@@ -35,7 +35,9 @@ pub(super) fn parameters<'a>(
             let message = "RESET must not include values for parameters";
             return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
-        if has_values && (option.defname.contains('.') || option.defname == Hint::UNLOGGED) {
+        if has_values
+            && (option.defname.contains('.') || option.defname.contains(char::is_uppercase))
+        {
             let message = format!("unrecognized parameter \"{}\"", option.defname);
             return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
@@ -66,8 +68,16 @@ pub(super) fn with_persistence(mut hints: Vec<Hint>, range: &protobuf::RangeVar)
     hints
 }
 
-/// Binds SET LOGGED or SET UNLOGGED, which change only tables that store rows.
+/// Binds SET LOGGED or SET UNLOGGED, which change only sequences, and tables that store rows.
 pub(super) fn persistence(binder: &Binder<'_>, table: &Table, is_unlogged: bool) -> Vec<Action> {
+    if table.sequence.is_some() {
+        let letter = if is_unlogged { "u" } else { "p" };
+        return vec![Action::SetHint(
+            HintTarget::Table,
+            Hint::PERSISTENCE.to_owned(),
+            Some(letter.to_owned()),
+        )];
+    }
     let catalog = binder.context.catalog;
     let stores_rows = catalog
         .table(&table.schema, &table.name)
@@ -78,6 +88,82 @@ pub(super) fn persistence(binder: &Binder<'_>, table: &Table, is_unlogged: bool)
         is_unlogged.then(String::new),
     );
     stores_rows.then_some(hint).into_iter().collect()
+}
+
+/// The word of an identity column's option, if that is LOGGED or UNLOGGED.
+pub(super) fn persistence_word(option: &protobuf::Node) -> Option<&str> {
+    let Node::DefElem(option) = option.node.as_ref()? else { return None };
+    Some(&*option.defname).filter(|it| matches!(*it, "logged" | "unlogged"))
+}
+
+/// The step for that option of ADD GENERATED .. AS IDENTITY, which has these actions.
+pub(super) fn identity_step(
+    command: &AlterTableCmd,
+    table: &Table,
+    actions: &[Action],
+) -> Option<Step> {
+    let [Action::AddIdentity { name, .. }] = actions else { return None };
+    let Node::Constraint(identity) = inner(command.def.as_deref())? else { return None };
+    let word = identity.options.iter().find_map(persistence_word)?;
+    Some(Step::of(format!("ALTER SEQUENCE {}.{} SET {word}", quoted(&table.schema), quoted(name))))
+}
+
+/// The steps that repeat SET LOGGED or SET UNLOGGED of a table on those of its sequences that were altered themselves.
+pub(super) fn persistence_steps(
+    binder: &Binder<'_>,
+    table: &Table,
+    actions: &[Action],
+) -> Vec<Step> {
+    let word = actions.iter().find_map(|action| match action {
+        Action::SetHint(_, name, value)
+            if name == Hint::UNLOGGED && value.is_some() != table.is_unlogged() =>
+        {
+            Some(if value.is_some() { "UNLOGGED" } else { "LOGGED" })
+        }
+        _ => None,
+    });
+    let Some(word) = word else { return Vec::new() };
+    let dependents = binder.context.catalog.dependent_tables([table.oid]).into_iter();
+    let altered = dependents.filter(|it| it.hint((Hint::TABLE, 0), Hint::PERSISTENCE).is_some());
+    altered
+        .map(|it| Step::of(format!("ALTER SEQUENCE {} SET {word}", super::inherit::name_of(it))))
+        .collect()
+}
+
+/// SET STATISTICS of an expression in an index, which is given by its number or its name.
+pub(super) fn of_index_key(command: &AlterTableCmd, table: &Table, name: &str) -> Result<Action> {
+    const TARGET_MAX: i32 = 10_000;
+    let target = word_of(command.def.as_deref()).and_then(|it| it.parse().ok()).unwrap_or(-1_i32);
+    if target < -1 {
+        return Err(Error::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("statistics target {target} is too low"),
+        ));
+    }
+
+    let index = table.indexes.iter().find(|it| it.name == name);
+    let width = index.map_or(table.primary_key.len() + table.included_in_key().count(), |it| {
+        it.keys.len() + it.included.len()
+    });
+    if usize::try_from(command.num).is_ok_and(|it| it > width) {
+        let message =
+            format!("column number {} of relation \"{name}\" does not exist", command.num);
+        return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
+    }
+    let mut keys = (1..).zip(index.into_iter().flat_map(|it| it.as_declared(it.parts())));
+    let found = keys.find(|(number, (_, expression))| {
+        expression.is_some_and(|it| *number == command.num || it.name == command.name)
+    });
+    let (number, _) = found.ok_or_else(|| {
+        Error::unsupported("SET STATISTICS of an index column that is no expression")
+    })?;
+
+    let value = (target >= 0).then(|| target.min(TARGET_MAX).to_string());
+    Ok(Action::SetHint(
+        HintTarget::Index(name.to_owned()),
+        Hint::key_statistics(number.into()),
+        value,
+    ))
 }
 
 /// The action of `SET (..)` if it `has_values`, and of `RESET (..)` otherwise; none without options.

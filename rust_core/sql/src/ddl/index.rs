@@ -85,7 +85,8 @@ pub(super) fn new_index(
     name: &TableName,
     table: Option<&Arc<Table>>,
 ) -> Result<(NewIndex, IndexFormulas)> {
-    let kind = InvertedKind::ALL.into_iter().find(|it| it.name() == create.access_method);
+    let kind =
+        InvertedKind::all_in(binder.context.catalog).find(|it| it.name() == create.access_method);
     if kind.is_none() && !matches!(create.access_method.as_str(), "" | "btree") {
         return Err(absent_method(binder, &create.access_method));
     }

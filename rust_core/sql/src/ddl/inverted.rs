@@ -1,4 +1,4 @@
-//! The rules of CREATE INDEX for `gin`, `gist`, `hash` and `brin`, which all build an inverted index.
+//! The rules of CREATE INDEX for `gin`, `gist`, `hash`, `brin` and `bloom`, which all build an inverted index.
 
 use pg_query::protobuf::{self, SortByDir, SortByNulls};
 use phantom_base::{Error, Result, sqlstate};
@@ -18,7 +18,9 @@ fn lacks(kind: Kind, what: &str) -> Result<()> {
 pub(super) fn check_form(kind: Kind, create: &protobuf::IndexStmt) -> Result<()> {
     match kind {
         _ if create.unique => lacks(kind, "unique indexes"),
-        Kind::Gin | Kind::Hash | Kind::Brin if !create.index_including_params.is_empty() => {
+        Kind::Gin | Kind::Hash | Kind::Brin | Kind::Bloom
+            if !create.index_including_params.is_empty() =>
+        {
             lacks(kind, "included columns")
         }
         Kind::Hash if create.index_params.len() > 1 => lacks(kind, "multicolumn indexes"),

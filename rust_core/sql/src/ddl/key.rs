@@ -105,14 +105,16 @@ pub(super) fn key_using_index(
     }
     let name = if constraint.conname.is_empty() { wanted } else { &constraint.conname };
     let is_primary = constraint.contype() == protobuf::ConstrType::ConstrPrimary;
-    if is_primary && !index.included.is_empty() {
-        return Err(binder.unsupported(location, "INCLUDE of a primary key"));
-    }
+
     if constraint.deferrable {
         return rebuilt_as_deferrable(binder, constraint, table, index, name);
     }
-    let columns = index.columns().filter_map(|it| Some(table.column(it)?.name.clone()));
-    let key = is_primary.then(|| Action::AddKey { name: name.clone(), columns: columns.collect() });
+    let name_of = |attnum| Some(table.column(attnum)?.name.clone());
+    let key = is_primary.then(|| Action::AddKey {
+        name: name.clone(),
+        columns: index.columns().filter_map(name_of).collect(),
+        included: index.included.iter().copied().filter_map(name_of).collect(),
+    });
     let uses = Action::UseIndex { index: wanted.clone(), name: name.clone(), is_primary };
     Ok([uses].into_iter().chain(key).collect())
 }
@@ -204,7 +206,9 @@ pub(super) fn added_identity(
         _ => Identity::ByDefault,
     };
     let ty = known.map(|known| known.ty);
-    let (sequence, name) = sequence::identity_options(binder, &constraint.options, ty)?;
+    let mut options = constraint.options.clone();
+    options.retain(|it| super::hints::persistence_word(it).is_none());
+    let (sequence, name) = sequence::identity_options(binder, &options, ty)?;
     let name = name.unwrap_or_else(|| free_name(binder, draft, &column, "seq"));
     Ok(Action::AddIdentity { column, identity, name, sequence, fills_rows: false })
 }

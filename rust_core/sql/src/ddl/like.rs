@@ -3,7 +3,7 @@
 use pg_query::protobuf;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
-use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS};
+use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS, index_of};
 use phantom_query::catalog::{
     Column, ColumnDefault, Comment, Hint, Identity, Index, KeyExpression, REGCLASS_CAST, Sequence,
     StatisticsObject, Table,
@@ -106,7 +106,10 @@ pub(crate) fn like(
     if like.has(Including::Indexes) && !like.source.primary_key.is_empty() {
         let columns = like.source.primary_key.iter().map(|at| like.name(*at)).collect();
         let parameters = like.parameters(Hint::PRIMARY_KEY);
+        // Position 0 stands for the primary key.
+        table.comments.extend(like.comment((CLASSES, index_of(like.source.oid), 0), 0));
         found.keys.push(Key {
+            included: like.source.included_in_key().map(|at| like.name(at)).collect(),
             columns,
             parameters,
             location: -1,

@@ -36,6 +36,7 @@ mod statistics;
 mod table;
 mod table_options;
 mod trigger;
+mod typed;
 mod user_type;
 mod view;
 
@@ -114,6 +115,9 @@ fn schema_statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>
         Node::CommentStmt(comment) if comment.objtype() == ObjectType::ObjectType => {
             let text = Some(comment.comment.clone()).filter(|text| !text.is_empty());
             user_type::change_type(binder, comment.object.as_deref(), UserTypeAction::Comment(text))
+        }
+        Node::RenameStmt(rename) if rename.rename_type() == ObjectType::ObjectAttribute => {
+            composite::rename_attribute(binder, rename)
         }
         Node::RenameStmt(rename) => alter::rename(binder, rename),
         Node::TruncateStmt(truncate) => alter::truncate(binder, truncate),

@@ -59,6 +59,15 @@ impl Parents {
                         super::hints::merge(table, at, name, letter.to_owned())?;
                     }
                 }
+                if column.generated.is_some()
+                    && table.sequences.iter().any(|it| it.column == number(attnum))
+                {
+                    let message = format!(
+                        "column \"{}\" inherits from generated column but specifies identity",
+                        column.name
+                    );
+                    return Err(Error::new(INVALID_COLUMN_DEFINITION, message));
+                }
                 let generated = column.generated.as_ref().map(|it| it.renumbered(&number));
                 let default = like::copied_default(column)
                     .filter(|_| !specifies_default(elements, &column.name));

@@ -302,6 +302,12 @@ pub(super) fn set_partition(
     binder.dependencies.relations.extend(catalog.partition_tree(&child).into_iter().cloned());
     let name = &child.name;
     let Some(spec) = &command.bound else {
+        let mut siblings =
+            catalog.partitions(parent).into_iter().filter_map(|it| it.partition.as_ref());
+        if command.concurrent && siblings.any(|it| it.bound == PartitionBound::Default) {
+            let message = "cannot detach partitions concurrently when a default partition exists";
+            return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
         if child.partition.as_ref().is_some_and(|it| it.parent == parent.oid) {
             return Ok(Action::SetPartition(child.oid, None));
         }
@@ -311,6 +317,13 @@ pub(super) fn set_partition(
         ));
     };
     check_attachable(&child, parent)?;
+    if child.of_type().is_some() {
+        return Err(Error::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            "cannot attach a typed table as partition",
+        ));
+    }
+    check_indexes_complete(catalog, &child, parent)?;
     let below = catalog.partition_tree(&child);
     if below.iter().any(|it| it.oid == parent.oid) {
         return Err(Error::new(sqlstate::DUPLICATE_TABLE, "circular inheritance not allowed")
@@ -328,6 +341,24 @@ pub(super) fn set_partition(
     let bound = new_bound(binder, spec, parent, name)?;
     check_definition(&child, parent)?;
     Ok(Action::SetPartition(child.oid, Some(Partition { parent: parent.oid, bound })))
+}
+
+/// Refuses a new partition with an index that would stand for its parent's, but that its own partitions lack.
+fn check_indexes_complete(
+    catalog: &phantom_query::catalog::CatalogSnapshot,
+    child: &Table,
+    parent: &Table,
+) -> Result<()> {
+    let key = Some(&parent.primary_key_name).filter(|it| !it.is_empty());
+    let mut own = parent
+        .indexes
+        .iter()
+        .map(|it| &it.name)
+        .chain(key)
+        .filter_map(|it| child.name_like(parent, it));
+    let Some(name) = own.find(|it| !catalog.is_index_complete(child, it)) else { return Ok(()) };
+    Err(Error::unsupported(format!("attaching a table with the invalid index \"{name}\""))
+        .with_hint("Drop the index, or attach those of its partitions to it."))
 }
 
 /// The action of ALTER INDEX .. ATTACH PARTITION.

@@ -12,7 +12,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::Table;
 
-use super::alter::{self, absent_command, altered_kind};
+use super::alter::{self, altered_kind};
 use super::retype::filling;
 use super::{check, hints, identity, partition, retype, rewrite};
 use crate::bind::{Binder, inner, words};
@@ -133,8 +133,20 @@ pub(crate) fn alter_table(
     let new = new.map(|new| (name.0.clone(), new.clone()));
     let (names, if_exists) = ([name.clone()].into_iter().chain(new).collect(), alter.missing_ok);
     let is_only = alter.relation.as_ref().is_some_and(|it| !it.inh);
-    let alter =
-        AlterTable { specified, names, bound, actions, steps, formulas, if_exists, is_only };
+    let is_concurrent = commands.iter().any(
+        |it| matches!(inner(it.def.as_deref()), Some(Node::PartitionCmd(it)) if it.concurrent),
+    );
+    let alter = AlterTable {
+        specified,
+        names,
+        bound,
+        actions,
+        steps,
+        formulas,
+        if_exists,
+        is_only,
+        is_concurrent,
+    };
     Ok(Body::Schema(SchemaChange::AlterTable(alter)))
 }
 
@@ -163,6 +175,7 @@ fn in_passes(
             }
             _ => alter::actions(binder, command, &draft, &mut checks)?,
         };
+        steps.extend(hints::identity_step(command, table, &actions));
         for action in actions {
             if pass == Pass::Drops {
                 action.apply(&mut kept);
@@ -188,6 +201,7 @@ fn in_passes(
     steps.extend(super::key::duplicate_probes(table, &actions));
     steps.extend(super::exclusion::probes(&draft, &actions));
     steps.extend(filling(&kept, &actions));
+    steps.extend(hints::persistence_steps(binder, table, &actions));
     steps.extend(super::domain::checking(table, &actions));
     steps.extend(check::validating(binder, &draft, &actions)?);
     for (action, step) in retype::retyped_keys(binder, (&kept, &draft), &actions)? {
@@ -227,7 +241,7 @@ fn index_actions(
             (At::AtAttachPartition, Some(Node::PartitionCmd(attach))) => {
                 vec![partition::attach_index(binder, attach, table, name)?]
             }
-            (other @ At::AtSetStatistics, _) => return Err(absent_command("INDEX", other)),
+            (At::AtSetStatistics, _) => vec![hints::of_index_key(command, table, name)?],
             _ => {
                 return Err(Error::new(
                     sqlstate::WRONG_OBJECT_TYPE,

@@ -54,9 +54,7 @@ pub(super) fn rewriting(
 fn note_dropped_key(binder: &Binder<'_>, table: &Table, actions: &mut Vec<Action>) -> bool {
     let drops = |action: &Action| match action {
         Action::DropConstraint { name, .. } => *name == table.primary_key_name,
-        Action::DropColumn { name, .. } => {
-            table.attnum(name).is_some_and(|it| table.primary_key.contains(&it))
-        }
+        Action::DropColumn { name, .. } => table.attnum(name).is_some_and(|it| table.is_in_key(it)),
         _ => false,
     };
     if table.primary_key.is_empty() || !actions.iter().any(drops) {

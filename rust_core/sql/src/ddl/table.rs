@@ -73,6 +73,9 @@ fn table_definition(
     table: &mut CreateTable,
     create: &protobuf::CreateStmt,
 ) -> Result<()> {
+    if let Some(name) = &create.of_typename {
+        super::typed::add_columns(binder, table, name)?;
+    }
     let mut elements = create.table_elts.clone();
     if let (Some(bound), Some(Node::RangeVar(range))) =
         (&create.partbound, inner(create.inh_relations.first()))
@@ -301,7 +304,9 @@ fn unique_keys(binder: &Binder<'_>, table: &mut CreateTable, keys: Vec<Key>) -> 
                 && other.nulls_are_equal == index.nulls_are_equal
                 && other.deferrable.map(|it| it.deferral) == index.deferrable.map(|it| it.deferral)
         };
-        if is_primary && index.is_unique && !index.nulls_are_equal && index.included.is_empty() {
+        let included = table.hints.iter().filter(|it| it.name == Hint::INCLUDE);
+        let included = included.map(|it| &table.columns[usize::from(it.column) - 1].name);
+        if is_primary && index.is_unique && !index.nulls_are_equal && included.eq(&index.included) {
             let own = object_name(&table.name.1, "", "pkey");
             if !index.name.is_empty() && table.primary_key_name == own {
                 table.primary_key_name = index.name;
@@ -334,6 +339,21 @@ fn primary_key(binder: &mut Binder<'_>, table: &mut CreateTable, keys: Vec<Key>)
         table.primary_key.clear();
         table.indexes.push(key.into_index());
         return Ok(());
+    }
+    for name in &key.included {
+        let column = table.described().attnum(name).ok_or_else(|| {
+            binder.error(
+                sqlstate::UNDEFINED_COLUMN,
+                key.location,
+                format!("column \"{name}\" named in key does not exist"),
+            )
+        })?;
+        table.hints.push(Hint {
+            of: Hint::PRIMARY_KEY,
+            column,
+            name: Hint::INCLUDE.to_owned(),
+            value: String::new(),
+        });
     }
     table.hints.extend(hints::on(Hint::PRIMARY_KEY, key.parameters));
     table.primary_key_name = if key.name.is_empty() {
@@ -442,7 +462,6 @@ fn other_database(names: &[&str]) -> Error {
 
 pub(super) fn refuse_absent_options(create: &protobuf::CreateStmt) -> Result<()> {
     let absent = match create {
-        _ if create.of_typename.is_some() => "CREATE TABLE OF",
         _ if !matches!(&*create.tablespacename, "" | "pg_default") => "TABLESPACE",
         _ if !matches!(&*create.access_method, "" | "heap") => "USING an access method",
         _ => return Ok(()),
@@ -457,12 +476,10 @@ pub(super) fn refuse_key_options(constraint: &protobuf::Constraint) -> Result<()
     let is_primary = constraint.contype() == ConstrType::ConstrPrimary;
     let what = if is_primary { "primary key" } else { "UNIQUE constraint" };
 
-    let absent = match constraint {
-        _ if is_primary && !constraint.including.is_empty() => "INCLUDE",
-        _ if constraint.without_overlaps => "WITHOUT OVERLAPS",
-        _ => return Ok(()),
-    };
-    Err(Error::unsupported(format!("{absent} of a {what}")))
+    if constraint.without_overlaps {
+        return Err(Error::unsupported(format!("WITHOUT OVERLAPS of a {what}")));
+    }
+    Ok(())
 }
 
 fn refuse_check_named_like_key(table: &CreateTable) -> Result<()> {

@@ -100,7 +100,9 @@ impl SchemaUsage {
 
 fn has_usage(catalog: &CatalogSnapshot, role: &str, schema: &str) -> bool {
     let role = catalog.role(role).map_or(u32::MAX, |it| it.oid);
-    catalog.rights_of(role, &catalog.access_of_schema(schema), Right::Usage as u16) != 0
+    catalog.rights_of(role, &catalog.access_of_schema(schema), Right::OF_SCHEMAS)
+        & Right::Usage as u16
+        != 0
 }
 
 /// Facts for privilege checks that the binder knows and the bound tree does not record.

@@ -33,6 +33,8 @@ pub struct AlterTable {
     pub if_exists: bool,
     /// ONLY: the table's partitions are not changed.
     pub is_only: bool,
+    /// Whether it is DETACH PARTITION .. CONCURRENTLY.
+    pub is_concurrent: bool,
 }
 
 impl AlterTable {
@@ -48,6 +50,7 @@ impl AlterTable {
             if_exists: false,
             formulas: Map::new(),
             is_only: false,
+            is_concurrent: false,
         }
     }
 
@@ -147,6 +150,8 @@ pub enum Action {
         name: String,
         /// Its columns.
         columns: Vec<String>,
+        /// The columns of INCLUDE.
+        included: Vec<String>,
     },
     /// COMMENT ON the table or a part of it. A comment without text removes it.
     Comment(Comment),
@@ -338,7 +343,7 @@ fn drop_column(table: &mut Table, name: &str) {
     table.checks.retain(|check| !check.columns().contains(&attnum));
     table.foreign_keys.retain(|key| !key.columns.contains(&attnum));
     table.indexes.retain(|it| !it.reads().contains(&attnum) && !it.included.contains(&attnum));
-    if table.primary_key.contains(&attnum) {
+    if table.is_in_key(attnum) {
         (table.primary_key, table.primary_key_name) = Default::default();
     }
 }

@@ -31,6 +31,10 @@ pub enum DomainAction {
     DropCheck(String, bool),
     /// VALIDATE CONSTRAINT.
     Validate(String),
+    /// RENAME CONSTRAINT: its name, and the new one.
+    RenameCheck(String, String),
+    /// COMMENT ON CONSTRAINT: its name, and the text, which is empty for none.
+    CommentCheck(String, String),
 }
 
 impl AlterDomain {

@@ -5,9 +5,9 @@
 
 use phantom_query::catalog::{CatalogSnapshot, Index, Table};
 use phantom_types::functions::extensions::{
-    BTREE_GIN_MARKER, BTREE_GIST_MARKER, CITEXT_MARKER, FUZZYSTRMATCH_MARKER, HSTORE_MARKER,
-    LTREE_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER, UNACCENT_MARKER, UUID_OSSP_MARKER,
-    marker_of_type,
+    BLOOM_MARKER, BTREE_GIN_MARKER, BTREE_GIST_MARKER, CITEXT_MARKER, FUZZYSTRMATCH_MARKER,
+    HSTORE_MARKER, LTREE_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER, UNACCENT_MARKER,
+    UUID_OSSP_MARKER, marker_of_type,
 };
 use phantom_types::inverted::Class;
 use phantom_types::{TypeId, vector};
@@ -48,6 +48,7 @@ pub const EXTENSIONS: &[Extension] = &[
     Extension { name: "fuzzystrmatch", version: "1.1", comment: "edit distances and phonetic codes", marker: FUZZYSTRMATCH_MARKER, is_in_public: true },
     Extension { name: "ltree", version: "1.2", comment: "paths of labels in a tree", marker: LTREE_MARKER, is_in_public: true },
     Extension { name: "uuid-ossp", version: "1.1", comment: "generate universally unique identifiers (UUIDs)", marker: UUID_OSSP_MARKER, is_in_public: true },
+    Extension { name: "bloom", version: "1.0", comment: "indexes for equality on any of several columns", marker: BLOOM_MARKER, is_in_public: true },
 ];
 
 /// The procedural language that every PostgreSQL database lists, and that schema files therefore enable. It cannot

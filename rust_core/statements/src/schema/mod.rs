@@ -628,6 +628,7 @@ impl SchemaChange {
         match self {
             Self::CreateIndex(create) => create.is_concurrent,
             Self::Drop(drop) => drop.is_concurrent,
+            Self::AlterTable(alter) => alter.is_concurrent,
             Self::Delegated(it) => {
                 it.scope == Scope::ClusterOutsideTransaction
                     || self.reindex().is_some_and(|it| it.is_concurrent)
@@ -642,6 +643,9 @@ impl SchemaChange {
 
     /// The name of such a change in errors.
     pub fn command_name(&self) -> String {
+        if matches!(self, Self::AlterTable(_)) {
+            return "ALTER TABLE ... DETACH CONCURRENTLY".to_owned();
+        }
         let has_keyword = self.is_index_build() || matches!(self, Self::Drop(_));
         format!("{}{}", self.tag(), if has_keyword { " CONCURRENTLY" } else { "" })
     }

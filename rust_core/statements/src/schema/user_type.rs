@@ -67,6 +67,11 @@ impl UserTypeChange {
         match &self.action {
             UserTypeAction::Create(_) | UserTypeAction::CreateComposite(_) => "CREATE TYPE",
             UserTypeAction::Comment(_) => "COMMENT",
+            UserTypeAction::AlterDomain(it)
+                if matches!(it.action, super::DomainAction::CommentCheck(..)) =>
+            {
+                "COMMENT"
+            }
             UserTypeAction::CreateDomain(..) => "CREATE DOMAIN",
             UserTypeAction::Drop { .. } if self.says_domain => "DROP DOMAIN",
             UserTypeAction::Drop { .. } => "DROP TYPE",
@@ -196,7 +201,16 @@ impl SchemaChange {
         if let Self::UserType(change) = self {
             gone.extend(change.locked(catalog));
         }
-        let tables = catalog.dependent_tables(gone.into_iter().map(|it| it.oid));
+        let mut tables = catalog.dependent_tables(gone.into_iter().map(|it| it.oid));
+
+        // A typed table goes with its type, and so do its children, their sequences and the defaults that use those.
+        let typed = tables.iter().filter(|it| it.of_type().is_some());
+        let parts =
+            catalog.dependent_tables(typed.flat_map(|it| catalog.family(it)).map(|it| it.oid));
+        tables.extend(catalog.dependent_tables(parts.iter().map(|it| it.oid)));
+        tables.extend(parts);
+        tables.sort_by_key(|it| it.oid);
+        tables.dedup_by_key(|it| it.oid);
         tables.into_iter().map(|it| &**it).collect()
     }
 

@@ -10,10 +10,10 @@ use phantom_query::catalog::ExclusionOperator;
 use phantom_query::catalog::system::numbers::{BTREE, HEAP, constraint_of, index_of};
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{
-    CatalogSnapshot, Check, Column, Deferral, ForeignKey, Formula, Hint, Hnsw, Identity, IndexKey,
-    KeyExpression, Method, NamedClass, Referential, Table, system,
+    CatalogSnapshot, Check, Collation, Column, Deferral, ForeignKey, Formula, Hint, Hnsw, Identity,
+    IndexKey, KeyExpression, Method, NamedClass, Referential, Table, system,
 };
-use phantom_types::{TEMPORARY, TypeId, is_temporary, quoted};
+use phantom_types::{SessionFormat, TEMPORARY, TypeId, is_temporary, quoted};
 
 use super::extensions::{hnsw_class, hnsw_clause, hnsw_method};
 use super::hints::{of_column, parameters, with_clause};
@@ -108,7 +108,7 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         name: &table.primary_key_name,
         storage_id: index_of(table.oid),
         keys: table.primary_key.iter().filter_map(ascending).collect(),
-        included: Vec::new(),
+        included: table.included_in_key().filter_map(|at| Some((at, table.column(at)?))).collect(),
         expressions: Vec::new(),
         operators: Vec::new(),
         condition: None,
@@ -413,6 +413,7 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("relname", (&table.name).into()),
             ("reltype", if table.sequence.is_none() { table.oid } else { 0 }.into()),
             ("relowner", table.access.owner.into()),
+            ("reloftype", table.of_type().unwrap_or_default().into()),
             ("relacl", rights.as_deref().map_or(Cell::Null, texts)),
             ("relnamespace", schema(catalog, table).into()),
             ("relam", method.into()),
@@ -451,11 +452,13 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     })
 }
 
-/// The letter of `relpersistence`. A sequence follows the table that owns it.
-fn persistence_of(catalog: &CatalogSnapshot, table: &Table) -> &'static str {
+/// The letter of `relpersistence`. A sequence follows the table that owns it, unless it was altered itself.
+fn persistence_of<'t>(catalog: &CatalogSnapshot, table: &'t Table) -> &'t str {
     let owner = table.sequence.as_ref().and_then(|it| catalog.table_by_oid(it.owner?.0));
     if is_temporary(&table.schema) {
         "t"
+    } else if let Some(letter) = table.hint((Hint::TABLE, 0), Hint::PERSISTENCE) {
+        letter
     } else if table.is_unlogged() || owner.is_some_and(|it| it.is_unlogged()) {
         "u"
     } else {
@@ -510,7 +513,10 @@ fn add_indexes(
 }
 
 pub fn pg_attribute(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
-    each_table(catalog, |table, _| {
+    let names = super::catalog_view(CatalogSnapshot::clone(catalog).into());
+    let format = SessionFormat { names, ..SessionFormat::default() };
+    each_table(catalog, |table, kind| {
+        let is_catalog = kind == Kind::Table && system::relation(table.oid).is_some();
         for (attnum, column) in (1_u16..).zip(columns_of(table)) {
             let options: Vec<String> = parameters(table, Hint::TABLE, attnum).collect();
             let identity = match sequences::identity(column) {
@@ -519,7 +525,15 @@ pub fn pg_attribute(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 None => "",
             };
             let rights = table.access.of_column(attnum).shown(catalog);
+            let has_missing =
+                column.missing.is_some() && !column.is_dropped && table.partitioning.is_none();
+            let missing = has_missing.then(|| column.missing_value());
+            let missing = super::statistics::list(missing.iter(), &format);
+            let collation = if is_catalog { Collation::C } else { column.collation };
             let more = [
+                ("atthasmissing", has_missing.into()),
+                ("attmissingval", missing.as_ref().into()),
+                ("attcollation", collation_of(column.ty, collation).into()),
                 ("attacl", rights.as_deref().map_or(Cell::Null, texts)),
                 ("attnotnull", column.not_null.into()),
                 ("atthasdef", sequences::has_definition(column).into()),
@@ -537,7 +551,10 @@ pub fn pg_attribute(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         }
         for index in indexes_of(table) {
             for (attnum, (_, column)) in (1_i64..).zip(index.attributes()) {
-                attribute(rows, index.oid, attnum, column, [])?;
+                let target = table.hint((index.oid, 0), &Hint::key_statistics(attnum));
+                let target =
+                    target.and_then(|it| Some(("attstattarget", Cell::Number(it.parse().ok()?))));
+                attribute(rows, index.oid, attnum, column, target)?;
             }
         }
         Ok(())
@@ -606,7 +623,7 @@ pub fn pg_index(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 ("indisprimary", index.is_primary.into()),
                 ("indisexclusion", (!index.operators.is_empty()).into()),
                 ("indimmediate", (index.deferral == Deferral::Never).into()),
-                ("indisvalid", partitions::is_complete(catalog, table, index.name).into()),
+                ("indisvalid", catalog.is_index_complete(table, index.name).into()),
                 (
                     "indisreplident",
                     table.hint((index.hinted(), 0), Hint::REPLICA_IDENTITY).is_some().into(),

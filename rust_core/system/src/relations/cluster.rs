@@ -2,7 +2,7 @@
 
 use phantom_base::Result;
 use phantom_query::catalog::system::numbers::{
-    AUTHIDS, BTREE, HEAP, HNSW, IVFFLAT, ROUTINES, SCHEMAS as NAMESPACES, TYPES,
+    AUTHIDS, BTREE, CONSTRAINTS, HEAP, HNSW, IVFFLAT, ROUTINES, SCHEMAS as NAMESPACES, TYPES,
 };
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{Attribute, CatalogSnapshot, InvertedKind, Membership, Role};
@@ -35,8 +35,10 @@ pub fn pg_description(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let collations = catalog.database().collations.iter().filter(|it| !it.comment.is_empty());
     let collations =
         collations.map(|it| ((COLLATIONS, it.collation.oid()), 0, it.comment.as_str()));
+    let checks = catalog.user_types().flat_map(|it| &it.checks);
+    let checks = checks.filter_map(|it| Some(((CONSTRAINTS, it.oid), 0, it.comment.as_deref()?)));
     for ((class, oid), column, text) in
-        comments.chain(schemas).chain(types).chain(routines).chain(collations)
+        comments.chain(checks).chain(schemas).chain(types).chain(routines).chain(collations)
     {
         rows.add(&[
             ("objoid", oid.into()),
@@ -190,12 +192,18 @@ pub fn pg_default_acl(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> 
         })
 }
 
+/// The OID of `pg_database`.
+pub(super) const DATABASES: u32 = 1262;
+
 pub fn pg_shdescription(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for role in catalog.roles() {
-        let Some(comment) = &role.comment else { continue };
+    let roles = catalog.roles().map(|it| (AUTHIDS, it.oid, &it.comment));
+    for (class, oid, comment) in
+        roles.chain(catalog.databases().map(|it| (DATABASES, it.oid, &it.comment)))
+    {
+        let Some(comment) = comment else { continue };
         rows.add(&[
-            ("objoid", role.oid.into()),
-            ("classoid", AUTHIDS.into()),
+            ("objoid", oid.into()),
+            ("classoid", class.into()),
             ("description", comment.into()),
         ])?;
     }
@@ -203,14 +211,14 @@ pub fn pg_shdescription(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()
 }
 
 /// The access methods of tables and indexes.
-pub fn pg_am(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_am(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     let kinds = [
         (HEAP, "heap", 3, "t"),
         (BTREE, "btree", 330, "i"),
         (HNSW, "hnsw", 0, "i"),
         (IVFFLAT, "ivfflat", 0, "i"),
     ];
-    let handlers = InvertedKind::ALL.into_iter().zip([333, 332, 331, 335]);
+    let handlers = InvertedKind::all_in(catalog).zip([333, 332, 331, 335, 0]);
     let inverted = handlers.map(|(kind, handler)| (kind.oid(), kind.name(), handler, "i"));
     kinds.into_iter().chain(inverted).try_for_each(|(oid, name, handler, kind)| {
         rows.add(&[

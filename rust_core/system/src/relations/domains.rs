@@ -19,8 +19,11 @@ fn checks<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c UserType, &'
 pub(super) fn of_type<'a>(
     base: &Column,
     default: Option<&'a String>,
-) -> [(&'static str, Cell<'a>); 10] {
+) -> [(&'static str, Cell<'a>); 12] {
+    let [of_text, of_binary] = phantom_types::postgres::DOMAIN_READERS;
     [
+        ("typinput", of_text.into()),
+        ("typreceive", of_binary.into()),
         ("typtype", "d".into()),
         ("typispreferred", false.into()),
         ("typrelid", 0.into()),

@@ -6,7 +6,8 @@ use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, built_in_routines};
 use phantom_sql::schema::Extension;
 use phantom_types::catalog::{
-    FIRST_OF_OURS, FunctionKind, OPERATORS, Signature, Volatility, signature, signatures,
+    FIRST_OF_OURS, FunctionKind, OPERATORS, Signature, Volatility, operators_named, signature,
+    signatures,
 };
 use phantom_types::{SCHEMAS, TypeId, support_routines};
 
@@ -109,7 +110,7 @@ pub fn pg_operator(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("oid", row.oid.into()),
             ("oprname", row.name.into()),
             ("oprkind", if row.left.is_some() { "b" } else { "l" }.into()),
-            ("oprcanmerge", joins.into()),
+            ("oprcanmerge", (joins && super::types::family_of(row).is_some()).into()),
             ("oprcanhash", joins.into()),
             ("oprleft", row.left.map_or(0, |ty| ty.0).into()),
             ("oprright", row.right.into()),
@@ -125,7 +126,18 @@ pub fn pg_operator(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 /// Built-in aggregates have no support functions and no type of their state.
 pub fn pg_aggregate(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for row in AGGREGATES.iter().filter(|row| !Extension::is_missing(catalog, row.ret)) {
-        rows.add(&[("aggfnoid", row.signature.oid.into())])?;
+        let order = match row.name {
+            "min" | "bool_and" | "every" => "<",
+            "max" | "bool_or" => ">",
+            _ => "",
+        };
+        let operator =
+            operators_named(order).find(|it| it.left == Some(row.ret) && it.right == row.ret);
+        let operator = operator.map(|it| it.oid).filter(|oid| *oid < FIRST_OF_OURS);
+        rows.add(&[
+            ("aggfnoid", row.signature.oid.into()),
+            ("aggsortop", operator.unwrap_or(0).into()),
+        ])?;
     }
     for routine in catalog.all_routines() {
         let Some(clauses) = &routine.aggregate else { continue };

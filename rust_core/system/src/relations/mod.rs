@@ -24,6 +24,7 @@ mod classes;
 mod cluster;
 mod composites;
 mod constraints;
+mod dependencies;
 mod domains;
 mod extensions;
 mod functions;
@@ -190,6 +191,9 @@ pub fn comment(
     if class == Some(numbers::AUTHIDS) {
         return catalog.role_by_oid(oid)?.comment.clone();
     }
+    if class == Some(cluster::DATABASES) {
+        return catalog.database_by_oid(oid)?.comment.clone();
+    }
     let is_meant = |of: u32| class.is_none_or(|class| class == of);
     if let Some(of) = catalog.user_type_by_oid(oid).filter(|_| is_meant(numbers::TYPES)) {
         return of.comment.clone().filter(|_| column == 0);
@@ -206,11 +210,38 @@ pub fn comment(
     {
         return cluster::comment_of_schema(catalog, schema).map(str::to_owned);
     }
+    if let Some(domain) = catalog.user_type_by_oid(catalog.container_of(oid)) {
+        let check = domain.checks.iter().find(|it| it.oid == oid)?;
+        return check.comment.clone().filter(|_| column == 0 && is_meant(numbers::CONSTRAINTS));
+    }
     let table = catalog.table_by_oid(catalog.container_of(oid))?;
     let found = table.comments.iter().find(|comment| {
         (comment.oid, i32::from(comment.column)) == (oid, column) && is_meant(comment.class)
     });
     found.map(|comment| comment.text.clone())
+}
+
+fn constraint_definition(
+    catalog: &CatalogSnapshot,
+    oid: u32,
+    brief: bool,
+    names: &CatalogView,
+) -> Option<String> {
+    let of_table = classes::check_definition(catalog, oid, brief);
+    if let Some(check) = of_table.or_else(|| domains::check_definition(catalog, oid, brief)) {
+        return Some(names.named(&check));
+    }
+    if let Some((table, key)) = catalog.foreign_key_by_oid(oid) {
+        let parent = catalog.table_by_oid(key.parent)?;
+        let called = names.relation_name(parent.oid)?;
+        return Some(classes::foreign_key_definition(table, key, (parent, &called)));
+    }
+    let of = numbers::table_of_constraint(oid)?;
+    if let Some((_, trigger)) = catalog.trigger_by_oid(of) {
+        return trigger.constraint.as_ref().map(|it| format!("TRIGGER{}", it.deferral.clause()));
+    }
+    let index = index(catalog, of).or_else(|| index(catalog, numbers::index_of(of)));
+    index.map(|(table, index)| index.constraint_definition(table, brief))
 }
 
 /// An object's SQL definition.
@@ -219,31 +250,12 @@ pub fn definition(
     of: Definition,
     names: &CatalogView,
 ) -> Option<String> {
+    let query_of =
+        |view, width| phantom_sql::bind::view_definition(catalog, view, Some(names), width);
     match of {
-        Definition::Constraint { oid, brief } => {
-            let of_table = classes::check_definition(catalog, oid, brief);
-            if let Some(check) = of_table.or_else(|| domains::check_definition(catalog, oid, brief))
-            {
-                return Some(names.named(&check));
-            }
-            if let Some((table, key)) = catalog.foreign_key_by_oid(oid) {
-                let parent = catalog.table_by_oid(key.parent)?;
-                let called = names.relation_name(parent.oid)?;
-                return Some(classes::foreign_key_definition(table, key, (parent, &called)));
-            }
-            let of = numbers::table_of_constraint(oid)?;
-            if let Some((_, trigger)) = catalog.trigger_by_oid(of) {
-                return trigger
-                    .constraint
-                    .as_ref()
-                    .map(|it| format!("TRIGGER{}", it.deferral.clause()));
-            }
-            let index = index(catalog, of).or_else(|| index(catalog, numbers::index_of(of)));
-            index.map(|(table, index)| index.constraint_definition(table, brief))
-        }
-        Definition::View(oid) => {
-            phantom_sql::bind::view_definition(catalog, catalog.table_by_oid(oid)?, Some(names))
-        }
+        Definition::Constraint { oid, brief } => constraint_definition(catalog, oid, brief, names),
+        Definition::View(oid) => query_of(catalog.table_by_oid(oid)?, 0),
+        Definition::WrappedView(oid, width) => query_of(catalog.table_by_oid(oid)?, width),
         Definition::Statistics(oid) => statistics_objects::definition(catalog, oid, names),
         Definition::StatisticsKeys(oid) => statistics_objects::keys(catalog, oid, names),
         Definition::StatisticsExpression(oid, at) => {
@@ -261,7 +273,7 @@ pub fn definition(
         }
         Definition::Rule(oid) => {
             let view = catalog.table_by_oid(numbers::table_of_constraint(oid)?)?;
-            let query = phantom_sql::bind::view_definition(catalog, view, Some(names))?;
+            let query = query_of(view, 0)?;
             let name = names.relation_name(view.oid)?;
             Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
         }

@@ -11,6 +11,7 @@ use phantom_sql::operator_classes::operator_class;
 use phantom_types::{Datum, TableFacts, TypeId};
 
 use super::classes::indexes_of;
+use super::dependencies;
 use super::routines::literal;
 use super::selection::Selection;
 use super::types::collation_of;
@@ -73,15 +74,8 @@ pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Resu
             for (class, (own, whole)) in
                 [(CLASSES, (own.oid, whole.oid))].into_iter().chain(constraints)
             {
-                rows.add(&[
-                    ("classid", class.into()),
-                    ("objid", own.into()),
-                    ("objsubid", 0.into()),
-                    ("refclassid", class.into()),
-                    ("refobjid", whole.into()),
-                    ("refobjsubid", 0.into()),
-                    ("deptype", "P".into()),
-                ])?;
+                dependencies::add(rows, (class, own, 0), (class, whole, 0), "P")?;
+                dependencies::add(rows, (class, own, 0), (CLASSES, table.oid, 0), "S")?;
             }
         }
     }
@@ -147,14 +141,6 @@ pub(super) fn child_indexes(
         .partitions(table)
         .into_iter()
         .filter_map(move |it| catalog.relation_oid(&it.schema, it.name_like(table, name)?))
-}
-
-/// Whether all partitions of a table have one of its indexes.
-pub(super) fn is_complete(catalog: &CatalogSnapshot, table: &Table, index: &str) -> bool {
-    catalog
-        .partitions(table)
-        .iter()
-        .all(|it| it.name_like(table, index).is_some_and(|own| is_complete(catalog, it, own)))
 }
 
 /// The columns of `pg_constraint` that tell whether a constraint is inherited.

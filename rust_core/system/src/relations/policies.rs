@@ -21,6 +21,7 @@ fn conditions(catalog: &CatalogSnapshot, table: &Table, policy: &Policy) -> [Opt
             catalog,
             &Arc::new(it.as_view(table, table.access.owner)),
             None,
+            0,
         )?;
         let is_unquoted = |at: &usize| query[..*at].matches('"').count().is_multiple_of(2);
         let start =

@@ -4,8 +4,7 @@ use std::fmt::Write as _;
 
 use phantom_base::Result;
 use phantom_query::catalog::system::numbers::{
-    CLASSES, CONSTRAINTS, DEFAULTS, ROUTINES, RULES, SCHEMAS, TRIGGERS, TYPES, constraint_of,
-    default_of,
+    CLASSES, CONSTRAINTS, DEFAULTS, ROUTINES, RULES, SCHEMAS, TRIGGERS, constraint_of, default_of,
 };
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{
@@ -146,31 +145,15 @@ fn expressions(table: &Table) -> Vec<((u32, u32), &str)> {
 /// Adds the dependencies of routines and triggers to `pg_depend`, and those of other objects on routines.
 pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let mut add = |of: (u32, u32), on: (u32, u32), kind: &str| {
-        rows.add(&[
-            ("classid", of.0.into()),
-            ("objid", of.1.into()),
-            ("objsubid", 0.into()),
-            ("refclassid", on.0.into()),
-            ("refobjid", on.1.into()),
-            ("refobjsubid", 0.into()),
-            ("deptype", kind.into()),
-        ])
+        super::dependencies::add(rows, (of.0, of.1, 0), (on.0, on.1, 0), kind)
     };
 
-    // A routine depends on its schema, its language and the objects that it uses.
+    // A routine depends on its schema and its language.
     for routine in catalog.all_routines() {
         let own = (ROUTINES, routine.oid);
         add(own, (SCHEMAS, catalog.schema_oid(&routine.schema).unwrap_or_default()), "n")?;
         if routine.language == Language::PlPgSql {
             add(own, (LANGUAGES, language_oid(routine.language)), "n")?;
-        }
-        for oid in routine.dependencies() {
-            let class = match (catalog.table_by_oid(oid), catalog.routine(oid)) {
-                (Some(_), _) => CLASSES,
-                (_, Some(_)) => ROUTINES,
-                _ => TYPES,
-            };
-            add(own, (class, oid), "n")?;
         }
     }
 

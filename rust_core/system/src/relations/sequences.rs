@@ -3,7 +3,7 @@
 use phantom_base::Result;
 use phantom_query::catalog::ForeignKey;
 use phantom_query::catalog::system::numbers::{
-    CLASSES, CONSTRAINTS, DEFAULTS, POLICIES, RULES, SCHEMAS, constraint_of, default_of,
+    CLASSES, CONSTRAINTS, DEFAULTS, POLICIES, RULES, constraint_of, default_of,
 };
 use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::{
@@ -13,6 +13,7 @@ use phantom_sql::bind::{grouping_keys, used_columns};
 use phantom_types::TypeId;
 
 use super::classes::owner_of;
+use super::dependencies;
 use super::selection::Selection;
 
 /// The sequences of a catalog.
@@ -145,26 +146,12 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 
     add_rules(catalog, rows)?;
     super::constraints::add_dependencies(catalog, rows)?;
-    add_materialized_views(catalog, rows)?;
+    catalog.tables().try_for_each(|it| dependencies::of_relation(catalog, it, rows))?;
+    catalog.all_routines().try_for_each(|it| dependencies::of_routine(catalog, it, rows))?;
     super::partitions::add_dependencies(catalog, rows)?;
     super::routines::add_dependencies(catalog, rows)?;
     super::composites::add_dependencies(catalog, rows)?;
     super::extensions::add_members(catalog, rows)
-}
-
-/// The dependencies of materialized views on their schemas. A dump orders their refreshes only if it finds these.
-fn add_materialized_views(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
-    catalog.tables().filter(|it| it.is_materialized()).try_for_each(|view| {
-        rows.add(&[
-            ("classid", CLASSES.into()),
-            ("objid", view.oid.into()),
-            ("objsubid", 0.into()),
-            ("refclassid", SCHEMAS.into()),
-            ("refobjid", catalog.schema_oid(&view.schema).unwrap_or_default().into()),
-            ("refobjsubid", 0.into()),
-            ("deptype", "n".into()),
-        ])
-    })
 }
 
 /// The dependencies of views on the relations and columns that they read, and on the primary keys that

@@ -4,7 +4,7 @@ use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, KeyedValue};
-use phantom_types::{Right, SessionFormat, format};
+use phantom_types::{Datum, Right, SessionFormat, format};
 
 use super::selection::Selection;
 
@@ -28,8 +28,8 @@ pub fn pg_stats(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             };
             let (common, parts): (Vec<&KeyedValue>, Vec<f32>) =
                 of.common.iter().map(|(value, part)| (value, *part)).unzip();
-            let common = list(common, &format);
-            let bounds = list(of.bounds.iter().collect(), &format);
+            let common = list(common.iter().map(|it| &it.value), &format);
+            let bounds = list(of.bounds.iter().map(|it| &it.value), &format);
             rows.add(&[
                 ("schemaname", (&table.schema).into()),
                 ("tablename", (&table.name).into()),
@@ -52,10 +52,13 @@ pub fn pg_stats(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 }
 
 /// The values as the text of an array, which may itself hold arrays; `None` if there are no values.
-fn list(values: Vec<&KeyedValue>, format: &SessionFormat) -> Option<String> {
-    let shown = values.into_iter().map(|valued| {
+pub(super) fn list<'a>(
+    values: impl Iterator<Item = &'a Datum>,
+    format: &SessionFormat,
+) -> Option<String> {
+    let shown = values.map(|value| {
         let mut text = String::new();
-        format::write_text(&valued.value, format, &mut text);
+        format::write_text(value, format, &mut text);
         let is_special =
             |c: char| matches!(c, '{' | '}' | ',' | '"' | '\\') || c.is_ascii_whitespace();
         if !text.is_empty() && !text.contains(is_special) && !text.eq_ignore_ascii_case("null") {

@@ -5,7 +5,7 @@ use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{CatalogSnapshot, Collation, POSTGRES};
 use phantom_types::catalog::{self, CASTS, CastContext, CastHow, FIRST_OF_OURS, Operator};
 use phantom_types::postgres::{self, TypeStorage};
-use phantom_types::{Category, TypeId};
+use phantom_types::{Category, Label, TypeId};
 
 use super::classes::is_text;
 use super::extensions::{add_hnsw_classes, schema_of_type};
@@ -177,9 +177,34 @@ pub fn pg_range(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
+/// The `enumsortorder` of each position. The labels were added in the order of their OIDs.
+fn sort_orders(labels: &[Label]) -> Map<u32, f32> {
+    let by_age: Map<u32, u32> = labels.iter().map(|it| (it.oid, it.position)).collect();
+    let mut orders: Map<u32, f32> = Map::new();
+    for position in by_age.into_values() {
+        let order = loop {
+            match (orders.range(..position).next_back(), orders.range(position..).next()) {
+                (before, None) => break before.map_or(1.0, |(_, it)| it + 1.0),
+                (None, Some((_, after))) => break after - 1.0,
+                (Some((_, &before)), Some((_, &after))) => {
+                    let middle = before.midpoint(after);
+                    if before < middle && middle < after {
+                        break middle;
+                    }
+                }
+            }
+            // No number is left between the neighbours.
+            let numbers = std::iter::successors(Some(1.0), |it| Some(it + 1.0));
+            numbers.zip(orders.values_mut()).for_each(|(number, it)| *it = number);
+        };
+        orders.insert(position, order);
+    }
+    orders
+}
+
 pub fn pg_enum(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for of in catalog.user_types() {
-        for (order, label) in (1_i16..).zip(&*of.labels) {
+        for (order, label) in sort_orders(&of.labels).into_values().zip(&*of.labels) {
             rows.add(&[
                 ("oid", label.oid.into()),
                 ("enumtypid", of.oid.into()),
@@ -275,21 +300,26 @@ pub(super) fn add_ordered_classes(rows: &mut Rows) -> Result<()> {
     add_hnsw_classes(rows)
 }
 
-/// The operators of each operator class, by strategy number.
+/// The family of B-trees that has both types of an operator, if there is one.
+pub(super) fn family_of(operator: &Operator) -> Option<u32> {
+    let family =
+        |ty| TypeId::operator_classes().find(|(it, _)| *it == ty).map(|(_, class)| class.family);
+    family(operator.left?).filter(|it| family(operator.right) == Some(*it))
+}
+
+/// The operators of each family of B-trees, by strategy number.
 pub fn pg_amop(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     const STRATEGIES: [&str; 5] = ["<", "<=", "=", ">=", ">"];
     // PostgreSQL numbers them from here on, in an order of its own.
     let mut oid = 11_000;
-    for (ty, class) in TypeId::operator_classes() {
-        for (strategy, name) in (1_i16..).zip(STRATEGIES) {
-            let mut operators = catalog::operators_named(name);
-            let is_meant = |row: &&Operator| row.left == Some(ty) && row.right == ty;
-            let Some(operator) = operators.find(is_meant) else { continue };
+    for (strategy, name) in (1_i16..).zip(STRATEGIES) {
+        for operator in catalog::operators_named(name).filter(|it| it.oid < FIRST_OF_OURS) {
+            let Some(family) = family_of(operator) else { continue };
             rows.add(&[
                 ("oid", oid.into()),
-                ("amopfamily", class.family.into()),
-                ("amoplefttype", ty.into()),
-                ("amoprighttype", ty.into()),
+                ("amopfamily", family.into()),
+                ("amoplefttype", operator.left.into()),
+                ("amoprighttype", operator.right.into()),
                 ("amopstrategy", strategy.into()),
                 ("amopopr", operator.oid.into()),
             ])?;
@@ -331,14 +361,16 @@ pub fn pg_opfamily(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 pub fn pg_cast(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let is_hidden = |ty| Extension::is_missing(catalog, ty);
+    let is_hidden = |ty: TypeId| ty.is_of_extension() && Extension::of_type(catalog, ty).is_none();
     // PostgreSQL numbers its casts from here on, in an order of its own.
     for (oid, cast) in (10_000_u32..)
         .zip(CASTS.iter())
         .filter(|(_, it)| !(is_hidden(it.source) || is_hidden(it.target)))
     {
-        let function = match cast.how {
-            // PostgreSQL has no function for the casts that use our own procedures.
+        let original =
+            postgres::CASTS.iter().find(|it| (it.source, it.target) == (cast.source, cast.target));
+        let function = match original.unwrap_or(cast).how {
+            // `pg_proc` omits our own procedures.
             CastHow::Function(oid) if oid < FIRST_OF_OURS => oid,
             _ => 0,
         };

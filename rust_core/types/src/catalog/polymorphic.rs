@@ -2,7 +2,7 @@
 //!
 //! The binder has already coerced the arguments. This module derives and validates their types
 //! again, because a plan is untrusted input. `anyelement`, `anynonarray` and `anyenum` all resolve
-//! to the element type of `anyarray`. `anycompatible` and `anycompatiblearray` form a second
+//! to the element type of `anyarray`. `anycompatible` and its kin form a second
 //! family.
 
 use crate::TypeId;
@@ -16,7 +16,10 @@ fn family(ty: TypeId) -> Option<(usize, bool)> {
         | TypeId::ANYRANGE
         | TypeId::ANYMULTIRANGE => Some((0, false)),
         TypeId::ANYARRAY => Some((0, true)),
-        TypeId::ANYCOMPATIBLE => Some((1, false)),
+        TypeId::ANYCOMPATIBLE
+        | TypeId::ANYCOMPATIBLENONARRAY
+        | TypeId::ANYCOMPATIBLERANGE
+        | TypeId::ANYCOMPATIBLEMULTIRANGE => Some((1, false)),
         TypeId::ANYCOMPATIBLEARRAY => Some((1, true)),
         _ => None,
     }
@@ -25,6 +28,35 @@ fn family(ty: TypeId) -> Option<(usize, bool)> {
 /// Whether `ty` is resolved from the actual argument types.
 pub fn is_polymorphic(ty: TypeId) -> bool {
     family(ty).is_some()
+}
+
+impl TypeId {
+    /// Whether it belongs to the family of `anycompatible`.
+    pub fn is_any_compatible(self) -> bool {
+        matches!(family(self), Some((1, _)))
+    }
+
+    /// Whether it is a polymorphic type of ranges or multiranges.
+    pub fn is_any_range(self) -> bool {
+        matches!(
+            self,
+            Self::ANYRANGE
+                | Self::ANYMULTIRANGE
+                | Self::ANYCOMPATIBLERANGE
+                | Self::ANYCOMPATIBLEMULTIRANGE
+        )
+    }
+
+    /// The element type that an argument gives to this polymorphic type; `None` if it does not fit.
+    pub fn element_in(self, given: Self) -> Option<Self> {
+        match self {
+            Self::ANYRANGE | Self::ANYCOMPATIBLERANGE => given.subtype(),
+            Self::ANYMULTIRANGE | Self::ANYCOMPATIBLEMULTIRANGE => given.member_range()?.subtype(),
+            Self::ANYARRAY | Self::ANYCOMPATIBLEARRAY => given.element(),
+            Self::ANYNONARRAY | Self::ANYCOMPATIBLENONARRAY if given.is_array() => None,
+            _ => Some(given),
+        }
+    }
 }
 
 /// The resolved polymorphic types of a call: the element type of each family.
@@ -37,19 +69,11 @@ impl ResolvedTypes {
     pub fn of(wanted: &[TypeId], given: &[TypeId]) -> Option<Self> {
         let mut meaning = Self::default();
         for (wanted, given) in wanted.iter().zip(given) {
-            let Some((family, is_array)) = family(*wanted) else { continue };
+            let Some((family, _)) = family(*wanted) else { continue };
             if *given == TypeId::UNKNOWN {
                 continue;
             }
-            let element = match *wanted {
-                TypeId::ANYRANGE => given.subtype()?,
-                TypeId::ANYMULTIRANGE => given.member_range()?.subtype()?,
-                _ if is_array => given.element()?,
-                _ => *given,
-            };
-            if *wanted == TypeId::ANYNONARRAY && given.is_array() {
-                return None;
-            }
+            let element = wanted.element_in(*given)?;
             if meaning.0[family].replace(element).is_some_and(|other| other != element) {
                 return None;
             }
@@ -69,8 +93,10 @@ impl ResolvedTypes {
         let Some((family, is_array)) = family(ty) else { return Some(ty) };
         let element = self.0[family]?;
         match ty {
-            TypeId::ANYRANGE => element.range(),
-            TypeId::ANYMULTIRANGE => element.range()?.multirange(),
+            TypeId::ANYRANGE | TypeId::ANYCOMPATIBLERANGE => element.range(),
+            TypeId::ANYMULTIRANGE | TypeId::ANYCOMPATIBLEMULTIRANGE => {
+                element.range()?.multirange()
+            }
             _ if is_array => element.array(),
             _ => Some(element),
         }

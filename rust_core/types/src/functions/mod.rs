@@ -24,6 +24,7 @@ pub(crate) mod domains;
 pub mod extensions;
 pub(crate) mod float;
 pub(crate) mod format;
+mod hashes;
 pub(crate) mod integer;
 pub mod json;
 pub(crate) mod lanes;
@@ -81,6 +82,7 @@ pub(crate) const MODULES: &[&[definition::Function]] = &[
     format::FUNCTIONS,
     format::amount::FUNCTIONS,
     format::datetime::FUNCTIONS,
+    hashes::FUNCTIONS,
     integer::FUNCTIONS,
     json::FUNCTIONS,
     json::constructors::FUNCTIONS,
@@ -97,6 +99,7 @@ pub(crate) const MODULES: &[&[definition::Function]] = &[
     names::citus::FUNCTIONS,
     names::descriptions::FUNCTIONS,
     names::encodings::FUNCTIONS,
+    names::extracts::FUNCTIONS,
     names::labels::FUNCTIONS,
     names::privileges::FUNCTIONS,
     names::system::FUNCTIONS,

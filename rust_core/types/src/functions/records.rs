@@ -56,25 +56,76 @@ const NULL_TEST: Kernel = Kernel::scalar(|arguments, _| {
 fn compare(arguments: &[Datum], cx: &EvalContext) -> Result<Ordering> {
     let (left, right) = (bytes_of(&arguments[0]), bytes_of(&arguments[1]));
     let (own, other) = (Encoded::of(left).fields, Encoded::of(right).fields);
-    let mismatch = |message: String| Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
-    if own.len() != other.len() {
-        return mismatch(
-            "cannot compare record types with different numbers of columns".to_owned(),
-        );
-    }
+    check_widths(&own, &other)?;
     for (number, (own, other)) in (1..).zip(own.into_iter().zip(other)) {
-        let is_untyped =
-            |(ty, bytes): (TypeId, Option<_>)| ty == TypeId::UNKNOWN && bytes.is_none();
-        let are_alike = own.0 == other.0 || own.0.is_text() && other.0.is_text();
-        if !are_alike && !is_untyped(own) && !is_untyped(other) {
-            let [own, other] = [own.0, other.0].map(|ty| cx.format.names.type_name(ty, NO_TYPMOD));
-            let (own, other) = (own.unwrap_or_default(), other.unwrap_or_default());
-            return mismatch(format!(
-                "cannot compare dissimilar column types {own} and {other} at record column {number}"
-            ));
-        }
+        check_alike(own, other, number, cx)?;
     }
     Ok(packed_key(TypeId::RECORD, left).cmp(&packed_key(TypeId::RECORD, right)))
+}
+
+/// The type of a field, and its value in the binary format.
+type Field<'a> = (TypeId, Option<&'a [u8]>);
+
+fn check_widths(own: &[Field<'_>], other: &[Field<'_>]) -> Result<()> {
+    if own.len() == other.len() {
+        return Ok(());
+    }
+    let message = "cannot compare record types with different numbers of columns";
+    Err(Error::new(sqlstate::DATATYPE_MISMATCH, message))
+}
+
+fn check_alike(own: Field<'_>, other: Field<'_>, number: u16, cx: &EvalContext) -> Result<()> {
+    let are_alike = own.0 == other.0 || own.0.is_text() && other.0.is_text();
+    if are_alike || [own, other].contains(&(TypeId::UNKNOWN, None)) {
+        return Ok(());
+    }
+    let [own, other] =
+        [own.0, other.0].map(|ty| cx.format.names.type_name(ty, NO_TYPMOD).unwrap_or_default());
+    let message = format!(
+        "cannot compare dissimilar column types {own} and {other} at record column {number}"
+    );
+    Err(Error::new(sqlstate::DATATYPE_MISMATCH, message))
+}
+
+/// The first fields in which the bytes of two rows differ. So `1.0` differs from `1.00`.
+fn first_difference<'a>(
+    arguments: &'a [Datum],
+    cx: &EvalContext,
+) -> Result<Option<[Field<'a>; 2]>> {
+    let [own, other] = [0, 1].map(|at| Encoded::of(bytes_of(&arguments[at])).fields);
+    for (number, (own, other)) in (1..).zip(own.iter().zip(&other)) {
+        check_alike(*own, *other, number, cx)?;
+        if own.1 != other.1 {
+            return Ok(Some([*own, *other]));
+        }
+    }
+    check_widths(&own, &other).map(|()| None)
+}
+
+/// Compares two rows by their bytes, for the types whose binary format sorts like PostgreSQL's memory.
+fn compare_images(arguments: &[Datum], cx: &EvalContext) -> Result<Ordering> {
+    let Some([(ty, own), (_, other)]) = first_difference(arguments, cx)? else {
+        return Ok(Ordering::Equal);
+    };
+    let is_word = crate::postgres::type_row(ty).is_some_and(|it| it.storage.by_value);
+    let is_string = ty.is_text() || matches!(ty, TypeId::BPCHAR | TypeId::BYTEA | TypeId::UUID);
+    match own.zip(other) {
+        None => Ok(own.is_none().cmp(&other.is_none())),
+        Some((own, other)) if is_word || is_string => Ok(own.cmp(other)),
+        Some(_) => {
+            let name = cx.format.names.type_name(ty, NO_TYPMOD).unwrap_or_default();
+            Err(Error::unsupported(format!("ordering rows by the bytes of type {name}")))
+        }
+    }
+}
+
+kernels! {
+    IMAGE_EQ = |it, cx| Ok(Datum::Bool(first_difference(it, cx)?.is_none()));
+    IMAGE_NE = |it, cx| Ok(Datum::Bool(first_difference(it, cx)?.is_some()));
+    IMAGE_LT = |it, cx| Ok(Datum::Bool(compare_images(it, cx)?.is_lt()));
+    IMAGE_GT = |it, cx| Ok(Datum::Bool(compare_images(it, cx)?.is_gt()));
+    IMAGE_LE = |it, cx| Ok(Datum::Bool(compare_images(it, cx)?.is_le()));
+    IMAGE_GE = |it, cx| Ok(Datum::Bool(compare_images(it, cx)?.is_ge()));
 }
 
 macro_rules! comparisons {
@@ -133,6 +184,12 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("record_gt(record, record)", GT),
     function("record_le(record, record)", LE),
     function("record_ge(record, record)", GE),
+    function("record_image_eq(record, record)", IMAGE_EQ).since(Addition::Level(1)),
+    function("record_image_ne(record, record)", IMAGE_NE).since(Addition::Level(1)),
+    function("record_image_lt(record, record)", IMAGE_LT).since(Addition::Level(1)),
+    function("record_image_gt(record, record)", IMAGE_GT).since(Addition::Level(1)),
+    function("record_image_le(record, record)", IMAGE_LE).since(Addition::Level(1)),
+    function("record_image_ge(record, record)", IMAGE_GE).since(Addition::Level(1)),
     function("phantom.aggregated(any, int4, int4, anyelement) -> anyelement nonstrict", AGGREGATED).oid(9379).since(Addition::Level(1)),
     function("phantom.field_text(text, int4, int4) -> text", FIELD_TEXT).oid(9378).since(Addition::Level(1)),
     function("(VARIADIC any) -> any nonstrict", MAKE).oid(oids::MAKE_ROW).since(Addition::UserTypes),

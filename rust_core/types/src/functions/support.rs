@@ -1,10 +1,66 @@
 //! Functions behind PostgreSQL's protocol, indexes and aggregates, which schemas also call by name.
 
+use phantom_base::{Error, Result, sqlstate};
+
 use super::definition::{Function, function, sql_function};
+use super::lanes::{Float8, Kind};
 use super::packed::{GE, GT, LARGER, LE, LT, SMALLER};
-use crate::{Addition, Datum, Kernel, format};
+use crate::{Addition, Array, Datum, Kernel, TypeId, format};
+
+/// The state of an average of floats: the count, the sum, and the sum of squared deviations.
+fn moments(state: &Datum) -> Result<[f64; 3]> {
+    if let Datum::Array(array) = state
+        && array.len() == 3
+        && let [Datum::Float8(count), Datum::Float8(sum), Datum::Float8(squares)] =
+            [0, 1, 2].map(|at| array.elements().datum(at))
+    {
+        return Ok([count, sum, squares]);
+    }
+    Err(Error::new(
+        sqlstate::INVALID_PARAMETER_VALUE,
+        "the state of an average must have three numbers",
+    ))
+}
+
+/// Adds a value to such a state, by the update of Youngs and Cramer.
+fn accumulate(state: &Datum, value: f64) -> Result<Datum> {
+    let [old_count, old_sum, mut squares] = moments(state)?;
+    let count = old_count + 1.0;
+    let sum = old_sum + value;
+    if !(value.is_finite() && old_sum.is_finite()) {
+        squares = f64::NAN;
+    } else if old_count > 0.0 {
+        squares += (value * count - sum).powi(2) / (count * old_count);
+        if sum.is_infinite() || squares.is_infinite() {
+            return Err(Error::new(
+                sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+                "value out of range: overflow",
+            ));
+        }
+    }
+    Ok(Datum::Array(
+        Array::of(TypeId::FLOAT8_ARRAY, &[count, sum, squares].map(Datum::Float8)).into(),
+    ))
+}
 
 kernels! {
+    ACCUMULATE = |it, _| accumulate(&it[0], Float8::of(&it[1]));
+    AVERAGE = |it, _| {
+        let [count, sum, _] = moments(&it[0])?;
+        Ok(if count == 0.0 { Datum::Null } else { Datum::Float8(sum / count) })
+    };
+    // The size in the binary format, and that of a length before a value that needs one.
+    COLUMN_SIZE = |it, _| {
+        let has_length = match &it[0] {
+            Datum::Packed(ty, _) => ty.length() < 0,
+            Datum::Text(_) | Datum::Padded(_) | Datum::Bytes(_) | Datum::Numeric(_)
+            | Datum::Array(_) | Datum::Json(_) | Datum::Jsonb(_) | Datum::Vector(_) => true,
+            _ => false,
+        };
+        let mut out = Vec::new();
+        format::write_binary(&it[0], &mut out);
+        Ok(Datum::Int4(out.len() as i32 + 4 * i32::from(has_length)))
+    };
     SEND = |it, _| {
         let mut out = Vec::new();
         format::write_binary(&it[0], &mut out);
@@ -62,6 +118,11 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("text_pattern_gt(text, text)", GT).since(Addition::Level(1)),
     function("bpchar_pattern_ge(bpchar, bpchar)", GE).since(Addition::Level(1)),
     function("text_pattern_ge(text, text)", GE).since(Addition::Level(1)),
+    function("float8_accum(float8[], float8)", ACCUMULATE).since(Addition::Level(1)),
+    function("float8_avg(float8[])", AVERAGE).since(Addition::Level(1)),
+    function("pg_column_size(any)", COLUMN_SIZE).since(Addition::Level(1)),
+    sql_function("int2_sum(int8, int2)", "coalesce($1 + $2, $1, $2)").since(Addition::Level(1)),
+    sql_function("int4_sum(int8, int4)", "coalesce($1 + $2, $1, $2)").since(Addition::Level(1)),
     sql_function("int4inc(int4)", "$1 + 1").since(Addition::Level(1)),
     sql_function("int8inc(int8)", "$1 + 1").since(Addition::Level(1)),
     sql_function("numeric_inc(numeric)", "$1 + 1").since(Addition::Level(1)),

@@ -5,14 +5,12 @@
 use phantom_base::{Error, Result, SqlState, sqlstate};
 
 use super::definition::{Function, function, set_function};
-use super::digest::lookup3;
+use super::hashes::hash;
 use super::names::oid_of;
 use super::sets::{RowsFn, Whole};
 use crate::context::catalog_view::read_checked;
 use crate::format::show_stored;
-use crate::{
-    Addition, Batch, Column, Datum, Definition, EvalContext, Kernel, TypeId, codec, format, oids,
-};
+use crate::{Addition, Batch, Column, Datum, Definition, EvalContext, Kernel, TypeId, codec, oids};
 
 /// The seed with which PostgreSQL hashes partition keys.
 const SEED: u64 = 0x7A5B_2236_7996_DCFD;
@@ -112,58 +110,16 @@ pub(crate) const PARTITION_HASH: Kernel = Kernel::scalar(|arguments, _| {
 /// The remainder of a key's hash.
 ///
 /// # Errors
-/// `22023` for a type that cannot be in a hash key.
+/// `42883` or `0A000` for a type that has no hash.
 pub fn partition_hash(modulus: u64, values: &[Datum]) -> Result<Datum> {
     let mut all = 0_u64;
     for value in values.iter().filter(|it| !it.is_null()) {
-        all ^= hash(value)?
+        all ^= hash(value, SEED)?
             .wrapping_add(0x49A0_F4DD_15E5_A8E3)
             .wrapping_add(all << 54)
             .wrapping_add(all >> 7);
     }
     Ok(Datum::Int8((all % modulus).cast_signed()))
-}
-
-/// The result of PostgreSQL's extended hash function. Dumps load each partition directly, so the two must agree.
-fn hash(value: &Datum) -> Result<u64> {
-    let of_bytes = |bytes: &[u8]| lookup3(bytes, SEED);
-    let of_integer = |value: i64| {
-        let high = (if value < 0 { !value } else { value }) >> 32;
-        of_bytes(&((value ^ high) as i32).to_le_bytes())
-    };
-    let of_float = |value: f64| match value {
-        0.0 => SEED,
-        _ => of_bytes(&if value.is_nan() { f64::NAN } else { value }.to_le_bytes()),
-    };
-    Ok(match value {
-        Datum::Bool(it) => of_integer((*it).into()),
-        Datum::Int2(it) => of_integer((*it).into()),
-        Datum::Int4(it) | Datum::Date(it) => of_integer((*it).into()),
-        Datum::Oid(it) => of_integer((*it).into()),
-        Datum::Int8(it) | Datum::Time(it) | Datum::Timestamp(it) | Datum::TimestampTz(it) => {
-            of_integer(*it)
-        }
-        Datum::Float4(it) => of_float((*it).into()),
-        Datum::Float8(it) => of_float(*it),
-        Datum::Text(it) => of_bytes(it.as_bytes()),
-        Datum::Padded(it) => of_bytes(it.trim_end_matches(' ').as_bytes()),
-        Datum::Bytes(it) => of_bytes(it),
-        Datum::Uuid(it) => of_bytes(it),
-        Datum::Numeric(_) => {
-            let mut binary = Vec::new();
-            format::write_binary(value, &mut binary);
-            match binary.as_chunks::<2>().0 {
-                [_, _, [0 | 0x40, 0], _] => SEED - 1,
-                [_, weight, [0 | 0x40, 0], _, digits @ ..] => {
-                    let digits: Vec<u8> =
-                        digits.iter().flat_map(|[high, low]| [*low, *high]).collect();
-                    of_bytes(&digits) ^ i64::from(i16::from_be_bytes(*weight)).cast_unsigned()
-                }
-                _ => SEED,
-            }
-        }
-        _ => return Err(malformed()),
-    })
 }
 
 /// `row_security_active`, by OID or name.

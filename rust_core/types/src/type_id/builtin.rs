@@ -97,6 +97,9 @@ macro_rules! builtin_types { ($derive:ident) => { $derive! {
     LTREE = 15_414, LTREE_ARRAY = 15_415: "ltree", "ltree", base(User, -1).sent_as_text().plain_input().of_extension().btree(9310, "ltree_ops", 9310, 0).since(Level(1)), forms LTREE;
     LQUERY = 15_416, LQUERY_ARRAY = 15_417: "lquery", "lquery", base(User, -1).sent_as_text().plain_input().of_extension().since(Level(1)), forms LQUERY;
     LTXTQUERY = 15_418, LTXTQUERY_ARRAY = 15_419: "ltxtquery", "ltxtquery", base(User, -1).sent_as_text().plain_input().of_extension().since(Level(1)), forms LTXTQUERY;
+    ANYCOMPATIBLENONARRAY = 5079: "anycompatiblenonarray", "anycompatiblenonarray", base(Pseudo, 4).since(Level(1));
+    ANYCOMPATIBLERANGE = 5080: "anycompatiblerange", "anycompatiblerange", base(Pseudo, -1).since(Level(1));
+    ANYCOMPATIBLEMULTIRANGE = 4538: "anycompatiblemultirange", "anycompatiblemultirange", base(Pseudo, -1).since(Level(1));
 } } }
 
 pub(crate) use builtin_types;

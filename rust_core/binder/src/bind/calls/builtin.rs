@@ -193,8 +193,16 @@ pub(in crate::bind) fn scalar_call(
     let overload = Overload::choose(binder, site, &types_of(&arguments), supported)?;
     let signature = overload.signature;
     let ty = binder.at(location, overload.concrete(signature.ret))?;
-    let values = overload.bind(binder, arguments, location)?;
-
+    // An empty `int2vector` or `oidvector` would lose its dimension as an ordinary array.
+    let reads_bounds = matches!(
+        signature.name,
+        "array_dims" | "array_ndims" | "array_length" | "array_lower" | "array_upper"
+    );
+    let vector = arguments.first().filter(|it| reads_bounds && it.ty.is_vector()).cloned();
+    let mut values = overload.bind(binder, arguments, location)?;
+    if let Some(vector) = vector {
+        values[0] = vector;
+    }
     if signature.name.ends_with("populate_record") && may_add_checks(binder) {
         let domain = domain_of(binder, &values[0]).filter(|it| is_known(*it));
         let row = Expr { kind: ExprKind::Call(signature.oid, values), ty, typmod: NO_TYPMOD };

@@ -1,7 +1,7 @@
 //! Binds COPY: its column list and options.
 
+use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
-use pg_query::{DeparseOptions, protobuf};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::Event;
@@ -148,24 +148,33 @@ pub(in crate::bind) fn copy_statement(
                 CopyWith::Query(format!("SELECT {columns} FROM ONLY {}.{}", from.0, from.1))
             }
         }
-        (None, Some(query @ Node::SelectStmt(select))) => {
-            if select.into_clause.is_some() {
-                return Err(Error::unsupported("COPY (SELECT INTO)"));
-            }
-            if let Some((function, ..)) = citus_calls::distribution_call(select) {
-                return Err(Error::unsupported(format!("COPY of {}", function.tag())));
-            }
-            let text = query.deparse(DeparseOptions::default());
-            let text =
-                text.map_err(|error| Error::internal(format!("cannot deparse a query: {error}")))?;
-            CopyWith::Query(text)
-        }
-        (None, query) => {
-            let what = format!("COPY of {}", words::of(query));
-            return Err(Error::unsupported(what));
-        }
+        (None, query) => CopyWith::Query(query_text(query.expect("COPY has a table or a query"))?),
     };
     Ok(Body::Copy(Arc::new(Copy { form, with })))
+}
+
+/// The text of the query in `COPY (..) TO`.
+fn query_text(query: &Node) -> Result<String> {
+    let has_rows = match query {
+        Node::SelectStmt(it) if it.into_clause.is_some() => {
+            return Err(Error::unsupported("COPY (SELECT INTO)"));
+        }
+        Node::SelectStmt(it) if let Some((function, ..)) = citus_calls::distribution_call(it) => {
+            return Err(Error::unsupported(format!("COPY of {}", function.tag())));
+        }
+        Node::SelectStmt(_) => true,
+        Node::InsertStmt(it) => it.returning_clause.is_some(),
+        Node::UpdateStmt(it) => it.returning_clause.is_some(),
+        Node::DeleteStmt(it) => it.returning_clause.is_some(),
+        _ => return Err(Error::unsupported(format!("COPY of {}", words::of(Some(query))))),
+    };
+    if !has_rows {
+        return Err(Error::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "COPY query must have a RETURNING clause",
+        ));
+    }
+    crate::bind::cursor::text_of(query)
 }
 
 /// Refuses the relations that PostgreSQL does not copy.

@@ -24,7 +24,13 @@ use crate::schema::StepKind;
 
 /// Whether a parameter takes the type of its argument even if that is a domain.
 pub(super) fn takes_domain(declared: TypeId) -> bool {
-    matches!(declared, TypeId::ANYELEMENT | TypeId::ANYNONARRAY | TypeId::ANYCOMPATIBLE)
+    matches!(
+        declared,
+        TypeId::ANYELEMENT
+            | TypeId::ANYNONARRAY
+            | TypeId::ANYCOMPATIBLE
+            | TypeId::ANYCOMPATIBLENONARRAY
+    )
 }
 
 /// Stands for the domain of a value that may have one, or may be an array of one.
@@ -302,8 +308,7 @@ pub(in crate::bind) fn parameter_domains(
 
 /// Whether two declared types take the same domain from a call's arguments.
 pub(super) fn is_same_family(a: TypeId, b: TypeId) -> bool {
-    let is_compatible = |ty| matches!(ty, TypeId::ANYCOMPATIBLE | TypeId::ANYCOMPATIBLEARRAY);
-    is_polymorphic(a) && is_polymorphic(b) && is_compatible(a) == is_compatible(b)
+    is_polymorphic(a) && is_polymorphic(b) && a.is_any_compatible() == b.is_any_compatible()
 }
 
 /// A type of a routine's declaration, or the domain that a call gives it.

@@ -17,8 +17,7 @@ fn plain(ty: TypeId) -> TypeId {
 
 /// Resolves the polymorphic types of a signature; `None` if the argument types conflict.
 fn meaning(wanted: &[TypeId], given: &[TypeId]) -> Option<ResolvedTypes> {
-    let is_compatible =
-        |ty: &TypeId| matches!(*ty, TypeId::ANYCOMPATIBLE | TypeId::ANYCOMPATIBLEARRAY);
+    let is_compatible = |ty: &TypeId| ty.is_any_compatible();
     let mut elements = Vec::new();
     let mut exact = Vec::with_capacity(given.len());
     for (wanted, given) in wanted.iter().zip(given) {
@@ -26,16 +25,21 @@ fn meaning(wanted: &[TypeId], given: &[TypeId]) -> Option<ResolvedTypes> {
         let is_free = is_compatible(wanted) || !is_polymorphic(*wanted);
         exact.push(if is_free { TypeId::UNKNOWN } else { given });
         if is_compatible(wanted) && given != TypeId::UNKNOWN {
-            let is_array = *wanted == TypeId::ANYCOMPATIBLEARRAY;
-            elements.push(if is_array { given.element()? } else { given });
+            elements.push((*wanted, wanted.element_in(given)?));
         }
     }
     let meaning = ResolvedTypes::of(wanted, &exact)?;
     if !wanted.iter().any(is_compatible) {
         return Some(meaning);
     }
-    let common = common_of(elements.iter().map(|ty| (*ty, -1))).ok()?;
-    let fits = |ty: &TypeId| can_coerce(*ty, common, Context::Implicit);
+    let common = common_of(elements.iter().map(|(_, ty)| (*ty, -1))).ok()?;
+    if common.is_array() && wanted.contains(&TypeId::ANYCOMPATIBLENONARRAY) {
+        return None;
+    }
+    // Ranges have no casts.
+    let fits = |(wanted, ty): &(TypeId, TypeId)| {
+        *ty == common || !wanted.is_any_range() && can_coerce(*ty, common, Context::Implicit)
+    };
     elements.iter().all(fits).then(|| meaning.compatible(common))
 }
 
@@ -60,6 +64,15 @@ pub fn resolve(
         Error::new(sqlstate::DATATYPE_MISMATCH, message)
     };
     let meaning = meaning(wanted, given).ok_or_else(unknown)?;
+    let ranges =
+        wanted.iter().zip(given).filter(|(ty, _)| ty.is_any_compatible() && ty.is_any_range());
+    if let Some((ty, _)) = ranges.clone().next()
+        && ranges.clone().all(|(_, given)| *given == TypeId::UNKNOWN)
+    {
+        let message =
+            format!("could not determine polymorphic type {ty} because input has type unknown");
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+    }
     let concrete = |ty: &TypeId| {
         meaning.type_of(*ty).ok_or_else(|| match meaning.type_of(TypeId::ANYELEMENT) {
             // The element type has no array type here.

@@ -35,6 +35,14 @@ fn made_of_rows(function: &str) -> Option<TypeId> {
     }
 }
 
+/// Whether a value is a column of `pg_stats` that holds an array as its text.
+fn is_any_array(binder: &Binder<'_>, value: &Expr) -> bool {
+    let ExprKind::Column { relation, .. } = value.kind else { return false };
+    let table = binder.ranges.get(&relation).and_then(|it| it.table.as_ref());
+    value.ty == TypeId::TEXT
+        && table.is_some_and(|it| it.schema == "pg_catalog" && it.name == "pg_stats")
+}
+
 fn object_of(fields: Vec<(String, Expr)>) -> Expr {
     let member =
         |(name, value): (String, Expr)| [Expr::constant(Datum::text(&name), TypeId::TEXT), value];
@@ -43,6 +51,26 @@ fn object_of(fields: Vec<(String, Expr)>) -> Expr {
     }
     let kind = ExprKind::Call(catalog::ROW_TO_JSON, fields.into_iter().flat_map(member).collect());
     Expr { kind, ty: TypeId::JSON, typmod: NO_TYPMOD }
+}
+
+/// Rewrites `json_populate_recordset(NULL::record, j)` as `json_to_recordset(j)`, and likewise its kin.
+fn without_null_base(call: &protobuf::FuncCall) -> Option<protobuf::FuncCall> {
+    let (ty @ ("json" | "jsonb"), result @ ("record" | "recordset")) =
+        name_of(call)?.split_once("_populate_")?
+    else {
+        return None;
+    };
+    let [base, source] = call.args.as_slice() else { return None };
+    let Node::TypeCast(cast) = inner(Some(base))? else { return None };
+    let is_null = matches!(inner(cast.arg.as_deref())?, Node::AConst(it) if it.isnull);
+    if !is_null || strings_of(&cast.type_name.as_ref()?.names) != ["record"] {
+        return None;
+    }
+
+    let name = protobuf::Node {
+        node: Some(Node::String(protobuf::String { sval: format!("{ty}_to_{result}") })),
+    };
+    Some(protobuf::FuncCall { funcname: vec![name], args: vec![source.clone()], ..call.clone() })
 }
 
 impl Binder<'_> {
@@ -81,7 +109,16 @@ impl Binder<'_> {
         {
             return self.child(cast.arg.as_deref());
         }
-        self.child(Some(node))
+        let value = self.child(Some(node))?;
+        if name_of(call).and_then(made_of_rows).is_some()
+            && matches!(node.node, Some(Node::ColumnRef(_)))
+            && is_any_array(self, &value)
+        {
+            return Err(self
+                .unsupported(call.location, "converting a column of type anyarray to JSON")
+                .with_hint("Cast it, as in histogram_bounds::text::int[]."));
+        }
+        Ok(value)
     }
 
     /// Rewrites `array_agg(row)` as `array_agg(row_to_json(row))`, if `call` converts that argument to JSON.
@@ -134,6 +171,7 @@ impl Binder<'_> {
     ) -> Result<(SetCall, Vec<RangeColumn>)> {
         let unsupported = || Error::unsupported("a list of column definitions in FROM");
         let Node::FuncCall(function) = function else { return Err(unsupported()) };
+        let function = &without_null_base(function).unwrap_or_else(|| (**function).clone());
         let is_built_in = set_named(function).is_some_and(|row| row.columns.is_empty());
         let built_in = is_built_in.then(|| self.set_call(function)).transpose()?;
         let columns = self.defined_columns(definitions)?;

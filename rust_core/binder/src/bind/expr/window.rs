@@ -27,6 +27,27 @@ use crate::bind::{Binder, inner, words};
 /// The marker in `no_windows_in` while the arguments of a window function are bound.
 const ANOTHER: &str = "another";
 
+/// Takes the default out of `lag` or `lead` if it may fail or have an effect, because a window computes its
+/// arguments for all rows. Also returns a call that tells which rows need it.
+fn take_default(call: &mut WindowCall) -> Option<(Expr, WindowCall)> {
+    let [_, offset, default] = call.arguments.as_mut_slice() else { return None };
+    let is_grouped = default.any(&mut |it| matches!(it.kind, ExprKind::AggregateRef(_)));
+    let is_harmless =
+        default.is_leakproof() && !(is_grouped || default.draws() || default.has_subquery());
+    if is_harmless || offset.draws() || offset.has_subquery() {
+        return None;
+    }
+    let [inside, outside] =
+        [false, true].map(|it| Expr::constant(phantom_types::Datum::Bool(it), TypeId::BOOL));
+    let is_needed = WindowCall {
+        procedure: call.procedure,
+        arguments: vec![inside, offset.clone(), outside],
+        filter: None,
+        ty: TypeId::BOOL,
+    };
+    Some((std::mem::replace(default, Expr::null(call.ty)), is_needed))
+}
+
 impl Binder<'_> {
     /// Binds `name(..) OVER ..`.
     pub(super) fn window_call(
@@ -54,12 +75,28 @@ impl Binder<'_> {
         let is_key = clauses::adapt_extreme(self, procedure, &mut arguments)?;
         let domain = of_aggregate(self, name, &arguments).filter(|it| is_plain(*it));
         let typmod = domain.map_or(NO_TYPMOD, |_| arguments[0].typmod);
-        let call_of = WindowCall { procedure, arguments: arguments.clone(), filter, ty };
-        let (relation, attnum) = self.add_window_call(window, call_of, name).ok_or_else(|| {
-            self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, call.location, "too many window functions")
-        })?;
-        let mut expr = Expr { kind: ExprKind::Column { relation, attnum }, ty, typmod };
-        self.note_use(&expr, call.location);
+        let mut call_of = WindowCall { procedure, arguments: arguments.clone(), filter, ty };
+        let is_lazy = matches!(name, "lag" | "lead") && domain.is_none();
+        let default = is_lazy.then(|| take_default(&mut call_of)).flatten();
+        let mut column_of = |bound: WindowCall| -> Result<Expr> {
+            let ty = bound.ty;
+            let (relation, attnum) =
+                self.add_window_call(window.clone(), bound, name).ok_or_else(|| {
+                    self.error(
+                        sqlstate::PROGRAM_LIMIT_EXCEEDED,
+                        call.location,
+                        "too many window functions",
+                    )
+                })?;
+            let expr = Expr { kind: ExprKind::Column { relation, attnum }, ty, typmod };
+            self.note_use(&expr, call.location);
+            Ok(expr)
+        };
+        let mut expr = column_of(call_of)?;
+        if let Some((default, is_needed)) = default {
+            let kind = ExprKind::Coalesce(vec![expr, default.only_if(column_of(is_needed)?)]);
+            expr = Expr { kind, ty, typmod };
+        }
         if is_key {
             expr.uncollate();
         }

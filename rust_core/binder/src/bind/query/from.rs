@@ -86,6 +86,9 @@ impl Binder<'_> {
             self.complete_item(range, &tree, &mut scope)?;
         }
         self.note_item(range, &scope);
+        if self.level.aliased_joins > 0 {
+            view::joins::add_dropped(self, &mut scope);
+        }
         self.beside.extend(scope.items.iter().map(|item| item.name.clone()));
         Ok((tree, scope))
     }
@@ -211,6 +214,8 @@ impl Binder<'_> {
             absent => return Err(Error::unsupported(words::join(absent))),
         };
         let is_right = join.jointype() == JoinType::JoinRight;
+        let has_aliases = join.alias.as_ref().is_some_and(|it| !it.colnames.is_empty());
+        self.level.aliased_joins += usize::from(has_aliases);
         let (left, left_scope) =
             self.join_side(join.larg.as_deref(), is_right || kind == JoinKind::Full)?;
         let before = self.level.siblings.as_ref().map_or(0, Vec::len);
@@ -218,6 +223,7 @@ impl Binder<'_> {
         let (right, right_scope) =
             self.join_side(join.rarg.as_deref(), !is_right && kind != JoinKind::Inner)?;
         self.level.siblings.iter_mut().for_each(|siblings| siblings.truncate(before));
+        self.level.aliased_joins -= usize::from(has_aliases);
         if kind != JoinKind::Inner {
             self.check_looking_back(join.jointype(), &left, &right)?;
         }
@@ -228,7 +234,7 @@ impl Binder<'_> {
         } else {
             join.using_clause.iter().filter_map(string_of).map(str::to_owned).collect::<Vec<_>>()
         };
-        view::note_join(self, join, &merged);
+        view::note_join(self, join, [&left_scope, &right_scope], &merged);
         let (on, mut scope) = if merged.is_empty() {
             let scope = left_scope.beside(right_scope)?;
             match inner(join.quals.as_deref()) {
@@ -275,7 +281,7 @@ impl Binder<'_> {
 
         // The join's alias may rename the leading columns.
         let Some(alias) = &join.alias else { return Ok(scope) };
-        self.note(|notes| notes.fixed_names.extend(scope.visible.iter().map(|it| it.name.clone())));
+
         let (name, count, given) = (&alias.aliasname, scope.visible.len(), alias.colnames.len());
         if given > count {
             let message = format!(
@@ -290,6 +296,15 @@ impl Binder<'_> {
             scope.visible.iter_mut().zip(alias.colnames.iter().filter_map(string_of))
         {
             new.clone_into(&mut column.name);
+        }
+
+        self.note(|notes| match given {
+            0 => notes.fixed_names.extend(scope.visible.iter().map(|it| it.name.clone())),
+            _ => notes.joins.add_aliases(name, &scope),
+        });
+
+        if self.level.aliased_joins == 0 {
+            scope.visible.retain(|it| !view::joins::is_dropped(self, &it.value));
         }
 
         // From here on, the join is the only item in scope.

@@ -24,6 +24,8 @@ pub struct QueryLevel {
     pub no_windows_in: Option<&'static str>,
     /// Whether an aggregate's argument is being bound: they do not nest.
     pub inside_aggregate: bool,
+    /// The number of joins with column aliases around the item that is being bound.
+    pub aliased_joins: usize,
     /// Whether a sort key is being bound, which means a target if it equals one.
     pub may_repeat_target: bool,
     /// The current clause's name if it forbids set-returning functions; `None` in a select list.
@@ -56,6 +58,7 @@ impl Default for QueryLevel {
             named_windows: Vec::new(),
             no_windows_in: None,
             inside_aggregate: false,
+            aliased_joins: 0,
             may_repeat_target: false,
             no_sets_in: Some("this clause"),
             listed: None,

@@ -23,7 +23,7 @@ use crate::bind::expr::location_of;
 use crate::bind::names::column_name;
 use crate::bind::routines::Resolved;
 use crate::bind::routines::table_rows::TableRows;
-use crate::bind::scope::{Range, RangeColumn, Scope};
+use crate::bind::scope::{Range, RangeColumn, Scope, Visible};
 use crate::bind::{Binder, inner, strings_of};
 
 /// The set-returning functions of a select list.
@@ -246,7 +246,16 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         self.check_set_allowed(call)?;
         let (call_of, names) = self.without_sets("each other", |binder| binder.set_call(call))?;
-        if field.is_none() && names.len() != 1 {
+        if field.is_none() && names.len() > 1 {
+            let fields = names.into_iter().enumerate().map(|(at, name)| {
+                Ok(Visible {
+                    name: name.to_owned(),
+                    value: self.list_call(call, call_of.clone(), at)?,
+                })
+            });
+            return fields.collect::<Result<_>>().map(crate::bind::expr::composites::named_row);
+        }
+        if field.is_none() && names.is_empty() {
             return Err(self.unsupported(call.location, "a row value"));
         }
         let mut arguments = call_of.arguments.clone();

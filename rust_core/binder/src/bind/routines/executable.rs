@@ -4,6 +4,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::Volatility;
+use phantom_statements::needs::Need;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use crate::bind::Binder;
@@ -67,4 +68,14 @@ pub(super) fn executable_call(
     Err(Error::unsupported(format!("a call of function {} in {clause}", routine.name)).with_detail(
         "Such a function can only compute its result from its arguments, with built-in functions and others of its kind.",
     ))
+}
+
+/// Records the privilege for a call. In the body of an aggregate, its owner needs it.
+pub(super) fn require_execute(binder: &mut Binder<'_>, routine: u32) {
+    if let by @ Some(_) = binder.variables().and_then(|it| it.aggregate_owner) {
+        binder.seen.others.push(Need { by, ..Need::execute(routine) });
+    } else if !binder.is_kept() {
+        // The expressions of a table are bound for every statement, also for those that only read it.
+        binder.seen.routines.insert(routine);
+    }
 }

@@ -219,6 +219,7 @@ impl Binder<'_> {
         // Each transition table is one parameter, which holds its packed rows.
         let Environment { names, positional, conflict, tables, .. } = environment;
         let mut variables = Variables::new(names, values, *positional, *conflict);
+        variables.aggregate_owner = environment.aggregate_owner;
         for (at, (name, fields)) in tables.iter().enumerate() {
             let packed = parameter(Source::Table(at), TypeId::BYTEA, NO_TYPMOD);
             variables.tables.push((name.clone(), Arc::clone(fields), packed));

@@ -482,10 +482,7 @@ impl Binder<'_> {
         if self.views.is_empty() && words.first() != Some(&KEPT_ROUTINES) {
             self.routines.written.insert(call.location, (words.len(), chosen.routine.oid));
         }
-        // The expressions of a table are bound for every statement, also for those that only read it.
-        if !self.is_kept() {
-            self.seen.routines.insert(chosen.routine.oid);
-        }
+        super::executable::require_execute(self, chosen.routine.oid);
         Ok(Some(chosen))
     }
 
@@ -551,8 +548,14 @@ impl Binder<'_> {
         for (place, parameter) in routine.parameters.iter().enumerate() {
             let own = given.extract_if(.., |(at, ..)| *at == place).map(|(.., it)| it).collect();
             let is_spread = chosen.is_expanded && parameter.mode == Mode::Variadic;
-            let (shape, own) =
-                self.parameter_values((parameter.declared, is_spread), own, &concrete)?;
+            let convert = |binder: &mut Self| {
+                binder.parameter_values((parameter.declared, is_spread), own, &concrete)
+            };
+            let (shape, own) = if chosen.places.contains(&place) {
+                convert(self)?
+            } else {
+                constants::outside_definition(self, convert)?
+            };
             parameters.push(shape);
             values.extend(own.into_iter().filter(|_| parameter.mode.is_input()));
         }

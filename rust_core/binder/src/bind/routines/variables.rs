@@ -37,6 +37,8 @@ pub(in crate::bind) struct Variables {
     conflict: Conflict,
     /// The rows, as FROM items. Those among the positional slots are also named `$1`, `$2`, ..
     pub scope: Scope,
+    /// See `Callee::aggregate_owner`.
+    pub(super) aggregate_owner: Option<u32>,
     /// The transition tables: name, columns, and packed rows.
     pub(super) tables: Vec<(String, Fields, Expr)>,
 }

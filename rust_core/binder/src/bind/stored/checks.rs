@@ -3,8 +3,9 @@
 use pg_query::protobuf::node::Node;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_query::bound::{Checked, Expr};
+use phantom_query::bound::{Checked, Command, Expr};
 use phantom_query::catalog::{Check, Table};
+use phantom_types::{TypeId, kept_calls};
 
 use super::{domain_rules, row_scope};
 use crate::bind::Binder;
@@ -52,4 +53,40 @@ pub(in crate::bind) fn checks_of(
         binder.partition_bound(table)?.map(|condition| Checked { name: String::new(), condition }),
     );
     Ok(conditions)
+}
+
+fn require_calls(binder: &mut Binder<'_>, checks: &[Check]) {
+    binder
+        .seen
+        .routines
+        .extend(checks.iter().flat_map(|it| kept_calls(&it.condition)).map(|(_, oid)| oid));
+}
+
+/// Requires EXECUTE on the routines that the constraints of a domain call, and those of the domains under it.
+pub(super) fn require_calls_of_domain(binder: &mut Binder<'_>, oid: u32) {
+    let catalog = binder.context.catalog;
+    let named = |oid: u32| catalog.user_type_by_oid(TypeId(oid).user_type()?.0);
+    for domain in std::iter::successors(named(oid), |it| named(it.base()?.domain?)) {
+        require_calls(binder, &domain.checks);
+    }
+}
+
+/// The same for a table's constraints, and for the domains of the columns that a write assigns.
+pub(in crate::bind) fn require_calls_of_write(
+    binder: &mut Binder<'_>,
+    table: &Table,
+    command: &Command,
+) {
+    if binder.step_kind().is_some() {
+        return;
+    }
+    require_calls(binder, &table.checks);
+    for (attnum, domain) in
+        (1..).zip(&table.columns).filter_map(|(attnum, it)| Some((attnum, it.domain?)))
+    {
+        if !matches!(command, Command::Update { assignments } if assignments.iter().all(|(it, _)| *it != attnum))
+        {
+            require_calls_of_domain(binder, domain);
+        }
+    }
 }

@@ -88,6 +88,17 @@ pub fn bind_definition<'a, T>(
     Ok((bound?, literals))
 }
 
+/// Runs `bind` for literals that are not in the text of the definition that is being bound, if there is one.
+pub(in crate::bind) fn outside_definition<'a, T>(
+    binder: &mut Binder<'a>,
+    bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
+) -> Result<T> {
+    match binder.origin {
+        Origin::Definition(_) => Ok(bind_definition(binder, bind)?.0),
+        _ => bind(binder),
+    }
+}
+
 /// Reads a literal. Also returns whether its value can change over time.
 pub(in crate::bind) fn read_literal(
     binder: &mut Binder<'_>,

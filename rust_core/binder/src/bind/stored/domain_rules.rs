@@ -194,6 +194,9 @@ pub(in crate::bind) fn domain_cast(
         value.ty == TypeId::UNKNOWN && binder.context.catalog.element_domain(oid).is_some();
     let context = if is_input { Context::Assignment } else { Context::Explicit };
     let value = binder.coerce(value, ty, typmod, context, cast.location)?;
+    if !binder.is_kept() {
+        super::checks::require_calls_of_domain(binder, oid);
+    }
     checked(binder, value, oid, nested_domains::may_add_checks(binder)).map(Some)
 }
 

@@ -24,14 +24,15 @@ use crate::parse;
 use crate::statement::{Body, Planned};
 
 /// The query of a view, as `pg_get_viewdef` returns it; `None` for other relations. Without the `reader`'s search path,
-/// it is one line in which all tables are qualified.
+/// it is one line in which all tables are qualified. `width` is as for `in_lines`.
 pub fn view_definition(
     catalog: &CatalogSnapshot,
     view: &Arc<Table>,
     reader: Option<&CatalogView>,
+    width: i32,
 ) -> Option<String> {
     let (stored, schemas) = (&view.view.as_ref()?.text, catalog);
-    if view.colocation == NO_COLOCATION {
+    if view.oid < phantom_types::FIRST_USER_OID {
         return Some(format!(" {stored};"));
     }
     let tables =
@@ -51,7 +52,7 @@ pub fn view_definition(
             return Err(Error::internal("a view has no query"));
         };
         let text = Printer::new(&catalog, &view, &notes, visible)?.print(query, &names)?;
-        if has_lines { super::layout::in_lines(&text) } else { Ok(text) }
+        if has_lines { super::layout::in_lines(&text, width) } else { Ok(text) }
     });
     // A view that no longer binds shows its text, from which its owner can mend it.
     let schema = |oid| schemas.routine(oid).map(|it| quoted(&it.schema));

@@ -20,11 +20,13 @@ fn before_clause(previous: &str, word: &str) -> Option<&'static str> {
     })
 }
 
-/// Lays out a text that the deparser has written.
-pub(super) fn in_lines(text: &str) -> Result<String> {
+/// Lays out a text that the deparser has written. The items of a list share a line as far as it stays within
+/// `width`, or always if that is negative.
+pub(super) fn in_lines(text: &str, width: i32) -> Result<String> {
     let editor = Editor::new(text)?;
     let mut out = editor.word(0).to_owned();
     let mut clause = editor.word(0);
+    let mut items = Vec::new();
     // The first word inside each open bracket.
     let mut open: Vec<&str> = Vec::new();
     for token in 1..editor.token_count() {
@@ -41,7 +43,10 @@ pub(super) fn in_lines(text: &str) -> Result<String> {
                 clause = word;
                 space
             }
-            (",", _, []) if matches!(clause, "SELECT" | "FROM") => "\n    ",
+            (",", _, []) if matches!(clause, "SELECT" | "FROM") => {
+                items.push(std::mem::take(&mut out));
+                ""
+            }
             _ if is_join && !open.contains(&"SELECT") => "\n     ",
             ("(", "SELECT" | "VALUES", _) => " ",
             (_, ")" | ",", _) | (",", _, [.., "VALUES", _]) | ("ROLLUP" | "CUBE", "(", _) => "",
@@ -52,5 +57,23 @@ pub(super) fn in_lines(text: &str) -> Result<String> {
         };
         out.extend([space, word]);
     }
-    Ok(out)
+    items.push(out);
+    Ok(joined(&items, usize::try_from(width).unwrap_or(usize::MAX)))
+}
+
+/// Joins the parts of a query between the commas of its lists.
+fn joined(items: &[String], width: usize) -> String {
+    let mut out = String::new();
+    // The definition begins with a space.
+    let mut column = 1;
+    for item in items {
+        if !out.is_empty() {
+            let fits = column + item.find('\n').unwrap_or(item.trim_end_matches(',').len()) < width;
+            out += if fits { " " } else { "\n    " };
+            column = if fits { column + 1 } else { 4 };
+        }
+        out += item;
+        column = item.rsplit_once('\n').map_or(column + item.len(), |(_, last)| last.len());
+    }
+    out
 }

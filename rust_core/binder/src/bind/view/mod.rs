@@ -4,6 +4,7 @@
 //! in the same way.
 
 mod definition;
+pub(super) mod joins;
 pub mod layers;
 mod layout;
 mod notes;

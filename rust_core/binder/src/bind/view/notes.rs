@@ -10,6 +10,7 @@ use phantom_query::bound::{Expr, ExprKind};
 use phantom_types::TypeId;
 use phantom_types::catalog::TID_OF_KEY;
 
+use super::joins::{Joins, Origin, origins_of};
 use crate::bind::scope::{Item, Scope, Visible};
 use crate::bind::{Binder, Node, inner};
 
@@ -38,6 +39,8 @@ pub(in crate::bind) struct Notes {
     pub common_names: Set<String>,
     /// The merged columns of NATURAL joins, by the location of the relation on their right side.
     pub natural_joins: Map<i32, Vec<String>>,
+    /// The columns of joins.
+    pub joins: Joins,
     /// References to result columns by name: the position, and whether they stand in GROUP BY.
     pub outputs: Map<i32, (usize, bool)>,
     /// Column names that the text cannot qualify, such as those of USING. They must keep their meaning.
@@ -74,6 +77,8 @@ pub(in crate::bind) struct Reference {
     pub column: Option<(u16, u16)>,
     /// Whether the item has several columns of this name.
     pub is_ambiguous: bool,
+    /// The columns that it reads. A merged column may read several.
+    pub origins: Set<Origin>,
 }
 
 /// The catalog object that a string literal names.
@@ -170,6 +175,7 @@ impl Binder<'_> {
             item: item.map(|item| item.name.clone()),
             column: column_of(key.unwrap_or(value))
                 .filter(|_| !item.is_some_and(|item| item.is_join)),
+            origins: origins_of(value),
             is_ambiguous: item.is_some_and(|item| item.column(name).is_err()),
         }
     }
@@ -179,9 +185,15 @@ impl Binder<'_> {
 pub(in crate::bind) fn note_join(
     binder: &Binder<'_>,
     join: &protobuf::JoinExpr,
+    sides: [&Scope; 2],
     merged: &[String],
 ) {
     binder.note(|notes| {
+        notes.joins.add(
+            sides,
+            merged,
+            join.is_natural || join.alias.is_some() || join.join_using_alias.is_some(),
+        );
         notes.fixed_names.extend(merged.iter().cloned());
         if let Some(Node::RangeVar(right)) = inner(join.rarg.as_deref())
             && join.is_natural

@@ -14,6 +14,7 @@ use phantom_types::{
     Array, Column, Datum, KEPT_ROUTINES, SessionFormat, TypeId, always_quoted, format, quoted,
 };
 
+use super::joins::{self, Origin, free_name};
 use super::notes::{Literal, Notes, Reference, Source};
 use crate::bind::{inner, strings_of};
 use crate::parse;
@@ -34,6 +35,8 @@ pub(super) struct Printer<'a> {
     notes: &'a Notes,
     editor: Editor<'a>,
     renamed: Map<u16, Renamed>,
+    /// See `joins::names_apart`.
+    apart: Map<Origin, String>,
     /// The OIDs of the relations that the search path finds.
     visible: Set<u32>,
 }
@@ -46,12 +49,24 @@ impl<'a> Printer<'a> {
         visible: Set<u32>,
     ) -> Result<Self> {
         let editor = Editor::new(view.view.as_ref().map_or("", |view| &view.text))?;
-        Ok(Self { catalog, view, notes, editor, renamed: Map::new(), visible })
+        Ok(Self {
+            catalog,
+            view,
+            notes,
+            editor,
+            renamed: Map::new(),
+            apart: joins::names_apart(notes),
+            visible,
+        })
     }
 
     /// Prints the query. `names` are the names that its result columns have without aliases.
     pub fn print(mut self, query: &SelectStmt, names: &[String]) -> Result<String> {
         self.print_sources();
+        joins::print_merged(&mut self.editor, self.notes, &self.apart);
+        joins::print_aliases(&mut self.editor, self.notes, |it| {
+            Some(&self.renamed.get(&it)?.columns)
+        });
         self.print_references();
         self.print_catalog_names();
         self.print_casts();
@@ -79,6 +94,7 @@ impl<'a> Printer<'a> {
         let is_natural =
             self.natural_words(self.editor.token_count()).count() > notes.natural_joins.len();
         let mut taken = if is_natural { notes.column_names.clone() } else { fixed.clone() };
+        taken.extend(self.apart.values().cloned());
         let mut item_names = notes.item_names.clone();
         // FOR UPDATE OF names items too.
         let keeps_items = self.editor.has_word("OF");
@@ -89,7 +105,9 @@ impl<'a> Printer<'a> {
                 None if !keeps_items && item_names.insert(table.name.clone()) => &table.name,
                 None => &source.range.relname,
             };
-            let columns = column_names(source, table, &fixed, &taken);
+            let mut columns = column_names(source, table, &fixed, &taken);
+            let apart = self.apart.iter().filter(|((of, _), _)| of == relation);
+            columns.extend(apart.map(|((_, attnum), name)| (*attnum, name.clone())));
             if is_natural {
                 taken.extend(columns.values().cloned());
             }
@@ -139,7 +157,12 @@ impl<'a> Printer<'a> {
     /// The current text of a reference, and the name that it gives to a result column.
     fn reference(&self, reference: &Reference) -> (String, String) {
         let Some(item) = &reference.item else {
-            return (quoted(&reference.name), reference.name.clone());
+            let name = reference
+                .origins
+                .first()
+                .and_then(|it| self.apart.get(it))
+                .unwrap_or(&reference.name);
+            return (quoted(name), name.clone());
         };
         let (relation, attnum) = reference.column.unzip();
         let renamed = relation.and_then(|relation| self.renamed.get(&relation));
@@ -201,9 +224,12 @@ impl<'a> Printer<'a> {
         let notes = self.notes;
         // The old names of the columns whose names have changed, by their tokens.
         let mut changed = self.print_calls();
-        for (location, (parts, reference)) in
-            notes.columns.iter().filter(|it| it.1.1.item.is_some())
-        {
+        for (location, (parts, reference)) in &notes.columns {
+            if reference.item.is_none()
+                && reference.origins.iter().all(|it| !self.apart.contains_key(it))
+            {
+                continue;
+            }
             let Some(tokens) = self.editor.name_at(*location, *parts) else { continue };
             // The binder also binds short texts of its own, whose locations mean nothing here.
             let written = self.editor.word(tokens.end - 1);
@@ -241,6 +267,14 @@ impl<'a> Printer<'a> {
     /// star, whose meaning cannot change. Returns whether there is no such subquery.
     fn print_star(&mut self, location: i32, names: &[&str]) -> bool {
         let Some((parts, columns)) = self.notes.stars.get(&location) else { return false };
+        // So does a query with a merged column that no name would single out.
+        let is_hidden = |bare: &Reference| {
+            let name = self.reference(bare).1;
+            columns.iter().filter(|it| self.reference(it).1 == name).count() > 1
+        };
+        if columns.iter().any(|it| it.item.is_none() && is_hidden(it)) {
+            return false;
+        }
         let ambiguous = columns.iter().filter(|it| it.is_ambiguous);
         let whole: Set<&String> = ambiguous.filter_map(|it| it.item.as_ref()).collect();
         let (mut targets, mut printed) = (Vec::with_capacity(columns.len()), Set::new());
@@ -363,6 +397,7 @@ impl<'a> Printer<'a> {
         }
         let mut first = query;
         while let Some(left) = &first.larg {
+            first.rarg.iter().for_each(|it| self.name_later_results(it, &wanted));
             first = left;
         }
         if !is_renamed || !first.values_lists.is_empty() {
@@ -385,6 +420,30 @@ impl<'a> Printer<'a> {
             at += 1;
         }
         has_places
+    }
+
+    /// Repeats those names in a later operand of a set operation, unless its clauses may use its own.
+    fn name_later_results(&mut self, query: &SelectStmt, wanted: &[&str]) {
+        let has_star = query.target_list.len() != wanted.len();
+        if has_star
+            || [&query.sort_clause, &query.group_clause, &query.distinct_clause]
+                .iter()
+                .any(|it| !it.is_empty())
+        {
+            return;
+        }
+        for (target, name) in query.target_list.iter().zip(wanted) {
+            let Some(Node::ResTarget(target)) = inner(Some(target)) else { continue };
+            let derived = self.notes.unnamed_targets.iter().find(|(at, _)| *at == target.location);
+            let own = derived.map_or(&target.name, |(_, name)| name);
+            // A constant with a name would get a cast when it is printed again.
+            if !own.is_empty()
+                && own != name
+                && !self.notes.constants.contains_key(&target.location)
+            {
+                self.name_target(target, name);
+            }
+        }
     }
 
     fn name_target(&mut self, target: &ResTarget, name: &str) {
@@ -419,10 +478,9 @@ fn column_names(
         if names.contains_key(&attnum) {
             continue;
         }
-        let numbered = (1..).map(|n| crate::schema::object_name(&column.name, "", &n.to_string()));
         let is_free = |name: &String| !taken.contains(name) && !names.values().any(|it| it == name);
-        let name = std::iter::once(column.name.clone()).chain(numbered).find(is_free);
-        names.insert(attnum, name.expect("some numbered name is unused"));
+        let name = free_name(&column.name, is_free);
+        names.insert(attnum, name);
     }
     names
 }

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use phantom_base::sync::{Arc, JobMutex};
-use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::Expr;
 use phantom_query::catalog::Table;
 use phantom_query::scalar::Scope;
@@ -99,6 +99,8 @@ pub(crate) struct PartitionedParts {
     pub table: Arc<Table>,
     /// The partitioned tables of the statement, for errors.
     pub parents: Vec<Arc<Table>>,
+    /// The OIDs of the tables that foreign keys name.
+    pub referenced: Set<u32>,
     /// The partition of a new row (`Query::checks`).
     pub route: Expr,
     /// The rows of an INSERT.
@@ -112,6 +114,26 @@ pub(crate) struct PartitionedParts {
     pub shared: Option<EarlierWrites>,
     /// Set for an action of MERGE, whose rows choose the modifier to run.
     pub merged: Option<super::ActionRows>,
+}
+
+impl PartitionedParts {
+    /// Refuses to move a row that could leave a referenced table, for which a move counts as an update.
+    fn check_move(&self, from: &Table) -> Result<()> {
+        let parent_of = |table: &Table| {
+            let oid = table.partition.as_ref()?.parent;
+            self.parents.iter().find(|it| it.oid == oid && oid != self.table.oid)
+        };
+        let mut ancestors = std::iter::successors(parent_of(from), |it| parent_of(it));
+        let Some(referenced) = ancestors.find(|it| self.referenced.contains(&it.oid)) else {
+            return Ok(());
+        };
+        let what = format!(
+            "moving a row of \"{}\", which a foreign key references, through its parent",
+            referenced.name
+        );
+        Err(Error::unsupported(what)
+            .with_hint(format!("Update that table itself, or reference \"{}\".", self.table.name)))
+    }
 }
 
 /// The operator of a write into a partitioned table.
@@ -235,6 +257,9 @@ impl Operator for PartitionedWrite {
             } else if let Some(modifier) = modifier {
                 let progress = modifier.writer.step(cx)?;
                 let left = std::mem::take(&mut modifier.queue.0.lock().rows);
+                if !left.is_empty() {
+                    self.parts.check_move(&modifier.partition)?;
+                }
                 self.unrouted.extend(left.iter().map(|row| modifier.converted(row)));
                 if !matches!(progress, Progress::Done) {
                     return Ok(progress);

@@ -67,7 +67,9 @@ fn declared_types(object: &Object) -> Set<(usize, u32)> {
         _ => None,
     };
     let types: Vec<Option<u32>> = match object {
-        Object::Table(it) => it.columns.iter().map(of_column).collect(),
+        Object::Table(it) => {
+            [it.of_type()].into_iter().chain(it.columns.iter().map(of_column)).collect()
+        }
         Object::UserType(it) => it.columns.iter().map(of_column).collect(),
         Object::Routine(routine) => routine
             .parameters

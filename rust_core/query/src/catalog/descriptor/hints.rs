@@ -50,6 +50,21 @@ impl Hint {
     /// The mark of an unlogged table. It is as durable as any other, but is published only by name.
     pub const UNLOGGED: &str = "UNLOGGED";
 
+    /// The mark of a column in the INCLUDE of the primary key, under which all columns are stored anyway.
+    pub const INCLUDE: &str = "INCLUDE";
+    /// SET LOGGED or SET UNLOGGED of a sequence, as the letter of `relpersistence`.
+    pub const PERSISTENCE: &str = "PERSISTENCE";
+
+    /// The name that marks a typed table.
+    pub fn of_type(oid: u32) -> String {
+        format!("OF {oid}")
+    }
+
+    /// The name of SET STATISTICS of an index's column.
+    pub fn key_statistics(number: i64) -> String {
+        format!("{} {number}", Self::STATISTICS)
+    }
+
     /// The name that marks an index which was made with ONLY, until a partition's index is attached to it.
     pub fn unattached(partition: u32) -> String {
         format!("UNATTACHED {partition}")
@@ -70,6 +85,21 @@ impl Table {
         let found =
             self.hints.iter().find(|it| (it.of, it.column, &*it.name) == (of, column, name));
         found.map(|hint| hint.value.as_str())
+    }
+
+    /// The OID of its composite type, if it is a typed table.
+    pub fn of_type(&self) -> Option<u32> {
+        self.hints.iter().find_map(|it| it.name.strip_prefix("OF ")?.parse().ok())
+    }
+
+    /// The numbers of the columns in the INCLUDE of its primary key.
+    pub fn included_in_key(&self) -> impl Iterator<Item = u16> {
+        self.hints.iter().filter(|it| it.name == Hint::INCLUDE).map(|it| it.column)
+    }
+
+    /// Whether a column is in its primary key, or in that INCLUDE.
+    pub fn is_in_key(&self, attnum: u16) -> bool {
+        self.primary_key.contains(&attnum) || self.included_in_key().any(|it| it == attnum)
     }
 
     /// Whether it was declared UNLOGGED.

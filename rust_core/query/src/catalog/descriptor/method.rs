@@ -4,13 +4,13 @@ use minicbor::decode::Error as DecodeError;
 use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, sqlstate};
-use phantom_types::functions::extensions::{BTREE_GIN_MARKER, BTREE_GIST_MARKER};
+use phantom_types::functions::extensions::{BLOOM_MARKER, BTREE_GIN_MARKER, BTREE_GIST_MARKER};
 use phantom_types::inverted::{Class, VERSION};
 use phantom_types::{Addition, TypeId};
 use std::borrow::Cow;
 
 use super::{Hnsw, Table};
-use crate::catalog::Index;
+use crate::catalog::{CatalogSnapshot, Index};
 
 /// The number of the first kind of inverted index, in a descriptor. Lower ones are of `hnsw`.
 const FIRST_KIND: u8 = 64;
@@ -47,6 +47,8 @@ pub enum Kind {
     Hash,
     /// `brin`
     Brin,
+    /// `bloom`, which an extension adds
+    Bloom,
 }
 
 /// An operator class that is not the default of its type.
@@ -87,21 +89,29 @@ impl NamedClass {
 
 impl Kind {
     /// All of them.
-    pub const ALL: [Self; 4] = [Self::Gin, Self::Gist, Self::Hash, Self::Brin];
+    pub const ALL: [Self; 5] = [Self::Gin, Self::Gist, Self::Hash, Self::Brin, Self::Bloom];
+
+    /// Those that a database has.
+    pub fn all_in(catalog: &CatalogSnapshot) -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter(|it| *it != Self::Bloom || catalog.has_schema(BLOOM_MARKER))
+    }
 
     /// The name of the access method.
     pub fn name(self) -> &'static str {
-        ["gin", "gist", "hash", "brin"][self as usize]
+        ["gin", "gist", "hash", "brin", "bloom"][self as usize]
     }
 
     /// The OID of the access method.
     pub fn oid(self) -> u32 {
-        [2742, 783, 405, 3580][self as usize]
+        [2742, 783, 405, 3580, 9457][self as usize]
     }
 
     /// The default operator class of a type.
     pub fn default_class(self, ty: TypeId) -> Option<Class> {
         match (self, ty) {
+            (Self::Bloom, _) => {
+                matches!(ty, TypeId::INT4 | TypeId::TEXT | TypeId::VARCHAR).then_some(Class::Value)
+            }
             _ if !ty.has_equality() || ty == TypeId::UNKNOWN => None,
             _ if !ty.has_order() => (self == Self::Hash).then_some(Class::Value),
             _ if ty.is_multirange() => {
@@ -128,6 +138,7 @@ impl Kind {
     /// The marker of the extension that adds the default class of a type.
     pub fn extension_for(self, ty: TypeId) -> Option<&'static str> {
         match (self, self.default_class(ty)?) {
+            (Self::Bloom, _) => Some(BLOOM_MARKER),
             (Self::Gin, Class::Value) => Some(BTREE_GIN_MARKER),
             (Self::Gist, Class::Value) if !ty.is_range() && !ty.is_multirange() => {
                 Some(BTREE_GIST_MARKER)
@@ -288,6 +299,9 @@ impl Table {
             .chain(self.is_materialized().then_some(Addition::MaterializedViews))
             .chain(self.has_newer_constraints().then_some(Addition::Level(1)))
             .chain(self.uses_classes_of(BTREE_GIST_MARKER).then_some(Addition::Level(1)))
+            .chain(self.uses_classes_of(BLOOM_MARKER).then_some(Addition::Level(1)))
+            .chain(self.of_type().map(|_| Addition::Level(1)))
+            .chain(self.included_in_key().next().map(|_| Addition::Level(1)))
             .chain(self.statistics.first().map(|_| Addition::Level(1)))
             .chain(self.has_partial_hnsw().then_some(Addition::Level(1)))
             .chain(self.has_inverted().then_some(Addition::Inverted));

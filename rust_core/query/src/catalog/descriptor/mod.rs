@@ -201,7 +201,11 @@ impl Table {
             .flat_map(|it| [it.ty, it.declared_type()])
             .filter_map(|ty| Some(ty.user_type()?.0));
         let of_view = self.stored_queries().flat_map(|view| &view.types).map(|ty| ty.oid);
-        of_columns.chain(self.stored_expressions().flat_map(types_in)).chain(of_view).collect()
+        of_columns
+            .chain(self.stored_expressions().flat_map(types_in))
+            .chain(of_view)
+            .chain(self.of_type())
+            .collect()
     }
 
     /// Whether it calls a user's routine, or has a trigger of a built-in function.

@@ -72,6 +72,7 @@ fn with_rules() -> Table {
     };
     let (condition, shown) = ("($3 > 0)".into(), "$3 > 0".into());
     let check = Check {
+        comment: None,
         is_no_inherit: false,
         oid: 16_402,
         name: "late".into(),

@@ -123,12 +123,14 @@ impl CatalogSnapshot {
         if roles.contains(&access.owner) || roles.contains(&Role::MAINTAIN) {
             held |= Right::Maintain as u16;
         }
+        // These roles may use all schemas, but no sequence or type.
+        let usage = if all == Right::OF_SCHEMAS { Right::Usage as u16 } else { 0 };
         if roles.contains(&READS_ALL) {
-            held |= Right::Select as u16 | Right::Usage as u16;
+            held |= Right::Select as u16 | usage;
         }
         if roles.contains(&WRITES_ALL) {
-            let writes = [Right::Insert, Right::Update, Right::Delete, Right::Usage];
-            held |= writes.into_iter().fold(0, |of, right| of | right as u16);
+            let writes = [Right::Insert, Right::Update, Right::Delete];
+            held |= writes.into_iter().fold(usage, |of, right| of | right as u16);
         }
         held & all
     }

@@ -144,6 +144,33 @@ fn parameters(
     Ok(parameters)
 }
 
+/// Checks that the functions for moving frames fit each other.
+fn check_moving(
+    binder: &mut Binder<'_>,
+    options: &Map<&str, &DefElem>,
+    arguments: &[TypeId],
+    consulted: &mut Consulted,
+) -> Result<()> {
+    let (state, functions) = match ["mstype", "msfunc", "minvfunc"].map(|it| options.get(it)) {
+        [None, None, None] => return Ok(()),
+        [Some(state), Some(forward), Some(inverse)] => (state, [forward, inverse]),
+        _ => return Err(invalid("an aggregate needs all of mstype, msfunc and minvfunc, or none")),
+    };
+    let state = type_of(signature::declared_type(binder, &name_in(state), &mut Vec::new())?)?;
+    let all = [&[state], arguments].concat();
+    let [forward, inverse] = functions.map(|it| support(binder, it, &all, consulted));
+    let [forward, inverse] = [forward?, inverse?];
+
+    if forward.result != state || inverse.result != state {
+        let message = format!("msfunc and minvfunc must return type {}", binder.type_name(state));
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+    }
+    if forward.is_strict != inverse.is_strict {
+        return Err(invalid("msfunc and minvfunc must both be strict, or neither"));
+    }
+    Ok(())
+}
+
 /// The definition, while it is checked.
 struct Fold {
     clauses: UserAggregate,
@@ -153,7 +180,7 @@ struct Fold {
 }
 
 impl Fold {
-    /// Options for partial, moving and sorted aggregation only serve PostgreSQL's plans, and are not read.
+    /// Options for partial, moving and sorted aggregation only serve PostgreSQL's plans, and are not stored.
     fn of(
         binder: &mut Binder<'_>,
         options: &Map<&str, &DefElem>,
@@ -207,6 +234,7 @@ impl Fold {
             initial,
             has_extra_arguments,
         };
+        check_moving(binder, options, &arguments, consulted)?;
         Ok(Self { clauses, arguments, transition, finish })
     }
 

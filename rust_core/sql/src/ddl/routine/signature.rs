@@ -85,19 +85,18 @@ fn check_parameter(earlier: &[Parameter], new: &Parameter, is_procedure: bool) -
 /// Checks that the inputs determine a polymorphic output.
 fn check_determined(parameters: &[Parameter], output: Declared) -> Result<()> {
     let family = |declared: Declared| match declared {
-        Declared::Polymorphic(oid) => {
-            Some(matches!(TypeId(oid), TypeId::ANYCOMPATIBLE | TypeId::ANYCOMPATIBLEARRAY))
-        }
+        Declared::Polymorphic(oid) => Some(TypeId(oid).is_any_compatible()),
         _ => None,
     };
     let Some(is_compatible) = family(output) else { return Ok(()) };
-    let is_range =
-        |it: Declared| matches!(TypeId(it.oid()), TypeId::ANYRANGE | TypeId::ANYMULTIRANGE);
+    let is_range = |it: Declared| TypeId(it.oid()).is_any_range();
     let mut inputs = parameters.iter().filter(|it| it.mode.is_input()).map(|it| it.declared);
     if inputs.any(|it| family(it) == Some(is_compatible) && (is_range(it) || !is_range(output))) {
         return Ok(());
     }
-    let types = if is_range(output) {
+    let types = if is_range(output) && is_compatible {
+        "anycompatiblerange or anycompatiblemultirange"
+    } else if is_range(output) {
         "anyrange or anymultirange"
     } else if is_compatible {
         "anycompatible, anycompatiblearray, anycompatiblenonarray, anycompatiblerange, or \

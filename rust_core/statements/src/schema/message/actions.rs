@@ -47,7 +47,7 @@ pub(super) enum ActionMessage<'a> {
 
     AddIndex { index: IndexMessage<'a> },
     UseIndex { index_name: &'a str, name: &'a str, is_primary: bool },
-    AddKey { name: &'a str, columns: &'a [String] },
+    AddKey { name: &'a str, columns: &'a [String], included: &'a [String] },
     KeyIsUsedBy { views: &'a [u32] },
     AddCheck { check: Bytes },
     /// The resolved key is among the request's `foreign_keys`.
@@ -160,7 +160,7 @@ impl<'a> ActionMessage<'a> {
             Action::UseIndex { index, name, is_primary } => {
                 Self::UseIndex { index_name: index, name, is_primary: *is_primary }
             }
-            Action::AddKey { name, columns } => Self::AddKey { name, columns },
+            Action::AddKey { name, columns, included } => Self::AddKey { name, columns, included },
             Action::KeyIsUsedBy(views) => Self::KeyIsUsedBy { views },
             Action::AddCheck(check) => Self::AddCheck { check: Bytes::check(check) },
             Action::AddForeignKey(_) => Self::AddForeignKey,

@@ -40,6 +40,8 @@ pub(super) enum DomainMessage<'a> {
     AddCheck { check: Bytes },
     DropCheck { name: &'a str, if_exists: bool },
     ValidateCheck { name: &'a str },
+    RenameCheck { name: &'a str, new: &'a str },
+    CommentCheck { name: &'a str, text: &'a str },
 }
 
 #[derive(Serialize)]
@@ -227,6 +229,8 @@ impl<'a> DomainMessage<'a> {
                 Self::DropCheck { name, if_exists: *if_exists }
             }
             DomainAction::Validate(name) => Self::ValidateCheck { name },
+            DomainAction::RenameCheck(name, new) => Self::RenameCheck { name, new },
+            DomainAction::CommentCheck(name, text) => Self::CommentCheck { name, text },
         }
     }
 }

@@ -156,6 +156,11 @@ impl Callee {
             || self.routine().is_some_and(|routine| routine.volatility != Volatility::Volatile)
     }
 
+    /// Its owner, if it is an aggregate. That role, and not the caller, needs EXECUTE on the support functions.
+    pub fn aggregate_owner(&self) -> Option<u32> {
+        self.routine().filter(|it| it.aggregate.is_some()).map(|it| it.access.owner)
+    }
+
     /// Whether its text was bound when it was stored, as that of a trigger's WHEN is.
     pub fn is_stored(&self) -> bool {
         let is_bound =
@@ -237,6 +242,8 @@ pub struct Environment {
     pub tables: Vec<(String, Fields)>,
     /// See `Callee::is_stored`.
     pub is_stored: bool,
+    /// See `Callee::aggregate_owner`.
+    pub aggregate_owner: Option<u32>,
     /// Whether the text is that of PL/pgSQL's EXECUTE, whose plan is not kept.
     pub is_dynamic: bool,
     /// Whether the text is the query of a cursor or a loop.

@@ -59,6 +59,11 @@ pub fn databases(
     since: Option<i64>,
 ) -> Result<EncodedRows> {
     let mut rows = Rows::of(relation(DATABASES).expect("the relation is listed"));
+    // The row of the objects that all databases share.
+    rows.add(
+        &["datid", "numbackends", "xact_commit", "xact_rollback", "sessions"]
+            .map(|it| (it, 0.into())),
+    )?;
     for database in catalog.databases() {
         let usage = usage.get(&database.oid).copied().unwrap_or_default();
         rows.add(&[

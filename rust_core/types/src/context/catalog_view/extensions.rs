@@ -12,6 +12,8 @@ pub const UUID_OSSP_MARKER: &str = "pg_uuid_ossp";
 /// The marker schema of `pg_trgm`.
 pub const PG_TRGM_MARKER: &str = "pg_trgm";
 
+/// The marker schema of `bloom`.
+pub const BLOOM_MARKER: &str = "pg_bloom";
 /// The marker schema of `btree_gin`.
 pub const BTREE_GIN_MARKER: &str = "pg_btree_gin";
 /// The marker schema of `btree_gist`.

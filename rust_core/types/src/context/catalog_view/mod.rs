@@ -83,6 +83,8 @@ pub enum Definition {
     },
     /// A view: its query.
     View(u32),
+    /// The same, with the items of its lists on lines of this width. A negative one is unlimited.
+    WrappedView(u32, i32),
     /// The rule that defines a view, by the rule's OID.
     Rule(u32),
     /// A statistics object.

@@ -42,7 +42,11 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
     }
 
     // All other objects have a name with an optional schema.
-    let shown = names(text)?.join(".");
+    let words = names(text)?;
+    if words.len() > 1 && matches!(ty, TypeId::REGROLE | TypeId::REGNAMESPACE) {
+        return Err(Error::new(sqlstate::INVALID_NAME, "invalid name syntax"));
+    }
+    let shown = words.join(".");
     let (schema, name) = qualified(text, catalog_view)?;
     let (schema, name) = (schema.as_deref(), name.as_str());
     match ty {

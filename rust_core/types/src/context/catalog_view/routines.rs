@@ -16,6 +16,7 @@ pub(super) static SUPPORT: LazyLock<Vec<&Signature>> = LazyLock::new(|| {
     let of_types: Set<u32> = types
         .flat_map(|row| row.storage.functions)
         .chain(postgres::ENUM_STORAGE.functions)
+        .chain(postgres::DOMAIN_READERS)
         .collect();
     let is_support = |row: &&Signature| {
         of_types.contains(&row.oid)

@@ -57,10 +57,18 @@ comparisons! {
     ARRAY_GE = is_ge;
 }
 
+/// The dimensions that functions report. An `int2vector` or `oidvector` has one even if it is empty.
+fn shown_dimensions(datum: &Datum) -> &[Dimension] {
+    match given(datum).dimensions() {
+        [] if given(datum).ty().is_vector() => &[Dimension { length: 0, lower: 0 }],
+        all => all,
+    }
+}
+
 /// The dimension that the second argument selects, counted from 1.
 fn dimension(arguments: &[Datum]) -> Option<Dimension> {
     let at = usize::try_from(Int4::of(&arguments[1])).ok()?.checked_sub(1)?;
-    given(&arguments[0]).dimensions().get(at).copied()
+    shown_dimensions(&arguments[0]).get(at).copied()
 }
 
 const ARRAY_LENGTH: Kernel =
@@ -72,11 +80,11 @@ const ARRAY_UPPER: Kernel =
 const ARRAY_CARDINALITY: Kernel =
     Kernel::scalar(|arguments, _| Ok(Datum::Int4(given(&arguments[0]).len() as i32)));
 const ARRAY_NDIMS: Kernel = Kernel::scalar(|arguments, _| {
-    let dimensions = given(&arguments[0]).dimensions().len() as i32;
+    let dimensions = shown_dimensions(&arguments[0]).len() as i32;
     Ok(number((dimensions > 0).then_some(dimensions)))
 });
 const ARRAY_DIMS: Kernel = Kernel::scalar(|arguments, _| {
-    let dimensions = given(&arguments[0]).dimensions();
+    let dimensions = shown_dimensions(&arguments[0]);
     let shown = dimensions.iter().map(|one| format!("[{}:{}]", one.lower, one.upper()));
     let shown: String = shown.collect();
     Ok(if shown.is_empty() { Datum::Null } else { Datum::text(&shown) })

@@ -3,6 +3,7 @@
 pub(crate) mod citus;
 pub(crate) mod descriptions;
 pub(crate) mod encodings;
+pub(crate) mod extracts;
 pub(crate) mod labels;
 pub(crate) mod privileges;
 pub(crate) mod system;

@@ -90,13 +90,16 @@ const TRIGGER_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let (oid, brief) = (oid_of(&arguments[0])?, arguments.get(1).is_some_and(Bool::of));
     Ok(defined(cx, Definition::Trigger { oid, brief }))
 });
-/// `pg_get_viewdef`, by OID or name. The line-wrapping argument is ignored.
+/// `pg_get_viewdef`, by OID or name.
 const VIEW_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = match &arguments[0] {
         Datum::Text(name) => read_checked(TypeId::REGCLASS, name, &cx.format.names)?,
         oid => oid_of(oid)?,
     };
-    Ok(defined(cx, Definition::View(oid)))
+    Ok(match arguments.get(1) {
+        Some(Datum::Int4(width)) => defined(cx, Definition::WrappedView(oid, *width)),
+        _ => defined(cx, Definition::View(oid)),
+    })
 });
 /// `pg_relation_is_updatable(relation, uses_triggers)`: a bit for each kind of write that it takes.
 const RELATION_IS_UPDATABLE: Kernel = Kernel::scalar(|arguments, cx| {
@@ -357,6 +360,7 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_database_size(oid)", DATABASE_SIZE),
     function("pg_relation_size(regclass)", RELATION_SIZE),
     function("pg_get_ruledef(oid, bool)", RULE_DEFINITION).since(Addition::KeyCasts).reads_catalog(),
+    function("pg_get_viewdef(oid, int4)", VIEW_DEFINITION).since(Addition::Level(1)).reads_catalog(),
     function("pg_get_viewdef(text, bool)", VIEW_DEFINITION).reads_catalog(),
     function("pg_get_viewdef(oid, bool)", VIEW_DEFINITION).reads_catalog(),
     function("pg_get_indexdef(oid, int4, bool)", INDEX_DEFINITION).reads_catalog(),

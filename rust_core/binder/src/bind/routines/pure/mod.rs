@@ -156,6 +156,10 @@ fn in_own_binder<T>(
     binder.dependencies.follows_formats |= inner.dependencies.follows_formats;
     binder.literals.has_inlined |= inner.literals.has_inlined && !is_stored;
     binder.seen.routines.append(&mut inner.seen.routines);
+    binder
+        .seen
+        .others
+        .extend(inner.seen.others.into_iter().filter(|_| routine.aggregate.is_some()));
     Some(call)
 }
 
@@ -437,12 +441,14 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         };
         let program = &self.loaded.program;
         let values = (0..).zip(&self.types).map(held).collect();
-        Variables::new(
+        let mut variables = Variables::new(
             &program.visible(sql.scope),
             values,
             self.loaded.positional,
             program.conflict,
-        )
+        );
+        variables.aggregate_owner = self.loaded.callee.aggregate_owner();
+        variables
     }
 
     fn value(&mut self, sql: &Sql, wanted: (TypeId, i32)) -> Result<Expr> {

@@ -126,3 +126,65 @@ FROM pg_trigger t
 JOIN _relations r ON r.oid = t.tgrelid
 JOIN pg_attribute a ON a.attrelid = r.oid AND a.attnum = ANY (t.tgattr)
 WHERE r.is_owned OR has_any_column_privilege(r.oid, 'INSERT, UPDATE, REFERENCES');
+
+-- The relations that a routine's defaults and its standard body use. The number is 0 if they use no column.
+CREATE VIEW information_schema._routine_relations WITH (oid = 13719) AS
+SELECT
+    r.schema::name AS routine_schema,
+    r.specific_name::name AS specific_name,
+    p.proname::name AS routine_name,
+    c.oid::oid AS oid,
+    n.nspname::name AS schema,
+    c.relname::name AS name,
+    (c.relkind = 'S')::bool AS is_sequence,
+    d.refobjsubid::int4 AS number
+FROM _all_routines r
+JOIN pg_proc p ON p.oid = r.oid
+JOIN pg_depend d ON d.objid = r.oid AND d.refclassid = 1259
+JOIN pg_class c ON c.oid = d.refobjid
+JOIN pg_namespace n ON n.oid = c.relnamespace
+WHERE c.relkind IN ('r', 'p', 'v', 'S') AND pg_has_role(c.relowner, 'USAGE');
+
+CREATE VIEW information_schema.routine_table_usage WITH (oid = 13372) AS
+SELECT DISTINCT
+    current_database()::name AS specific_catalog,
+    u.routine_schema::name AS specific_schema,
+    u.specific_name::name AS specific_name,
+    current_database()::name AS routine_catalog,
+    u.routine_schema::name AS routine_schema,
+    u.routine_name::name AS routine_name,
+    current_database()::name AS table_catalog,
+    u.schema::name AS table_schema,
+    u.name::name AS table_name
+FROM _routine_relations u
+WHERE NOT u.is_sequence;
+
+CREATE VIEW information_schema.routine_column_usage WITH (oid = 13348) AS
+SELECT
+    current_database()::name AS specific_catalog,
+    u.routine_schema::name AS specific_schema,
+    u.specific_name::name AS specific_name,
+    current_database()::name AS routine_catalog,
+    u.routine_schema::name AS routine_schema,
+    u.routine_name::name AS routine_name,
+    current_database()::name AS table_catalog,
+    u.schema::name AS table_schema,
+    u.name::name AS table_name,
+    a.attname::name AS column_name
+FROM _routine_relations u
+JOIN pg_attribute a ON a.attrelid = u.oid AND a.attnum = u.number
+WHERE NOT u.is_sequence;
+
+CREATE VIEW information_schema.routine_sequence_usage WITH (oid = 13367) AS
+SELECT DISTINCT
+    current_database()::name AS specific_catalog,
+    u.routine_schema::name AS specific_schema,
+    u.specific_name::name AS specific_name,
+    current_database()::name AS routine_catalog,
+    u.routine_schema::name AS routine_schema,
+    u.routine_name::name AS routine_name,
+    current_database()::name AS sequence_catalog,
+    u.schema::name AS sequence_schema,
+    u.name::name AS sequence_name
+FROM _routine_relations u
+WHERE u.is_sequence;

@@ -11,6 +11,7 @@ SELECT
     c.relkind::"char" AS kind,
     c.relowner::oid AS owner,
     c.relacl::text[] AS acl,
+    c.reloftype::oid AS of_type,
     pg_has_role(c.relowner, 'USAGE')::bool AS is_owned,
     has_table_privilege(c.oid, 'INSERT, UPDATE, DELETE, TRUNCATE, REFERENCES, TRIGGER')::bool AS may_change,
     has_any_column_privilege(c.oid, 'SELECT, INSERT, UPDATE, REFERENCES')::bool AS may_use_columns

@@ -34,14 +34,16 @@ SELECT
         WHEN r.schema_oid = pg_my_temp_schema() THEN 'LOCAL TEMPORARY' WHEN r.kind = 'v' THEN 'VIEW' ELSE 'BASE TABLE'
     END::varchar AS table_type,
     NULL::name AS self_referencing_column_name, NULL::varchar AS reference_generation,
-    NULL::name AS user_defined_type_catalog, NULL::name AS user_defined_type_schema,
-    NULL::name AS user_defined_type_name,
+    CASE WHEN r.of_type <> 0 THEN current_database() END::name AS user_defined_type_catalog,
+    t.schema::name AS user_defined_type_schema,
+    t.name::name AS user_defined_type_name,
     CASE
         WHEN r.kind <> 'v' OR pg_relation_is_updatable(r.oid, false) & 8 = 8 THEN 'YES' ELSE 'NO'
     END::varchar(3) AS is_insertable_into,
-    'NO'::varchar(3) AS is_typed,
+    CASE r.of_type WHEN 0 THEN 'NO' ELSE 'YES' END::varchar(3) AS is_typed,
     NULL::varchar AS commit_action
 FROM _relations r
+LEFT JOIN _types t ON t.oid = r.of_type
 WHERE r.kind IN ('r', 'p', 'v') AND (r.is_owned OR r.may_use_columns OR r.may_change);
 
 CREATE VIEW information_schema.views WITH (oid = 13483) AS

@@ -4,6 +4,8 @@
 //! - Implicit casts are printed too, so the text parses to the same expression.
 //! - The caller supplies the names of columns.
 
+mod sql_json;
+
 use std::fmt::{self, Write as _};
 
 use phantom_types::catalog::{self, CastHow, Procedure};
@@ -366,7 +368,12 @@ impl Printer<'_> {
                 self.inside(zone, ParentExpr::Other);
                 self.out.push(')');
             }
-            (name, _) if name.starts_with("phantom.") => self.listed(name, arguments),
+            (name, _) if name.starts_with("phantom.") => {
+                match sql_json::syntax_of(self, name, arguments) {
+                    Some(text) => self.out += &text,
+                    None => self.listed(name, arguments),
+                }
+            }
             (name, _) => {
                 let variadic = procedure_of(oid).and_then(|row| row.variadic());
                 self.out += &quoted(name);
