@@ -1,16 +1,20 @@
 """Several serving processes share the requests of a node, which still acts as one server."""
 
+import base64
 import http.client
 import json
+import time
 from contextlib import ExitStack, closing, contextmanager
 
 import pytest
 import redis
 from kit.cluster import running_cluster, session, wait_until
+from kit.gauges import metric
 from kit.resp import Raw, client, login_role, memory_limit
 from kit.search import ids, new_name, ok, wait_green
 from kit.serving import children_of
 
+from phantomdb.server.admin.login import APART_S, FREE_GUESSES
 from phantomdb.tools.processes import COMMAND
 
 PROCESSES = 3
@@ -39,6 +43,17 @@ def cache(node):
 
 
 @contextmanager
+def search_connections(node):
+    """Give open connections, of which each process gets some."""
+    with ExitStack() as stack:
+        address = node.search.host, node.search.port
+        made = [http.client.HTTPConnection(*address, timeout=60) for _ in range(2 * PROCESSES)]
+        for connection in made:
+            stack.enter_context(closing(connection)).connect()
+        yield made
+
+
+@contextmanager
 def searchers(node):
     """Give functions that each send requests over a connection of their own."""
 
@@ -49,13 +64,10 @@ def searchers(node):
             assert "error" not in reply, reply
             return reply
 
-        connection.connect()
         return send
 
-    with ExitStack() as stack:
-        address = node.search.host, node.search.port
-        made = (http.client.HTTPConnection(*address, timeout=60) for _ in range(2 * PROCESSES))
-        yield [sender(stack.enter_context(closing(it))) for it in made]
+    with search_connections(node) as connections:
+        yield [sender(it) for it in connections]
 
 
 @contextmanager
@@ -86,6 +98,51 @@ def test_a_connection_keeps_its_database_protocol_and_transaction(node, cache):
             assert "wrong number" in replies[2]
             assert [raw("MULTI"), raw("HDEL", key, "f"), raw("EXEC")] == ["+OK", "+QUEUED", "_"]
     assert cache.dbsize() == 0
+
+
+@pytest.mark.parametrize("words", [("HINCRBY", "f", 1), ("APPEND", "a")], ids=lambda it: it[0])
+def test_a_write_and_its_expire_are_one_statement_each(node, cache, words):
+    def statements(key):
+        before = metric(node, "phantomdb_statements_total")
+        cache.execute_command(words[0], key, *words[1:])
+        assert cache.expire(key, 500)
+        return metric(node, "phantomdb_statements_total") - before
+
+    # Background work adds some, so one such round is enough.
+    assert [key for key in KEYS if all(statements(key) > 2 for _ in range(20))] == []
+
+
+def test_a_blocked_consumer_learns_that_its_stream_has_expired(node, cache):
+    with ExitStack() as stack:
+        consumers = {key: stack.enter_context(Raw(node.resp.port)) for key in KEYS}
+        for key, raw in consumers.items():
+            raw("XGROUP", "CREATE", key, "g", 0, "MKSTREAM")
+            raw.send("XREADGROUP", "GROUP", "g", "c", "BLOCK", 0, "STREAMS", key, ">")
+        wait_until(node, "all wait", lambda: cache.info("clients")["blocked_clients"] == len(KEYS))
+        assert all(cache.expire(key, 0) for key in KEYS)
+        assert {raw.read().split()[0] for raw in consumers.values()} == {"-UNBLOCKED"}
+
+
+def test_wrong_passwords_count_together(node):
+    def statuses(connections, user, password):
+        secret = base64.b64encode(f"{user}:{password}".encode()).decode()
+        for connection in connections:
+            connection.request("GET", "/none*/_count", headers={"authorization": f"Basic {secret}"})
+        for connection in connections:
+            response = connection.getresponse()
+            response.read()
+            yield response.status
+
+    with login_role(node) as login, search_connections(node) as connections:
+        began = time.monotonic()
+        found = [it for _ in range(4) for it in statuses(connections, login["username"], "wrong")]
+        most = FREE_GUESSES + (time.monotonic() - began) / APART_S
+        assert FREE_GUESSES <= found.count(401) == len(found) - found.count(429) <= most
+        wait_until(
+            node,
+            "the right password works",
+            lambda: set(statuses(connections, *login.values())) == {200},
+        )
 
 
 def test_large_values_pass_through_every_process(cache):

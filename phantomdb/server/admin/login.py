@@ -62,7 +62,7 @@ class NoLogin(PhantomError):
 
 
 class TooManyGuesses(NoLogin):
-    """The host is throttled, so the password was not checked."""
+    """The host is throttled, so it does not learn whether the password is right."""
 
 
 class NotAllowed(PhantomError):
@@ -165,6 +165,29 @@ class Guesses:
         if len(self._wrong) > _HOSTS_MAX:
             del self._wrong[next(iter(self._wrong))]
 
+    def admit(self, host: str, now: float, *, is_right: bool) -> bool:
+        """Record a checked password, and return whether the host may learn the result."""
+        is_allowed = self.allows(host, now)
+        if is_allowed and not is_right:
+            self.was_wrong(host, now)
+        return is_allowed
+
+
+class SharedGuesses(Guesses):
+    """The throttle of one of several processes. Its own count only bounds its work."""
+
+    def __init__(self, admit: Callable[[str, bool], bool]) -> None:
+        """`admit` is that of the common throttle, and takes the host and `is_right`."""
+        super().__init__()
+        self._admit = admit
+
+    def admit(self, host: str, now: float, *, is_right: bool) -> bool:
+        """A refused attempt counts as wrong here, or the next one would reveal its result."""
+        is_allowed = self._admit(host, is_right)
+        if not (is_allowed and is_right):
+            self.was_wrong(host, now)
+        return is_allowed
+
 
 def is_trusted(request: HttpRequest) -> bool:
     """Whether a request comes from the superuser without a login, which needs no catalog."""
@@ -242,9 +265,11 @@ async def _by_password(
     role = await find_role(name, whence)
     host, now = whence.rpartition(":")[0], trio.current_time()
     if not guesses.allows(host, now):
-        raise TooManyGuesses("too many wrong passwords", hint="Try again in a second.")
-    if not role.has_password(password):
-        guesses.was_wrong(host, now)
+        raise _throttled()
+    is_right = role.has_password(password)
+    if not guesses.admit(host, now, is_right=is_right):
+        raise _throttled()
+    if not is_right:
         raise _failed()
     return _caller(name, "password", role)
 
@@ -267,6 +292,10 @@ def _caller(name: str, login: str, role: KnownRole) -> Caller:
     return Caller(
         name, login, max(powers, default=Power.NONE), role.is_superuser, role.is_restricted
     )
+
+
+def _throttled() -> TooManyGuesses:
+    return TooManyGuesses("too many wrong passwords", hint="Try again in a second.")
 
 
 def _failed() -> NoLogin:

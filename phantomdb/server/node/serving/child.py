@@ -27,6 +27,7 @@ from phantomdb.core.remote import (
     SharedCommands,
 )
 from phantomdb.core.resp import RespEvent
+from phantomdb.server.admin.login import Guesses, SharedGuesses
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.node.serving import system
 from phantomdb.server.node.serving.calls import REPORT_S, Calls, Setup, encode_note
@@ -138,7 +139,7 @@ class Child:
         replicas = Replicas(node, layout.lag_ms, self._metrics, setup.search_address)
         replicas.serve(self._peers, merges=True)
         self._topology = Topology(node.id, layout, self._peers, replicas)
-        self._search = self._make_search() if setup.search_address else None
+        self._search = self._make_search(ask_node) if setup.search_address else None
         self._cache = self._make_cache() if setup.resp_port else None
         #: The Redis listener's events, until the cache has read its settings.
         self._held: list[RespEvent] = []
@@ -148,10 +149,11 @@ class Child:
         calls.on_note["links"] = self._on_links
         calls.on_call |= {"report": self._report, "page": self._page}
 
-    def _make_search(self) -> "NodeSearch":
+    def _make_search(self, ask_node: Callable[..., Any]) -> "NodeSearch":
         from phantomdb.server.search.node import NodeSearch  # noqa: PLC0415 - only with its listener
         from phantomdb.server.search.rest.service import SearchService  # noqa: PLC0415 - the same
 
+        is_only_one = self._setup.process_count == 1
         service = SearchService(
             self._node,
             self._topology,
@@ -159,6 +161,7 @@ class Child:
             self._metrics,
             self._world.random,
             self._has_feature,
+            guesses=Guesses() if is_only_one else SharedGuesses(partial(ask_node, "guess")),
         )
         return NodeSearch(self._node, service, self._metrics, self._nursery)
 

@@ -20,6 +20,7 @@ from phantomdb.core import Node
 from phantomdb.core.messages.cache import CACHE
 from phantomdb.core.messages.search import SEARCH
 from phantomdb.core.remote import VERSION, Route
+from phantomdb.server.admin.login import Guesses
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.node.serving.calls import REPORT_S, CallHandler, Calls, Setup
 from phantomdb.server.node.serving.counts import Counts, Report
@@ -113,6 +114,7 @@ class Supervisor:
         self._links = links
         self._layouts = layouts
         self._counts = Counts(search_metrics)
+        self._search_guesses = Guesses()
         self._is_needed = trio.Event()
         self._is_open = trio.Event()
         #: Set once the first processes are ready, or have ended.
@@ -279,6 +281,9 @@ class Supervisor:
             "setup": lambda: answers.append(self._setup(child.number, child.rank)),
             "layout": lambda known: answers.append(self._layouts.current(known)),
             "has_feature": lambda feature: answers.append(self._has_feature(feature)),
+            "guess": lambda host, is_right: answers.append(
+                self._search_guesses.admit(host, trio.current_time(), is_right=is_right)
+            ),
             "alive": watchdog.heard,
             "report": on_report,
             "ready": lambda: self._on_ready(child),

@@ -13,14 +13,18 @@ from phantomdb.server.redis.commands.table import ONE_KEY, Command
 from phantomdb.server.redis.store.keyspace import Keyspace
 
 #: No client can wait for a key of these groups' types.
-_UNAWAITED = ("hash", "set", "bitmap", "hyperloglog")
+_UNAWAITED = ("string", "hash", "set", "bitmap", "hyperloglog")
+#: These usually follow such a write, and only its process remembers the row. If one deletes a
+#: stream, a blocked reader notices at its next poll, as after the shortcut's DEL.
+_OF_EXPIRY = ("expire", "pexpire", "expireat", "pexpireat", "persist")
 
 
 def _is_shared(command: Command[Keyspace]) -> bool:
     if command.positions != ONE_KEY or command.has_movable_keys or "blocking" in command.flags:
         return False
     is_unprivileged = not roles_for(command.group, command.flags)
-    return is_unprivileged and (not command.writes or command.group in _UNAWAITED)
+    is_unawaited = not command.writes or command.group in _UNAWAITED or command.name in _OF_EXPIRY
+    return is_unprivileged and is_unawaited
 
 
 _SHARED = [name for name, command in COMMANDS.items() if _is_shared(command)]

@@ -38,10 +38,10 @@ _ENTRIES_MAX = 4_096
 class Access:
     """Authenticates requests, and checks privileges on indexes."""
 
-    def __init__(self, node: Node, sessions: Sessions) -> None:
+    def __init__(self, node: Node, sessions: Sessions, guesses: Guesses) -> None:
         self._node = node
         self._sessions = sessions
-        self._guesses = Guesses()
+        self._guesses = guesses
         self._connect = ConnectRights(node)
         #: The role and the time of each login, by the hash of its credentials.
         self._logins: dict[bytes, tuple[str, float]] = {}

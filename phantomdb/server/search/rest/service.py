@@ -21,6 +21,7 @@ from phantomdb.base.world import Random
 from phantomdb.core import Node
 from phantomdb.core.events import HttpRequest
 from phantomdb.core.pacing import Pacer
+from phantomdb.server.admin.login import Guesses
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import values
 from phantomdb.server.search.cluster_settings import ClusterSettings
@@ -93,6 +94,8 @@ class SearchService:
         metrics: SearchMetrics,
         random: Random,
         has_feature: Callable[[int], bool],
+        *,
+        guesses: Guesses,
     ) -> None:
         def now_ms() -> int:
             return node.stats()["wall_clock_ms"]
@@ -114,7 +117,7 @@ class SearchService:
             lifecycle=lifecycle,
             rollovers=rollovers,
             settings=settings,
-            access=Access(node, sessions),
+            access=Access(node, sessions, guesses),
             topology=topology,
             executor=executor,
             coordinator=coordinator,
