@@ -1,7 +1,7 @@
 """Shingles, languages, `half_float`, `date_nanos` and nested sorts, over several shards."""
 
 import pytest
-from kit.search import ids, ok, refusal, wait_green
+from kit.search import ids, new_name, ok, refusal, wait_green
 from kit.search_extras import IN_SHOP, NOON, OFFERS, create
 
 from phantomdb.server.search.indexes.mapping import Definition
@@ -63,6 +63,9 @@ def _shingles(**options):
         ("date_nanos", "_search", {"query": {"function_score": {"exp": {"at": {"scale": "1d"}}}}}),
         ("max_children", "_search", {"sort": {"sizes": {"nested": OFFERS | {"max_children": 1}}}}),
         ("outside", "_search", {"sort": {"sizes": {"nested": OFFERS | {"nested": OFFERS}}}}),
+        ("nested", "_search", {"sort": {"_score": {"nested": OFFERS}}}),
+        ("avg", "_search", {"sort": {"_id": {"mode": "avg"}}}),
+        ("unique", "_analyze", {"text": "a", "filter": ["unique", "shingle"]}),
         ("max_shingle_diff", "_analyze", _shingles(max_shingle_size=5)),
         ("min_shingle_size", "_analyze", _shingles(min_shingle_size=1)),
         ("filler", "_analyze", _shingles(filler_token="x" * 300)),
@@ -71,6 +74,67 @@ def _shingles(**options):
 def test_bad_input_is_refused(search_node, extras, word, route, body):
     status, reason = refusal(search_node, "POST", f"/{extras}/{route}", body)
     assert (status, word in reason) == (400, True), reason
+
+
+@pytest.mark.parametrize(
+    ("text", "filters", "expected"),
+    [
+        ("x the 3", ["stop", "shingle"], "<ALPHANUM> shingle shingle <NUM>"),
+        ("1 2", [{"type": "shingle", "token_separator": ""}], "<NUM> shingle <NUM>"),
+        (
+            "12 3",
+            ["shingle", {"type": "edge_ngram", "min_gram": 1, "max_gram": 2}],
+            "<NUM> <NUM> shingle shingle <NUM>",
+        ),
+        (
+            "é",
+            [{"type": "asciifolding", "preserve_original": True}, "shingle"],
+            "<ALPHANUM> shingle <ALPHANUM>",
+        ),
+    ],
+)
+def test_a_shingle_has_its_own_type(server, text, filters, expected):
+    body = {"text": text, "tokenizer": "standard", "filter": filters}
+    tokens = ok(server, "POST", "/_analyze", body)["tokens"]
+    assert [it["type"] for it in tokens] == expected.split()
+
+
+@pytest.mark.parametrize(
+    ("setting", "part"),
+    [
+        ("max_shingle_diff", {"type": "shingle", "max_shingle_size": 6}),
+        ("max_ngram_diff", {"type": "ngram", "min_gram": 1, "max_gram": 6}),
+    ],
+)
+def test_a_limit_on_sizes_can_be_raised(server, setting, part):
+    name = new_name()
+    body = {"text": "a", "tokenizer": "standard", "filter": [part]}
+    ok(server, "PUT", f"/{name}")
+    assert setting in refusal(server, "POST", f"/{name}/_analyze", body)[1]
+    ok(server, "PUT", f"/{name}/_settings", {setting: 5})
+    assert ok(server, "POST", f"/{name}/_analyze", body)["tokens"]
+
+
+def test_such_a_limit_cannot_exclude_a_filter_of_its_index(search_node, extras):
+    status, reason = refusal(search_node, "PUT", f"/{extras}/_settings", {"max_shingle_diff": 1})
+    assert (status, "may differ by at most 1" in reason) == (400, True), reason
+
+
+def test_an_ignored_half_float_is_not_fetched(server):
+    name = new_name()
+    field = {"type": "half_float", "ignore_malformed": True}
+    ok(server, "PUT", f"/{name}", {"mappings": {"properties": {"load": field}}})
+    ok(server, "PUT", f"/{name}/_doc/1?refresh=true", {"load": [-65_520, 65_519]})
+    reply = ok(server, "POST", f"/{name}/_search", {"docvalue_fields": ["load"]})
+    assert reply["hits"]["hits"][0]["fields"] == {"load": [65_504]}
+
+
+def test_an_unmapped_date_nanos_sorts_in_nanoseconds(search_node, extras):
+    name = new_name()
+    ok(search_node, "PUT", f"/{name}/_doc/other", {})
+    sort = {"at": {"unmapped_type": "date_nanos", "missing": f"{NOON}.12345675Z"}}
+    reply = ok(search_node, "POST", f"/{extras},{name}/_search", {"sort": [sort, "_id"]})
+    assert ids(reply) == ["1", "4", "other", "0", "2", "3"]
 
 
 def test_terms_are_rewritten_unless_a_stemmer_must_spare_them(server):

@@ -16,6 +16,7 @@ _T = TypeVar("_T")
 Json = dict[str, Any]
 Scalar = str | int | float | bool
 LONG_MIN, LONG_MAX = -(1 << 63), (1 << 63) - 1
+HALF_MAX = 65_504
 INT_MAX = (1 << 31) - 1
 
 _UNITS_MS = {"nanos": 1e-6, "micros": 1e-3, "ms": 1, "s": 1e3, "m": 6e4, "h": 3.6e6, "d": 8.64e7}

@@ -244,6 +244,9 @@ class Analysis:
         kinds = [it["type"] for it in spec["filters"]]
         if "shingles" in kinds and "synonyms" in kinds[kinds.index("shingles") :]:
             raise illegal("Token filter [shingle] cannot be used to parse synonyms")
+        # The core would put a filler for each repeated word, and OpenSearch puts none.
+        if "unique" in kinds and "shingles" in kinds[kinds.index("unique") :]:
+            raise unsupported("the token filter [shingle] behind [unique]")
         return spec
 
     def _part(self, kind: str, given: object) -> list[Json]:

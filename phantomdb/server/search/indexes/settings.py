@@ -125,8 +125,7 @@ _READERS: dict[str, Callable[[object, str], object]] = {
 
 def is_fixed(name: str) -> bool:
     """Whether a setting cannot be changed once its index exists."""
-    fixed = *DEFAULTS, CREATED, "max_ngram_diff", "max_shingle_diff"
-    return name.startswith("analysis.") or name in fixed
+    return name.startswith("analysis.") or name in (*DEFAULTS, CREATED)
 
 
 def read_settings(given: object) -> Json:

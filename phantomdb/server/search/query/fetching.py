@@ -140,8 +140,8 @@ def _indexed(column: Column, given: object) -> Any:
         if field.type == "date":
             return _indexed_date(field, values.scalar(value, field.name))
         converted = field.convert("false" if (field.type, value) == ("boolean", "") else value, int)
-        if field.type == "float" and not column.is_sorted:
-            return converted  # Only the doc values of a `half_float` show its rounding.
+        if field.mapping.get("type") == "half_float":
+            return _indexed_half(column, float(converted))
         if not isinstance(converted, str):
             return field.rounded(converted) if field.is_real else int(converted)
         if len(converted.encode("utf-16-le", "replace")) <= 2 * field.mapping.get(
@@ -149,6 +149,14 @@ def _indexed(column: Column, given: object) -> Any:
         ):
             return converted
     return None
+
+
+def _indexed_half(column: Column, value: float) -> float | None:
+    """Only the doc values of a `half_float` show its rounding."""
+    rounded = values.half_precision(value)
+    if abs(rounded) > values.HALF_MAX:
+        return None
+    return rounded if column.is_sorted else value
 
 
 def _indexed_date(field: Field, value: values.Scalar) -> int | None:

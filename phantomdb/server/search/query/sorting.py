@@ -331,7 +331,7 @@ def _unmapped(name: str, given: object) -> Field:
     kind = core_type(values.text(given, "unmapped_type"))
     if kind not in PARAMETERS or not Field(name, -1, kind).has_column:
         kind = "double" if kind.endswith("_float") else "keyword"
-    return Field(name, -1, kind)
+    return Field(name, -1, kind, mapping={"type": given} if given == "date_nanos" else {})
 
 
 def _read_distance(options: Json) -> SortKey:
@@ -365,7 +365,7 @@ def _read_key(given: object) -> SortKey:
     default = "desc" if name == "_score" else "asc"
     order = values.choice(options.get("order", default), "order", ("asc", "desc"))
     mode = options.get("mode", "max" if order == "desc" else "min")
-    return SortKey(
+    key = SortKey(
         name,
         order == "desc",
         values.choice(mode, "mode", (*_EXTREMES, "sum", "avg", "median")),
@@ -374,6 +374,10 @@ def _read_key(given: object) -> SortKey:
         date_format(values.text(options["format"], "format")) if "format" in options else None,
         nested=_read_nested(options),
     )
+    if not key.is_field and (key.nested or key.mode not in _EXTREMES):
+        option = "nested" if key.nested else key.mode
+        raise illegal(f"[{option}] does not apply to a sort by [{name}]")
+    return key
 
 
 def _read_nested(options: Json) -> tuple[tuple[str, object], ...]:

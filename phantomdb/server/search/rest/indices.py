@@ -116,7 +116,10 @@ async def _put_settings(call: Call) -> Json:
         for name in filter(settings.is_fixed, new):
             if new[name] != old.settings.get(name):
                 raise illegal(f"[index.{name}] cannot be changed")
-        return old.with_settings(new)
+        changed = old.with_settings(new)
+        if changed.analysis is not old.analysis:
+            changed.analysis.specs(set())  # A lower limit must still allow the index's filters.
+        return changed
 
     call.begin_writing()
     await _change(call, edit)
