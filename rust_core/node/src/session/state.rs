@@ -44,6 +44,8 @@ pub struct Session {
     pub paused: PausedQueries,
     /// The open transaction, created when it first has state to commit or roll back.
     pub transaction: Option<Box<Transaction>>,
+    /// Part of the open transaction, even of one that has no other state.
+    pub unlocked: super::transaction::UnlockedUses,
     /// The rows that the next step of its bulk load writes.
     pub parsed_round: Option<Box<Round>>,
     /// The newest commit timestamp that the session has seen.
@@ -387,6 +389,7 @@ impl Session {
             event: None,
             slot_positions: None,
             has_message_warning: false,
+            unlocked: super::transaction::UnlockedUses::default(),
             superuser_cache: None,
             has_changed_prefixes: false,
             pending_login: None,

@@ -76,6 +76,21 @@ impl Publication {
 }
 
 impl Table {
+    /// Whether it was truncated, restarted, or rewritten with other values since it had the descriptor `former`.
+    pub fn has_replaced_contents(&self, former: &Self) -> bool {
+        if self.sequence.is_some() {
+            return self.storage_id != former.storage_id || self.sequence != former.sequence;
+        }
+        let itself = (Hint::TABLE, 0);
+        self.storage_id != former.storage_id
+            && !self.is_materialized()
+            && (self.hint(itself, Hint::TRUNCATED) != former.hint(itself, Hint::TRUNCATED)
+                || (1..)
+                    .zip(&self.columns)
+                    .take(former.columns.len())
+                    .any(|(attnum, it)| !it.is_dropped && self.has_redefined(former, attnum)))
+    }
+
     /// Whether a publication can include it. The positions of subscriptions count as a system catalog.
     fn is_publishable(&self) -> bool {
         self.oid >= FIRST_USER_OID

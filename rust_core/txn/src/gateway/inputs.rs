@@ -134,7 +134,17 @@ impl Transaction {
         } else {
             Vec::new()
         };
-        Part { txn, level, read_ts, intents, finish: Finish::Keep, overlay, grant, reads }
+        Part {
+            txn,
+            level,
+            read_ts,
+            intents,
+            finish: Finish::Keep,
+            overlay,
+            grant,
+            reads,
+            unlocked_reads: None,
+        }
     }
 
     /// The state to send with the commit. It has all reads, since earlier requests may have been lost.
@@ -167,6 +177,8 @@ pub struct Part {
     pub grant: Option<Grant>,
     /// See `Fragment::reads`.
     pub reads: Vec<KeyRange>,
+    /// See `Fragment::unlocked_reads`.
+    pub unlocked_reads: Option<Arc<crate::leader::UnlockedReads>>,
 }
 
 /// An event for the gateway's state machine.

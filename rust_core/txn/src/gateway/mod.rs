@@ -209,7 +209,17 @@ impl Gateway {
         let txn = part.as_ref().map_or_else(|| self.next_txn(context.leaders), |part| part.txn);
         let fragment = Fragment::autocommit(group, txn, catalog_version, work);
         let mut fragment = Fragment { pid, held, lock_timeout_ms, staleness, ..fragment };
-        if let Some(Part { txn: _, level, read_ts, intents, finish, overlay, grant, reads }) = part
+        if let Some(Part {
+            txn: _,
+            level,
+            read_ts,
+            intents,
+            finish,
+            overlay,
+            grant,
+            reads,
+            unlocked_reads,
+        }) = part
         {
             let visit = match self.receipt(txn, group) {
                 _ if context.leaders.common_features() & phantom_replication::features::SHARDS
@@ -227,6 +237,7 @@ impl Gateway {
                 finish,
                 overlay,
                 reads,
+                unlocked_reads,
                 grant,
                 visit,
                 ..fragment

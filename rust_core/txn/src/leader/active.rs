@@ -82,6 +82,8 @@ pub struct Active {
     pub pieces: Pieces,
     /// The commits up to this timestamp are covered by a `StoredWritesCheck`.
     pub reads_checked_upto: Timestamp,
+    /// See `Fragment::unlocked_reads`.
+    pub unlocked_reads: Option<Arc<super::UnlockedReads>>,
 }
 
 impl Active {
@@ -122,6 +124,7 @@ impl Active {
             has_left_window: false,
             pieces: Pieces::default(),
             reads_checked_upto: Timestamp::MIN,
+            unlocked_reads: None,
         }
     }
 

@@ -681,6 +681,10 @@ fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: Re
             view = snapshot.of_snapshot(true);
         }
     }
+    checks.unlocked_reads = active.unlocked_reads.clone().and_then(|reads| {
+        let marks = leader.shards.prepared.over(&view, &reads.keys());
+        (!reads.pass_cached(&marks)).then(|| Box::new((reads, marks.into_owned())))
+    });
     checks.reads = StoredWritesCheck::begin(leader, context, request);
     leader.fetch(context, request, &view, keys, checks);
 }

@@ -103,6 +103,7 @@ pub(crate) use storage::{GroupStorage, TakenRows, whole_span};
 use transactions::advisory::lost_advisory_locks;
 pub use transactions::commits::Commits;
 use transactions::commits::Ended;
+pub use transactions::exclusive::{TableMark, UnlockedReads, changed_since_use};
 use transactions::gates::Gates;
 use transactions::intents::AbandonedIntents;
 pub(crate) use transactions::locks::{lost_locks, mode_of};
@@ -357,6 +358,7 @@ impl GroupLeader {
         let mut active = Active::new(origin, scope, overlay, job, budget, statement, memory);
         (active.lock_timeout_ms, (active.intents, active.intent_keys), active.prepare) =
             (lock_timeout_ms, committed, prepare);
+        active.unlocked_reads = fragment.unlocked_reads;
         self.active.insert(request, active);
         self.by_origin.insert(origin, request);
         self.begin(context, request);

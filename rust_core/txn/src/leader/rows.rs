@@ -58,6 +58,8 @@ pub(super) struct Checks {
     pub newest: Option<Box<View>>,
     pub reuse: Option<Box<ReuseCheck>>,
     pub reads: Option<Box<StoredWritesCheck>>,
+    /// Plain reads, with a view of their marks.
+    pub unlocked_reads: Option<Box<(Arc<super::UnlockedReads>, View)>>,
 }
 
 /// Looks for a key that another transaction has freed since the snapshot. Such a key must not get an intent, because
@@ -95,6 +97,7 @@ impl Checks {
             && self.newest.is_none()
             && self.reuse.is_none()
             && self.reads.is_none()
+            && self.unlocked_reads.is_none()
     }
 
     /// Returns the timestamp of intents that cover one of the keys, if any do.
@@ -105,6 +108,9 @@ impl Checks {
         self.storage.run(view.stored())?;
         if let Some(reads) = &self.reads {
             reads.run()?;
+        }
+        if let Some((reads, marks)) = self.unlocked_reads.as_deref() {
+            reads.check(marks)?;
         }
         if let Some(reuse) = &self.reuse {
             reuse.run(view)?;

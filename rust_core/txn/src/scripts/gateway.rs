@@ -145,6 +145,7 @@ impl GatewayScene {
             overlay: Arc::default(),
             grant: None,
             reads: Vec::new(),
+            unlocked_reads: None,
         });
         let owner = self.owner(session);
         let lock_timeout_ms = 0;

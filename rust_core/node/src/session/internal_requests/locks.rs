@@ -241,6 +241,7 @@ impl Session {
             overlay: phantom_base::sync::Arc::default(),
             grant: locks.grant,
             reads: Vec::new(),
+            unlocked_reads: None,
         }
     }
 

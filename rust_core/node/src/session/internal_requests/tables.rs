@@ -95,6 +95,12 @@ impl Sessions {
             pending.extend(second.map(|mode| take(table.colocation, &[0], mode)));
         }
         pending.reverse();
+        if lock.mode == TableLockMode::AccessExclusive {
+            self.live[id]
+                .transaction(services)
+                .exclusive
+                .extend(lock.tables.iter().map(|it| it.oid));
+        }
         self.request_table_lock(services, id, pending);
     }
 

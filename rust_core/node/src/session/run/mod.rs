@@ -528,6 +528,7 @@ impl Sessions {
         }
         running.stage = Stage::Local;
         session.timing.wait(services.now, Some(Wait::Text));
+        session.unlocked.remove(running.number);
         session.rebinding = Some(PendingStatement {
             rebound: running.rebound + 1,
             ..running.take_pending(statement)
@@ -630,13 +631,37 @@ fn begin_chosen(
         return sessions.prepare_again(services, id);
     }
 
-    match &runs.body {
-        Body::Query(_) if session.has_internal_requests(&runs) => {
-            sessions.begin_internal_requests(services, id, begun.values);
-        }
+    begin_checked(sessions, services, id, &runs, &parameters, begun.values);
+}
 
+/// Starts the running statement, which is current and permitted. `parameters` are those that its sender gave.
+fn begin_checked(
+    sessions: &mut Sessions,
+    services: &mut TxnServices<'_>,
+    id: SessionId,
+    runs: &Arc<Prepared>,
+    parameters: &Arc<[Datum]>,
+    values: Vec<Datum>,
+) {
+    let session = &mut sessions.live[id];
+    let running = session.running.as_ref().expect("a statement is running");
+    let extended = Arc::clone(&running.parameters);
+    if let Some(planned) = runs.query().filter(|_| running.is_part && runs.step_kind().is_none())
+        && let Err(error) = session.unlocked.add(
+            planned,
+            &sessions.catalog.snapshot(),
+            running.number,
+            services.leaders.hlc(),
+        )
+    {
+        return sessions.fail_running(services, id, error);
+    }
+    match &runs.body {
+        Body::Query(_) if session.has_internal_requests(runs) => {
+            sessions.begin_internal_requests(services, id, values);
+        }
         Body::Query(planned) => sessions.begin_query(services, id, planned, &extended),
-        Body::Staged(_) => sessions.return_staged(id, runs.clone(), &parameters),
+        Body::Staged(_) => sessions.return_staged(id, runs.clone(), parameters),
         Body::Schema(_) => sessions.begin_change(services, id),
         Body::Lock(lock) => sessions.begin_locking(services, id, lock),
         // The statement's object has disappeared since the session requested the run.

@@ -1,13 +1,17 @@
 //! COMMIT: finds the groups that must take part, and commits with one entry or across groups.
 
+use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Result, Set, Timestamp};
+use phantom_mvcc::COVERED;
+use phantom_mvcc::key::set_of_group;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_replication::entry::BoundTable;
 use phantom_txn::commit::Commit;
 use phantom_txn::gateway::{self, Gateway, Input, Owner, Start};
 use phantom_txn::leader::lost_registration;
 use phantom_txn::leader::work::{Held, Level, Prepare, ShardWork, Work};
+use phantom_txn::leader::{TableMark, UnlockedReads, schema_key_in};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
@@ -58,7 +62,65 @@ impl Transaction {
 
     /// The request that ends the transaction in a group.
     fn last_request(&self, session: &Session, group: GroupId, work: Work) -> Start {
-        Start { part: Some(self.state.last_part(group)), ..session.request(group, work) }
+        let mut part = self.state.last_part(group);
+        if !self.unlocked_reads.is_empty() {
+            let written = self.modified_in(group).collect();
+            part.unlocked_reads = Some(Arc::new(UnlockedReads {
+                read: self.unlocked_reads.clone(),
+                written,
+                set: set_of_group(group),
+            }));
+        }
+        Start { part: Some(part), ..session.request(group, work) }
+    }
+
+    /// The OIDs of the tables that its own statements may have written in a group.
+    fn modified_in(&self, group: GroupId) -> impl Iterator<Item = u32> {
+        self.tables
+            .iter()
+            .filter(move |(of, it)| *of == group && self.modified.contains(&it.oid))
+            .map(|(_, it)| it.oid)
+    }
+
+    /// Adds the marks by which overlapping readers notice its exclusive locks. Older releases neither write nor check marks.
+    pub(super) fn add_marks(&mut self, committed: &CatalogSnapshot, features: u64) {
+        if ReleaseLevel::of(features) < ReleaseLevel(1) {
+            return self.unlocked_reads.clear();
+        }
+
+        // A schema change locks its table too.
+        let mut locked = std::mem::take(&mut self.exclusive);
+        for (_, table) in self
+            .tables
+            .iter()
+            .filter(|(_, it)| self.changes_catalog && self.modified.contains(&it.oid))
+        {
+            let former = committed.table_by_oid(table.oid);
+            locked.extend(
+                former
+                    .filter(|it| self.has_written_at(&schema_key_in(it.colocation, it.oid)))
+                    .map(|it| it.oid),
+            );
+        }
+        if locked.is_empty() {
+            return;
+        }
+
+        let groups: Set<GroupId> = self.tables.iter().map(|(group, _)| *group).collect();
+        for group in groups {
+            let set = set_of_group(group);
+            let mut keys: Set<_> =
+                self.modified_in(group).map(|it| TableMark::Written.key(set, it)).collect();
+            let Some(written) =
+                self.state.groups.get_mut(&group).filter(|it| it.has_rows() && !keys.is_empty())
+            else {
+                continue;
+            };
+            keys.extend(locked.iter().map(|it| TableMark::Locked.key(set, *it)));
+            for key in keys {
+                Arc::make_mut(&mut written.overlay).write(key, Some(Arc::default()), COVERED);
+            }
+        }
     }
 
     /// A Prepare request for each participant; `None` if one of them has not registered the transaction.
@@ -117,6 +179,7 @@ impl Sessions {
             return self.resume(id, done);
         };
         transaction.leave_unused_keys();
+        transaction.add_marks(&self.catalog.snapshot(), services.leaders.common_features());
         if transaction.changes_catalog {
             transaction.list_modified_tables(
                 &self.catalog.of_database(session.pg.settings().other_database()),

@@ -8,6 +8,7 @@
 //! writes  buffered writes by group, and savepoints     commit  COMMIT
 //! exports snapshots that other sessions import         flush   a full buffer becomes intents
 //! views   the states that running statements read      two_phase  PREPARE TRANSACTION
+//! unlocked  the relations that it has used without a lock
 //! ```
 
 mod commit;
@@ -15,6 +16,7 @@ mod exports;
 mod flush;
 mod repeated_locks;
 pub(super) mod two_phase;
+mod unlocked;
 mod views;
 mod writes;
 
@@ -31,6 +33,7 @@ use phantom_types::CatalogView;
 use phantom_wire::pg::Outcome;
 
 pub(super) use self::exports::{Exports, IMPORT_CHECK, import_snapshot};
+pub use self::unlocked::UnlockedUses;
 pub use self::views::{Renewal, ViewRead, has_stored_table};
 pub use self::writes::{Snapshot, Transaction};
 use super::TxnServices;
@@ -158,7 +161,9 @@ impl Session {
 
     /// Removes the session's transaction, and resets its view to the applied catalog.
     fn take_transaction(&mut self, applied: &Catalog) -> Option<Box<Transaction>> {
-        let transaction = self.transaction.take()?;
+        let unlocked = std::mem::take(&mut self.unlocked);
+        let mut transaction = self.transaction.take()?;
+        transaction.unlocked_reads = unlocked.read_tables();
         if transaction.changes_catalog {
             let database = self.pg.settings().other_database();
             self.pg.see(CatalogView::of(Arc::new(applied.in_database(database))));

@@ -186,6 +186,7 @@ fn hold(
     let session = &mut sessions.live[id];
     let mut transaction =
         session.take_transaction(&sessions.catalog).expect("a transaction is open");
+    transaction.add_marks(&sessions.catalog.snapshot(), services.leaders.common_features());
     let txn = transaction.id();
     services.send(Input::EndExcept(txn, participants.to_vec()));
     if participants.is_empty() {

@@ -43,6 +43,10 @@ pub struct Transaction {
     pub(super) tables: Vec<(GroupId, BoundTable)>,
     /// The OIDs of the tables that its own statements may have written, as opposed to its schema changes.
     pub(super) modified: phantom_base::Set<u32>,
+    /// The OIDs of the tables of its LOCK TABLE statements in ACCESS EXCLUSIVE mode.
+    pub exclusive: phantom_base::Set<u32>,
+    /// At its end, the value of `UnlockedReads::read`.
+    pub(super) unlocked_reads: Vec<(u32, u64)>,
     /// The transaction-level advisory locks.
     pub locks: OwnLocks,
     /// The session-level ones of its running statements.
@@ -132,6 +136,8 @@ impl Transaction {
             tables: Vec::new(),
             modified: phantom_base::Set::new(),
             locks: OwnLocks::default(),
+            exclusive: phantom_base::Set::new(),
+            unlocked_reads: Vec::new(),
             repeated_locks: RepeatedLocks::default(),
             changes_catalog: false,
             uses_temporary: false,

@@ -34,7 +34,8 @@ pub fn write_part(fragment: &Fragment, with_rows: bool, out: &mut Out<'_>) -> Wr
 pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
     // Fields are positional, so writing one requires all those before it.
     let has_visit = fragment.visit != Visit::Untracked;
-    let has_reads = !fragment.reads.is_empty();
+    let has_unlocked = fragment.unlocked_reads.is_some();
+    let has_reads = !fragment.reads.is_empty() || has_unlocked;
     assert!(has_visit || !has_reads, "a cluster that records reads also has receipts");
     let has_term = fragment.in_term > ANY_TERM || has_visit;
     let has_session = fragment.pid > 0 || has_term;
@@ -43,7 +44,7 @@ pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
     let fields = 2 + u64::from(has_intents) + u64::from(is_held) + u64::from(has_session);
     let fields = fields + u64::from(has_term) + u64::from(has_visit) + u64::from(has_reads);
 
-    out.array(fields)?.u32(fragment.lock_timeout_ms)?;
+    out.array(fields + u64::from(has_unlocked))?.u32(fragment.lock_timeout_ms)?;
     match fragment.grant {
         Some(grant) => write_grant(grant, out)?,
         None => out.null().map(|_| ())?,
@@ -73,6 +74,9 @@ pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
     if has_reads {
         write_list(&fragment.reads, out, write_range)?;
     }
+    if let Some(reads) = &fragment.unlocked_reads {
+        out.encode(&**reads)?;
+    }
     Ok(())
 }
 
@@ -100,7 +104,7 @@ fn stamp(input: &mut Decoder<'_>) -> Read<u64> {
 /// Reads the output of `write_locks`.
 pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> {
     let fields = counted(input)?;
-    if !(2..=8).contains(&fields) {
+    if !(2..=9).contains(&fields) {
         return Err(DecodeError::message(format!("invalid locks with {fields} fields")));
     }
     fragment.lock_timeout_ms = input.u32()?;
@@ -131,6 +135,9 @@ pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> 
     }
     if fields > 7 {
         fragment.reads = list(input, read_range)?;
+    }
+    if fields > 8 {
+        fragment.unlocked_reads = Some(Arc::new(input.decode()?));
     }
     Ok(())
 }

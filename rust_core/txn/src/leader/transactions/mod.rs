@@ -11,6 +11,7 @@
 
 pub mod advisory;
 pub mod commits;
+pub mod exclusive;
 pub mod gates;
 pub mod intents;
 pub mod locks;

@@ -66,6 +66,8 @@ pub struct Fragment {
     pub overlay: Arc<Overlay>,
     /// Keys that a serializable transaction has read elsewhere than at this leader.
     pub reads: Vec<KeyRange>,
+    /// For a commit, the plain reads that exclusive locks of others must not have followed.
+    pub unlocked_reads: Option<Arc<super::UnlockedReads>>,
     /// If the overlay was not sent, the revision of the copy that the leader must have.
     pub known: Option<u64>,
     /// The grant for rows that the transaction has locked without writing them, if any.
@@ -167,6 +169,7 @@ impl Fragment {
             finish: Finish::Commit,
             overlay: Arc::default(),
             reads: Vec::new(),
+            unlocked_reads: None,
             known: None,
             grant: None,
             pid: 0,

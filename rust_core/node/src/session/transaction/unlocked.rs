@@ -1,0 +1,74 @@
+//! The relations that a transaction has used without a lock, where PostgreSQL would hold one until its end.
+//!
+//! Their descriptors show a later TRUNCATE, conversion or restart, so the session refuses the next write or draw.
+//! Leaders detect the other changes under an exclusive lock at the commit (`UnlockedReads`).
+
+use phantom_base::sync::Arc;
+use phantom_base::{Map, Result, Timestamp};
+use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
+use phantom_sql::statement::Planned;
+use phantom_txn::leader::changed_since_use;
+
+/// The first use of each such relation, by OID.
+#[derive(Default)]
+pub struct UnlockedUses(Map<u32, FirstUse>);
+
+struct FirstUse {
+    /// The relation's committed descriptor at that time.
+    relation: Arc<Table>,
+    at: Timestamp,
+    statement: u64,
+}
+
+impl UnlockedUses {
+    /// Checks and records a query that begins `at` a time. `catalog` is the committed one.
+    ///
+    /// # Errors
+    /// `40001` if it writes or draws from a relation whose contents were replaced since their first use.
+    pub fn add(
+        &mut self,
+        planned: &Planned,
+        catalog: &CatalogSnapshot,
+        statement: u64,
+        at: Timestamp,
+    ) -> Result<()> {
+        let sequences = || planned.sequences.iter().map(|(oid, _)| *oid);
+        let written = planned
+            .tables
+            .iter()
+            .filter(|it| self.0.contains_key(&it.oid) && planned.may_change(it));
+        for oid in written.map(|it| it.oid).chain(sequences()) {
+            if let (Some(first), Some(now)) = (self.0.get(&oid), catalog.table_by_oid(oid))
+                && now.has_replaced_contents(&first.relation)
+            {
+                return Err(changed_since_use(&format!("{} \"{}\"", now.kind(), now.name)));
+            }
+        }
+
+        let read = planned
+            .tables
+            .iter()
+            .filter(|it| !planned.takes_locks() && it.colocation != NO_COLOCATION);
+        for relation in
+            read.map(|it| it.oid).chain(sequences()).filter_map(|it| catalog.table_by_oid(it))
+        {
+            self.0.entry(relation.oid).or_insert_with(|| FirstUse {
+                relation: Arc::clone(relation),
+                at,
+                statement,
+            });
+        }
+        Ok(())
+    }
+
+    /// Forgets a statement that starts again.
+    pub fn remove(&mut self, statement: u64) {
+        self.0.retain(|_, first| first.statement != statement);
+    }
+
+    /// The value of `UnlockedReads::read`.
+    pub(super) fn read_tables(&self) -> Vec<(u32, u64)> {
+        let tables = self.0.values().filter(|it| it.relation.sequence.is_none());
+        tables.map(|it| (it.relation.oid, it.at.0)).collect()
+    }
+}
