@@ -83,6 +83,7 @@ def test_a_dump_keeps_the_locale_and_the_collations(english, db, node):
 def test_what_would_compare_bytes_instead_is_refused(db):
     db.execute("CREATE TABLE t (a text COLLATE any_case UNIQUE)")
     db.execute("CREATE FUNCTION is_a(text) RETURNS bool LANGUAGE sql AS $$SELECT $1 = 'a'$$")
+    assert db.execute("SELECT is_a('A' COLLATE any_case)").fetchone() == (True,)
     for statement in (
         "ALTER TABLE t ADD PRIMARY KEY (a)",
         "CREATE TABLE u (a text REFERENCES t (a))",
@@ -94,7 +95,7 @@ def test_what_would_compare_bytes_instead_is_refused(db):
         "SELECT count(DISTINCT (a, 1)) FROM t",
         "SELECT a FROM t ORDER BY ROW(a, 1)",
         "SELECT mode() WITHIN GROUP (ORDER BY a) FROM t",
-        "SELECT is_a(a) FROM t",
+        "SELECT min(a ORDER BY length(a)) FROM t",
         "CREATE COLLATION c (provider = icu, locale = 'en-u-kr-latn-digit')",
     ):
         with pytest.raises(psycopg.errors.FeatureNotSupported):

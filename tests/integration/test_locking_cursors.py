@@ -71,7 +71,7 @@ def test_two_cursors_share_the_rows_by_skipping(sessions):
 def test_a_join_locks_the_rows_of_its_fetched_pairs(sessions):
     own, other = sessions
     join = "SELECT id, name FROM jobs JOIN parts p ON job = id ORDER BY id = 1, name, id"
-    own.execute(f"DECLARE c CURSOR FOR {join} FOR UPDATE OF p")
+    own.execute(f"DECLARE c CURSOR FOR {join} FOR UPDATE OF p FOR KEY SHARE OF jobs")
     assert own.execute("FETCH 3 FROM c").fetchall() == [(2, "a"), (2, "b"), (1, "a")]
     assert other.execute("SELECT * FROM parts FOR UPDATE SKIP LOCKED").fetchall() == [(1, "b")]
     assert own.execute("FETCH ALL FROM c").fetchall() == [(1, "b")]
@@ -126,3 +126,47 @@ def test_an_open_cursor_does_not_keep_a_table_past_its_commit(sessions):
     own.execute("DECLARE c CURSOR FOR SELECT id FROM batch FOR UPDATE")
     own.commit()
     assert ids(own, "SELECT to_regclass('batch')") == [None]
+
+
+def test_a_routine_locks_only_the_rows_that_it_fetches(sessions):
+    own, other = sessions
+    other.execute("""
+        CREATE FUNCTION claim(wanted text) RETURNS int LANGUAGE plpgsql AS $$
+        DECLARE
+            free CURSOR FOR SELECT id FROM jobs WHERE state = wanted
+                ORDER BY id FOR UPDATE SKIP LOCKED;
+            job int;
+        BEGIN
+            OPEN free;
+            wanted := 'other';
+            FETCH free INTO job;
+            UPDATE jobs SET state = 'done' WHERE CURRENT OF free;
+            CLOSE free;
+            RETURN job;
+        END $$""")
+    assert [ids(db, "SELECT claim('new')") for db in (own, other, own)] == [[1], [2], [3]]
+    assert ids(other, FREE) == [2, 4, 5, 6, 7, 8]
+
+
+def test_a_loop_that_exits_has_locked_only_its_first_batch(sessions):
+    own, other = sessions
+    other.execute("INSERT INTO jobs SELECT generate_series(9, 12)")
+    own.execute(f"DO $$ DECLARE r record; BEGIN FOR r IN {FREE} LOOP EXIT; END LOOP; END $$")
+    assert ids(other, FREE) == [11, 12]
+
+
+def test_a_cursor_outlasts_other_changes_of_the_catalog(sessions):
+    own, other = sessions
+    other.execute("CREATE FUNCTION twice(int) RETURNS int IMMUTABLE RETURN 2 * $1")
+    own.execute("DECLARE c CURSOR FOR SELECT twice(id) FROM jobs ORDER BY id FOR UPDATE")
+    assert ids(own, "FETCH c") == [2]
+    other.execute("CREATE TABLE unrelated ()")
+    assert ids(own, "FETCH 2 FROM c") == [4, 6]
+
+
+def test_the_tables_that_a_cursor_does_not_lock_keep_their_snapshot(sessions):
+    own, other = sessions
+    join = "SELECT state FROM jobs JOIN parts p ON job = id"
+    own.execute(f"DECLARE c CURSOR FOR {join} FOR UPDATE OF p")
+    other.execute("UPDATE jobs SET state = 'done'")
+    assert ids(own, "FETCH 2 FROM c") == ["new", "new"]

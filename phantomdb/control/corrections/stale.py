@@ -11,6 +11,7 @@ from phantomdb.control.catalog.descriptors import Hint, Index, Table
 from phantomdb.control.catalog.formulas import Formula
 from phantomdb.control.catalog.routines.descriptor import Routine, named_in
 
+_NAME_OID = 19
 _TSVECTOR_OID = 3614
 #: Matches a call that stems words, unless it names a language other than French and Finnish.
 _STEMMING = r"""
@@ -27,6 +28,8 @@ _CORRECTED = rf"""
     | \b(at\s+time\s+zone|timezone"?\s*\()(?!\s*'(utc|\w+/[^']+)')
     | "char"
     | \bto_(char|date|timestamp)\b"""
+#: Matches the operations that may have ignored the character classes of the collation C.
+_CLASSES = r"~ | \b(regexp_\w+|ilike|initcap|lower|upper)\b"
 
 
 def current_mark(index_oid: int) -> Hint:
@@ -37,7 +40,7 @@ def current_mark(index_oid: int) -> Hint:
 def stale_indexes(table: Table, routines: Mapping[int, Routine]) -> list[Index]:
     """Return the indexes whose entries may differ from those that their rows have today."""
     older = (it for it in table.indexes if current_mark(it.oid) not in table.hints)
-    return [it for it in older if _reaches(_CORRECTED, it.formulas, routines)]
+    return [it for it in older if _is_stale(table, list(it.formulas), routines)]
 
 
 def stale_columns(table: Table, routines: Mapping[int, Routine]) -> list[int]:
@@ -53,7 +56,15 @@ def stale_columns(table: Table, routines: Mapping[int, Routine]) -> list[int]:
 def has_stale_partition_key(table: Table, routines: Mapping[int, Routine]) -> bool:
     """Whether a table's rows may belong in other partitions today."""
     keys = table.partitioning.keys if table.partitioning else ()
-    return _reaches(_CORRECTED, (it.formula for it in keys), routines)
+    return _is_stale(table, [it.formula for it in keys], routines)
+
+
+def _is_stale(table: Table, formulas: list[Formula], routines: Mapping[int, Routine]) -> bool:
+    """Whether one of a table's formulas may have another value than in an earlier release."""
+    may_use_c = _reaches(r"\bcollate\b|::name\b", formulas, routines) or any(
+        it.collation != "default" or it.type_oid == _NAME_OID for it in table.columns
+    )
+    return _reaches(f"{_CORRECTED} | {_CLASSES}" if may_use_c else _CORRECTED, formulas, routines)
 
 
 def _reaches(pattern: str, formulas: Iterable[Formula], routines: Mapping[int, Routine]) -> bool:

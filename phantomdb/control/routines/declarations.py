@@ -5,8 +5,6 @@ from phantomdb.control.routines.program import BoundCursor, Json, Place, Program
 from phantomdb.control.routines.tokens import Token
 
 _TYPE_ENDS = frozenset({";", "collate", "not", "=", ":=", "default", ",", ")"})
-#: The collations that order text by its bytes, as a variable without COLLATE does.
-_BYTE_COLLATIONS = frozenset({"C", "POSIX", "default", "ucs_basic"})
 #: The most parts of a table's name: a schema and the table.
 _TABLE_PARTS_MAX = 2
 
@@ -51,10 +49,8 @@ def _variable(program: Program, name: Token) -> None:
     reader = program.reader
     is_constant = reader.accept("constant")
     declared = _type(program)
-    if reader.accept("collate") and reader.dotted_name()[-1] not in _BYTE_COLLATIONS:
-        raise program.error(
-            UNSUPPORTED, 'a variable with a collation other than "C" is not supported'
-        )
+    if reader.accept("collate"):
+        declared["collation"] = reader.dotted_name()
     not_null = bool(reader.accept("not") and reader.expect("null"))
     value = program.read_expression(";") if reader.accept(":=", "=", "default") else None
     reader.expect(";")

@@ -13,6 +13,7 @@
 //! actions    the statements of foreign keys                   deferred   the triggers that wait for the commit
 //! large_cast the cast of a large value                        built_in   the functions that run statements
 //! descriptors  the open large objects                         current_row  the rows of WHERE CURRENT OF
+//! locking_cursor  the frame of a cursor that locks rows as they are fetched
 //! ```
 
 mod actions;
@@ -25,6 +26,7 @@ mod deferred;
 mod descriptors;
 mod host;
 mod large_cast;
+mod locking_cursor;
 mod machine;
 mod routine;
 mod rows;

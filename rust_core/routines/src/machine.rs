@@ -10,6 +10,7 @@ use phantom_types::{Datum, RowEvent};
 use crate::code::OPEN;
 use crate::context::{Cache, Context, Reply, Stop};
 use crate::host::{Action, Finished, Host, Input};
+use crate::locking_cursor::CursorFrame;
 use crate::routine::RoutineFrame;
 use crate::rows::{Continuation, Rows};
 use crate::statement::{FrameView, StatementFrame, StatementShare, has_effects};
@@ -22,6 +23,7 @@ const RENEWALS_MAX: u32 = 8;
 enum Frame {
     Statement(Box<StatementFrame>),
     Routine(Box<RoutineFrame>),
+    Cursor(Box<CursorFrame>),
 }
 
 /// The request that the session is serving, as far as the machine handles the answer itself.
@@ -99,10 +101,14 @@ impl Machine {
         let [Frame::Statement(frame)] = self.frames.as_mut_slice() else {
             unreachable!("the machine has not begun")
         };
+        let (statement, parameters) = &self.statement;
         if let Some(rest) = rest {
-            *frame = frame_of(rest);
+            self.frames[0] = continued(rest, wanted);
+        } else if let Some(cursor) = CursorFrame::new(statement, parameters, wanted) {
+            self.frames[0] = Frame::Cursor(cursor);
+        } else {
+            frame.fetch(wanted);
         }
-        frame.fetch(wanted);
         self.wanted = Some(wanted);
     }
 
@@ -120,7 +126,7 @@ impl Machine {
     pub fn open_views(&self) -> impl Iterator<Item = OpenView> {
         self.frames.iter().filter_map(|frame| match frame {
             Frame::Statement(frame) => frame.open_view(),
-            Frame::Routine(_) => None,
+            Frame::Routine(_) | Frame::Cursor(_) => None,
         })
     }
 
@@ -162,6 +168,7 @@ impl Machine {
         let top = match self.frames.last() {
             Some(Frame::Statement(frame)) => frame.size_bytes(),
             Some(Frame::Routine(frame)) => frame.size_bytes(),
+            Some(Frame::Cursor(frame)) => frame.size_bytes(),
             None => 0,
         };
         top + self.below.last().copied().unwrap_or(0)
@@ -196,6 +203,7 @@ impl Machine {
             let stop = match (reply, self.frames.last_mut()) {
                 (Err(stop), _) => stop,
                 (Ok(reply), Some(Frame::Statement(frame))) => frame.run(reply, &mut cx),
+                (Ok(reply), Some(Frame::Cursor(frame))) => frame.run(reply),
                 (Ok(reply), Some(Frame::Routine(_))) => self.run_routine(reply, &mut cx),
                 (Ok(Reply::Rows(rows, events)), None) => {
                     cx.cache.large_casts.clear();
@@ -223,6 +231,7 @@ impl Machine {
         // Any other frame ends this search at once, so its cost does not grow with the depth of a recursion.
         let calls = outer.iter().rev().take_while(|it| match it {
             Frame::Statement(it) => it.is_call(),
+            Frame::Cursor(_) => false,
             Frame::Routine(it) => it.lets_callee_commit(),
         });
         cx.may_commit = self.is_alone && calls.count() == outer.len();
@@ -261,17 +270,13 @@ impl Machine {
                 Reply::None
             }
             Stop::Fetch(rest, wanted) => {
-                let mut frame = frame_of(rest);
-                frame.fetch(wanted);
-                self.push(Frame::Statement(frame));
+                self.push(continued(rest, wanted));
                 Reply::None
             }
             Stop::Suspend(mut rows) => {
-                let Some(Frame::Statement(frame)) = self.frames.pop() else {
-                    unreachable!("only a statement is suspended")
-                };
+                let frame = self.frames.pop().expect("a frame has stopped");
                 self.below.pop();
-                rows.rest = Some(Continuation(frame));
+                rows.rest = Some(Continuation(Box::new(frame)));
                 Reply::Rows(rows, Vec::new())
             }
             Stop::Resume(query, results) => {
@@ -357,6 +362,9 @@ impl Machine {
                 (rows_max == OPEN).then_some(0),
             )
         };
+        if let Some(cursor) = wanted.and_then(|it| CursorFrame::new(statement, &parameters, it)) {
+            return self.push(Frame::Cursor(cursor));
+        }
         let view = match self.frames.last() {
             Some(Frame::Routine(caller)) if caller.shares_view() => FrameView::Shared,
             _ => FrameView::Own(cx.host.next_view()),
@@ -384,7 +392,7 @@ impl Machine {
         let Body::Schema(change) = &statement.body else { return Ok(()) };
         self.frames.iter().try_for_each(|frame| match frame {
             Frame::Statement(frame) => frame.check_unused(change),
-            Frame::Routine(_) => Ok(()),
+            Frame::Routine(_) | Frame::Cursor(_) => Ok(()),
         })
     }
 
@@ -408,6 +416,7 @@ impl Machine {
                 frame.leave(cx);
                 Vec::new()
             }
+            Frame::Cursor(_) => Vec::new(),
         }
     }
 
@@ -423,6 +432,14 @@ impl Machine {
         };
         if is_fresh && matches!(self.frames.last(), Some(Frame::Statement(_))) {
             self.pop(cx);
+        }
+        if let Some(Frame::Cursor(frame)) = self.frames.last_mut() {
+            if let Some(action) = frame.rebind() {
+                return Err(action);
+            }
+            if !frame.has_started() {
+                self.pop(cx);
+            }
         }
         if let Some(Frame::Routine(frame)) = self.frames.last_mut()
             && frame.forget_plan(cx)
@@ -442,7 +459,7 @@ impl Machine {
         let last = self.frames.len().saturating_sub(1);
         let lines = self.frames.iter().enumerate().rev().flat_map(|(at, frame)| match frame {
             Frame::Routine(frame) => frame.trace(has_failed || at < last),
-            Frame::Statement(_) => Vec::new(),
+            Frame::Statement(_) | Frame::Cursor(_) => Vec::new(),
         });
         lines.collect::<Vec<_>>().join("\n")
     }
@@ -473,8 +490,15 @@ impl Machine {
     }
 }
 
-fn frame_of(rest: Continuation) -> Box<StatementFrame> {
-    rest.0.downcast().expect("a continuation holds a frame")
+/// A suspended frame, ready to fetch `wanted` rows.
+fn continued(rest: Continuation, wanted: usize) -> Frame {
+    let mut frame: Frame = *rest.0.downcast().expect("a continuation holds a frame");
+    match &mut frame {
+        Frame::Statement(frame) => frame.fetch(wanted),
+        Frame::Cursor(frame) => frame.wanted = wanted,
+        Frame::Routine(_) => unreachable!("a routine is never suspended"),
+    }
+    frame
 }
 
 fn too_deep() -> Error {

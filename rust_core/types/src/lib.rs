@@ -77,6 +77,7 @@ pub use phantom_numeric as numeric;
 pub use phantom_text::collator::{Collator, VERSION as COLLATOR_VERSION};
 pub use phantom_text::config::{CONFIGS as TEXT_CONFIGS, Config as TextConfig};
 pub use quoting::{always_quoted, quoted};
+pub use regex::ctype::Ctype;
 pub use sequences::{
     Notification, RowEvent, SequenceBounds, SequenceValues, SideEffects, has_used_up_values,
 };

@@ -93,3 +93,5 @@ pub const VALUE_OF_SORT_KEY: u32 = 9711;
 pub const COLLATED_LOWER: u32 = 9712;
 /// The same for `upper`.
 pub const COLLATED_UPPER: u32 = 9713;
+/// A regular expression, or an array of some, with the `Ctype::mark` of its second argument.
+pub const MARKED_PATTERN: u32 = 9714;

@@ -228,7 +228,6 @@ def test_an_invalid_body_has_postgresqls_error(kind, body, error):
         "DECLARE v int[]; BEGIN v[1:2] := v; END",
         "DECLARE r record; BEGIN r.a.b := 1; END",
         "DECLARE r record; BEGIN r.a[1].b := 1; END",
-        'DECLARE t text COLLATE "en_US"; BEGIN END',
         "DECLARE t ALIAS FOR $0; BEGIN END",
     ],
 )

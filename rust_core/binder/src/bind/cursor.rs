@@ -3,7 +3,6 @@
 use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, FetchDirection};
-use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_query::bound::{CursorLocks, Query};
 use phantom_query::scalar::{NoColumns, Scope};
@@ -53,17 +52,15 @@ pub(super) fn declare_cursor(
         check_read_only(query, declare.options)?;
     }
 
-    let locking = match &bound.0 {
-        Bound::Query(query) if declare.options & HOLD == 0 && !binder.routines.has_variables() => {
-            binder.locking_cursor(select, query)
-        }
-        _ => None,
-    };
-    binder.routines.cursor = locking.is_none().then_some(CursorLocks::AtStart);
+    binder.routines.cursor = Some(CursorLocks::AtStart);
     binder.routines.reader = RowReader::Cursor;
     binder.routines.is_named_cursor = !has(HOLD);
+    if let (Some(node), Bound::Query(bound), false) =
+        (query, &bound.0, binder.routines.has_variables())
+    {
+        super::locking_cursor::split(binder, node, bound, None);
+    }
     binder.declared = Some(Declared {
-        locking: locking.map(Arc::new),
         name: declare.portalname.clone(),
         scroll: (has(SCROLL) || has(NO_SCROLL)).then(|| has(SCROLL)),
         is_binary: declare.options & BINARY != 0,

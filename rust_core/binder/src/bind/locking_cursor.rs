@@ -1,7 +1,7 @@
 //! Splits the query of a cursor with a locking clause, so that rows are locked as they are fetched.
 //!
-//! DECLARE starts the query without locks, to list the primary keys of its rows. Each FETCH runs the query with
-//! its locks for the next keys. As in PostgreSQL, DECLARE's snapshot thus decides the rows and their order, and
+//! Opening the cursor starts the query without locks, to list the primary keys of its rows. Each FETCH runs the query with
+//! its locks for the next keys. As in PostgreSQL, the first snapshot thus decides the rows and their order, and
 //! a row that another transaction has changed since is checked again.
 
 use pg_query::protobuf::node::Node;
@@ -10,104 +10,168 @@ use phantom_base::sync::Arc;
 use phantom_query::bound::{CursorLocks, JoinKind, JoinTree, Query};
 use phantom_types::{TypeId, quoted};
 
+use super::Binder;
 use super::cursor::text_of;
-use super::{Binder, prepare_query};
+use super::routines::nested::bind_text;
 use crate::bind::stored::parsed;
+use crate::routine::{Binding, Bound, CursorPart, Environment, Shape, Usage};
 use crate::statement::LockingCursor;
 
 fn node(node: Node) -> protobuf::Node {
     protobuf::Node { node: Some(node) }
 }
 
-impl Binder<'_> {
-    /// The two queries of such a cursor. `None` if primary keys do not identify its rows, or if running it in
-    /// parts would change them. The cursor then locks all rows at once.
-    pub(super) fn locking_cursor(
-        &mut self,
-        select: &SelectStmt,
-        query: &Query,
-    ) -> Option<LockingCursor> {
-        let is_limited = select.limit_count.is_some() || select.limit_offset.is_some();
-        if query.locks.is_empty() || is_limited || query.draws() {
-            return None;
-        }
-        let (keys, arrays): (Vec<String>, Vec<TypeId>) =
-            self.keys_of_rows(query)?.into_iter().unzip();
-        let mut types: Vec<u32> = self.finish_parameters().ok()?.iter().map(|ty| ty.0).collect();
-        let mut listing = select.clone();
-        for key in &keys {
-            let val = Some(Box::new(node(parsed(key).ok()?)));
-            let target =
-                protobuf::ResTarget { name: "?key?".to_owned(), val, ..Default::default() };
-            listing.target_list.push(node(Node::ResTarget(Box::new(target))));
-        }
-        let listing = text_of(&Node::SelectStmt(Box::new(listing))).ok()?;
-        let listing =
-            prepare_query(&listing, &types, Some(CursorLocks::AtFetch), false, None, self.context)
-                .ok()
-                .filter(|it| it.cursor.is_some())?;
+/// Prepares the binder for a routine's text, which may be the query of a cursor or a part of one.
+pub(super) fn enter(binder: &mut Binder<'_>, environment: &Environment) {
+    (binder.routines.cursor, binder.routines.is_named_cursor) = match environment.cursor_part {
+        Some(CursorPart::Listing) => (Some(CursorLocks::AtFetch), false),
+        Some(CursorPart::Locking { has_keys }) => (None, has_keys),
+        None => (environment.is_cursor.then_some(CursorLocks::AtStart), environment.is_cursor),
+    };
+}
 
-        let lists: Vec<String> =
-            (1..=keys.len()).map(|at| format!("${}", types.len() + at)).collect();
-        let mut conditions: Vec<String> =
-            keys.iter().zip(&lists).map(|(key, list)| format!("{key} = ANY ({list})")).collect();
-        if keys.len() > 1 {
-            let unnested: Vec<String> =
-                lists.iter().map(|list| format!("pg_catalog.unnest({list})")).collect();
-            conditions.push(format!("({}) IN (SELECT {})", keys.join(", "), unnested.join(", ")));
-        }
-        let mut args: Vec<protobuf::Node> =
-            select.where_clause.as_deref().cloned().into_iter().collect();
-        args.push(node(parsed(&conditions.join(" AND ")).ok()?));
-        let filter = match args.len() {
-            1 => args.pop()?,
-            _ => node(Node::BoolExpr(Box::new(BoolExpr {
-                boolop: BoolExprType::AndExpr.into(),
-                args,
-                ..Default::default()
-            }))),
-        };
-        let locking = SelectStmt { where_clause: Some(Box::new(filter)), ..select.clone() };
-        types.extend(arrays.iter().map(|ty| ty.0));
-        let locking = prepare_query(
-            &text_of(&Node::SelectStmt(Box::new(locking))).ok()?,
-            &types,
-            None,
-            true,
-            None,
-            self.context,
-        )
-        .ok()?;
-        Some(LockingCursor { listing: Arc::new(listing), locking: Arc::new(locking), arrays })
+/// Splits a bound query if it is that of such a cursor. One that cannot be split locks all rows at once.
+/// A client's statement has no `environment`.
+pub(super) fn split(
+    binder: &mut Binder<'_>,
+    statement: &Node,
+    query: &Query,
+    environment: Option<&Environment>,
+) {
+    let statement = match statement {
+        Node::DeclareCursorStmt(declare) => declare.query.as_ref().and_then(|it| it.node.as_ref()),
+        other => Some(other),
+    };
+    if let Some(Node::SelectStmt(select)) = statement
+        && binder.routines.cursor == Some(CursorLocks::AtStart)
+        && is_divisible(query)
+        && let Some(environment) = environment.cloned().or_else(|| of_parameters(binder))
+    {
+        binder.routines.locking = parts(binder, select, query, environment);
     }
+}
 
-    /// The key columns of all tables of an inner join, each with the type of an array of its values.
-    fn keys_of_rows(&self, query: &Query) -> Option<Vec<(String, TypeId)>> {
-        let (mut pending, mut keys): (Vec<&JoinTree>, _) =
-            (query.from.iter().collect(), Vec::new());
-        while let Some(tree) = pending.pop() {
-            let range = match tree {
-                JoinTree::Relation(relation) => self.ranges.get(relation)?,
-                JoinTree::Join { kind: JoinKind::Inner, left, right, .. } => {
-                    pending.extend([&**left, &**right]);
-                    continue;
-                }
-                _ => return None,
-            };
-            for attnum in &range
-                .table
-                .as_ref()
-                .filter(|it| !it.primary_key.is_empty() && !it.has_children())?
-                .primary_key
-            {
-                let column =
-                    range.columns.get(usize::from(*attnum) - 1).filter(|it| !it.ty.is_array())?;
-                keys.push((
-                    format!("{}.{}", quoted(&range.name), quoted(&column.name)),
-                    column.ty.array()?,
-                ));
+/// Whether a query gives the same rows in parts. Later parts would see later states of any rows that it does not lock.
+fn is_divisible(query: &Query) -> bool {
+    let mut has_subquery = false;
+    query.for_each_query(&mut |_| has_subquery = true);
+    let tables: usize = query.from.iter().map(|it| it.relations().0.len()).sum();
+    !query.locks.is_empty()
+        && query.locks.len() == tables
+        && query.limit.is_none()
+        && query.offset.is_none()
+        && !query.draws()
+        && !has_subquery
+}
+
+/// The parameters of a client's statement, as variables.
+fn of_parameters(binder: &mut Binder<'_>) -> Option<Environment> {
+    let shapes: Vec<Shape> = binder.finish_parameters().ok()?.into_iter().map(Shape::of).collect();
+    Some(Environment {
+        positional: shapes.len(),
+        shapes,
+        is_dynamic: true,
+        literals: binder.literals.kept.clone(),
+        ..Environment::default()
+    })
+}
+
+fn parts(
+    binder: &Binder<'_>,
+    select: &SelectStmt,
+    query: &Query,
+    mut environment: Environment,
+) -> Option<LockingCursor> {
+    let (keys, arrays): (Vec<String>, Vec<TypeId>) =
+        keys_of_rows(binder, query)?.into_iter().unzip();
+    let bind = |text: &str, environment: &Environment| match bind_text(
+        text,
+        &Usage::Statement,
+        environment,
+        binder.context,
+    ) {
+        Ok(Bound::Statement(statement)) => Some(statement),
+        _ => None,
+    };
+    environment.is_cursor = false;
+    environment.cursor_part = Some(CursorPart::Listing);
+    let listing =
+        bind(&listing_text(select, &keys)?, &environment).filter(|it| it.cursor.is_some())?;
+
+    // The arrays of keys are further variables.
+    let first_array = environment.shapes.len();
+    let names: Vec<String> = (0..keys.len()).map(|at| format!("?keys {at}?")).collect();
+    environment.names.extend(names.iter().cloned().zip((first_array..).map(Some)));
+    environment.shapes.extend(arrays.iter().copied().map(Shape::of));
+    environment.cursor_part =
+        Some(CursorPart::Locking { has_keys: binder.routines.is_named_cursor });
+    let text = locking_text(select, &keys, &names)?;
+    let locking = bind(&text, &environment)?;
+    let binding = Arc::new(Binding::Sql(text.into(), Usage::Statement, environment));
+    Some(LockingCursor { listing, locking, binding, first_array, arrays })
+}
+
+/// The query with its keys as last columns.
+fn listing_text(select: &SelectStmt, keys: &[String]) -> Option<String> {
+    let mut listing = select.clone();
+    for key in keys {
+        let val = Some(Box::new(node(parsed(key).ok()?)));
+        let target = protobuf::ResTarget { name: "?key?".to_owned(), val, ..Default::default() };
+        listing.target_list.push(node(Node::ResTarget(Box::new(target))));
+    }
+    text_of(&Node::SelectStmt(Box::new(listing))).ok()
+}
+
+/// The query for only the keys in the named arrays.
+fn locking_text(select: &SelectStmt, keys: &[String], arrays: &[String]) -> Option<String> {
+    let mut conditions: Vec<String> = keys
+        .iter()
+        .zip(arrays)
+        .map(|(key, array)| format!("{key} = ANY ({})", quoted(array)))
+        .collect();
+    if keys.len() > 1 {
+        let unnested: Vec<String> =
+            arrays.iter().map(|it| format!("pg_catalog.unnest({})", quoted(it))).collect();
+        conditions.push(format!("({}) IN (SELECT {})", keys.join(", "), unnested.join(", ")));
+    }
+    let mut filter = node(parsed(&conditions.join(" AND ")).ok()?);
+    if let Some(own) = select.where_clause.as_deref() {
+        let args = vec![own.clone(), filter];
+        filter = node(Node::BoolExpr(Box::new(BoolExpr {
+            boolop: BoolExprType::AndExpr.into(),
+            args,
+            ..Default::default()
+        })));
+    }
+    let locking = SelectStmt { where_clause: Some(Box::new(filter)), ..select.clone() };
+    text_of(&Node::SelectStmt(Box::new(locking))).ok()
+}
+
+/// The qualified key columns that identify the query's rows, each with its array type.
+fn keys_of_rows(binder: &Binder<'_>, query: &Query) -> Option<Vec<(String, TypeId)>> {
+    let (mut pending, mut keys): (Vec<&JoinTree>, _) = (query.from.iter().collect(), Vec::new());
+    while let Some(tree) = pending.pop() {
+        let range = match tree {
+            JoinTree::Relation(relation) => binder.ranges.get(relation)?,
+            JoinTree::Join { kind: JoinKind::Inner, left, right, .. } => {
+                pending.extend([&**left, &**right]);
+                continue;
             }
+            _ => return None,
+        };
+        for attnum in &range
+            .table
+            .as_ref()
+            .filter(|it| !it.primary_key.is_empty() && !it.has_children())?
+            .primary_key
+        {
+            let column =
+                range.columns.get(usize::from(*attnum) - 1).filter(|it| !it.ty.is_array())?;
+            keys.push((
+                format!("{}.{}", quoted(&range.name), quoted(&column.name)),
+                column.ty.array()?,
+            ));
         }
-        Some(keys)
     }
+    Some(keys)
 }

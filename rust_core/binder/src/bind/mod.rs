@@ -192,7 +192,11 @@ fn prepare_query(
     binder.dependencies.is_single_use = locks.is_some() || has_keys;
     binder.routines.is_named_cursor = has_keys;
     binder.literals.kept = kept;
-    let bound = binder.statement(&statement_of(text)?)?;
+    let node = statement_of(text)?;
+    let bound = binder.statement(&node)?;
+    if let (Node::SelectStmt(_), Bound::Query(query)) = (&node, &bound.0) {
+        locking_cursor::split(&mut binder, &node, query, None);
+    }
     Ok(binder.finish(bound)?.0)
 }
 

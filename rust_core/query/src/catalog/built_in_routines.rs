@@ -84,7 +84,8 @@ pub fn contains(routine: &Routine) -> bool {
 
 /// Whether a routine reads at the snapshot of its statement although it is volatile.
 pub fn reads_at_view(routine: &Routine) -> bool {
-    contains(routine) && matches!(routine.name.as_str(), "lo_get" | "ts_stat" | "ts_rewrite")
+    contains(routine)
+        && matches!(routine.name.as_str(), "lo_get" | "lo_open" | "ts_stat" | "ts_rewrite")
 }
 
 /// If a trigger's built-in function computes a `tsvector`: the name of that column, and those of the texts.

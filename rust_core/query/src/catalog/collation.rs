@@ -10,6 +10,7 @@ use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::Map;
 use phantom_base::sync::Mutex;
+use phantom_types::Ctype;
 use phantom_types::{COLLATOR_VERSION, Collator, FIRST_USER_OID, quoted};
 
 /// A collation. All but `Locale` sort by bytes, and differ only in case mapping.
@@ -181,6 +182,15 @@ impl Collation {
     /// Whether only texts with equal bytes are equal.
     pub fn is_deterministic(self) -> bool {
         self.collator().is_none_or(Collator::is_deterministic)
+    }
+
+    /// Its character classes.
+    pub fn ctype(self) -> Ctype {
+        match self {
+            Self::Locale(Locale { provider: "i", .. }) => Ctype::Icu,
+            _ if self.is_ascii() => Ctype::Ascii,
+            _ => Ctype::Libc,
+        }
     }
 
     /// Whether case mapping is limited to ASCII.

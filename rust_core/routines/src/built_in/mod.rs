@@ -24,6 +24,7 @@ use phantom_types::{Array, Datum, TypeId};
 
 use crate::context::{Context, Invocation, Reply, Step, Stop, TriggerData};
 use crate::rows::Rows;
+pub(crate) use large_objects::opens_for_writing;
 use script::{Answer, Script};
 pub use seed::SeededRandom;
 

@@ -30,6 +30,7 @@ use body::Body;
 /// A running call.
 pub(crate) struct RoutineFrame {
     callee: Arc<Callee>,
+    shares_view: bool,
     /// The call, until its code is loaded.
     invocation: Option<Invocation>,
     /// The stamp under which the code is loaded, once the settings are in place.
@@ -45,6 +46,7 @@ impl RoutineFrame {
     pub fn new(invocation: Invocation) -> Self {
         let callee = Arc::clone(&invocation.callee);
         Self {
+            shares_view: callee.shares_view() && !crate::built_in::opens_for_writing(&invocation),
             callee,
             invocation: Some(invocation),
             stamp: None,
@@ -65,7 +67,7 @@ impl RoutineFrame {
 
     /// See `Callee::shares_view`.
     pub fn shares_view(&self) -> bool {
-        self.callee.shares_view()
+        self.shares_view
     }
 
     /// Whether a procedure that it calls may end the transaction, as far as this frame is concerned.

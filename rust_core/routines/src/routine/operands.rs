@@ -325,6 +325,7 @@ fn environment_of(code: &Code, operand: &Operand, variables: &Variables) -> Envi
         names: loaded.program.visible(operand.scope),
         shapes: variables.shapes(),
         domains: loaded.domains.clone(),
+        collations: loaded.collations.clone(),
         positional: loaded.positional,
         conflict: loaded.program.conflict,
         is_stored: loaded.callee.is_stored(),

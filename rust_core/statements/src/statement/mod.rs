@@ -206,8 +206,6 @@ pub struct Declare {
     pub scroll: Option<bool>,
     /// The query, as if it stood alone.
     pub query: Arc<Prepared>,
-    /// The queries that run instead, if it locks rows as they are fetched.
-    pub locking: Option<Arc<LockingCursor>>,
 }
 
 /// The queries of a cursor that locks rows as they are fetched.
@@ -215,8 +213,12 @@ pub struct Declare {
 pub struct LockingCursor {
     /// The query without locks. Its last columns are the keys of its rows.
     pub listing: Arc<Prepared>,
-    /// The query with its locks, for some keys. Its last parameters are an array for each key column.
+    /// The query with its locks, for some keys. It reads an array for each key column.
     pub locking: Arc<Prepared>,
+    /// The request that binds `locking` again.
+    pub binding: Arc<routine::Binding>,
+    /// The slot of the first array. The others follow.
+    pub first_array: usize,
     /// The types of those arrays.
     pub arrays: Vec<TypeId>,
 }
@@ -573,10 +575,9 @@ impl Prepared {
     /// The DECLARE of a cursor for this query.
     #[must_use]
     pub fn declared(self, declared: Declared) -> Self {
-        let Declared { name, is_binary, outlives, scroll, query, locking } = declared;
+        let Declared { name, is_binary, outlives, scroll, query } = declared;
         let query = Arc::new(Self { text: query.into(), ..self.clone() });
-        let body =
-            Body::Declare(Arc::new(Declare { name, is_binary, outlives, scroll, query, locking }));
+        let body = Body::Declare(Arc::new(Declare { name, is_binary, outlives, scroll, query }));
         Self { body, columns: Vec::new(), cursor: None, ..self }
     }
 
@@ -800,8 +801,7 @@ pub struct Declared {
     pub scroll: Option<bool>,
     /// WITH HOLD.
     pub outlives: bool,
-    /// The statements that lock its rows, if the query has a locking clause.
-    pub locking: Option<Arc<LockingCursor>>,
+
     /// The text of its query alone.
     pub query: String,
 }

@@ -5,7 +5,7 @@ use phantom_text::collator::Collator;
 use super::definition::{Function, function};
 use super::lower;
 use crate::json::{self, Json, View};
-use crate::oids::{COLLATED_LOWER, COLLATED_UPPER, SORT_KEY, VALUE_OF_SORT_KEY};
+use crate::oids::{COLLATED_LOWER, COLLATED_UPPER, MARKED_PATTERN, SORT_KEY, VALUE_OF_SORT_KEY};
 use crate::{Addition, Array, Column, Datum, Kernel, TypeId, ValueRef, codec, record};
 
 /// Appends a column of an index entry, which holds the sort key if the column has a collator.
@@ -28,6 +28,8 @@ pub fn encode_key_column<'v>(
 enum Conversion<'c> {
     ToKey(&'c Collator),
     FromKey,
+    /// Appends a `Ctype::mark` to a pattern.
+    Mark(&'c str),
 }
 
 impl Conversion<'_> {
@@ -35,6 +37,7 @@ impl Conversion<'_> {
         match self {
             Self::ToKey(collator) => collator.key(text, significant),
             Self::FromKey => Collator::text_of(text).to_owned(),
+            Self::Mark(mark) => [text, mark].concat(),
         }
     }
 
@@ -111,6 +114,7 @@ kernels! {
         Ok(Conversion::ToKey(Collator::of(text(&it[1]))?).value(&it[0]))
     };
     FROM_KEY = |it, _| Ok(Conversion::FromKey.value(&it[0]));
+    MARK = |it, _| Ok(Conversion::Mark(text(&it[1])).value(&it[0]));
     LOWER = |it, _| Ok(Datum::text(&Collator::of(text(&it[1]))?.lower(text(&it[0]))));
     UPPER = |it, _| Ok(Datum::text(&Collator::of(text(&it[1]))?.upper(text(&it[0]))));
 }
@@ -119,6 +123,7 @@ kernels! {
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("(anyelement, text) -> anyelement", TO_KEY).oid(SORT_KEY).since(Addition::Level(1)),
     function("(anyelement) -> anyelement", FROM_KEY).oid(VALUE_OF_SORT_KEY).since(Addition::Level(1)),
+    function("(anyelement, text) -> anyelement", MARK).oid(MARKED_PATTERN).since(Addition::Level(1)),
     function("(text, text) -> text", LOWER).oid(COLLATED_LOWER).since(Addition::Level(1)),
     function("(text, text) -> text", UPPER).oid(COLLATED_UPPER).since(Addition::Level(1)),
 ];

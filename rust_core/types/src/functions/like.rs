@@ -8,7 +8,7 @@ use phantom_base::{Error, Result, sqlstate};
 use super::definition::{Function, function};
 use super::lanes::{Bool, Kind, Padded, Text, binary, by_row, map1, map2};
 use super::text::lower;
-use crate::{Argument, Column, Datum, EvalContext, Kernel, Meter, Selection};
+use crate::{Addition, Argument, Column, Datum, EvalContext, Kernel, Meter, Selection};
 
 const TEXTLIKE: Kernel = Kernel::vector(
     |arguments, cx| scalar(arguments, false, cx),
@@ -44,6 +44,24 @@ by_row! {
     BPCHARICNLIKE(Padded, Text) -> Bool = |text, pattern; cx| {
         Ok(!like(&lower(text), &lower(pattern), &cx.meter)?)
     };
+}
+
+kernels! {
+    ILIKE_ASCII = |it, cx| folded(it, str::to_ascii_lowercase, false, cx);
+    NOT_ILIKE_ASCII = |it, cx| folded(it, str::to_ascii_lowercase, true, cx);
+    ILIKE_ICU = |it, cx| folded(it, str::to_lowercase, false, cx);
+    NOT_ILIKE_ICU = |it, cx| folded(it, str::to_lowercase, true, cx);
+}
+
+/// ILIKE of a text or a `character`, under a case mapping.
+fn folded(
+    arguments: &[Datum],
+    fold: fn(&str) -> String,
+    negated: bool,
+    cx: &EvalContext,
+) -> Result<Datum> {
+    let text = if let Datum::Padded(text) = &arguments[0] { text } else { Text::of(&arguments[0]) };
+    Ok(Datum::Bool(like(&fold(text), &fold(Text::of(&arguments[1])), &cx.meter)? != negated))
 }
 
 fn scalar(arguments: &[Datum], negated: bool, cx: &EvalContext) -> Result<Datum> {
@@ -216,13 +234,19 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("notlike(text, text)", TEXTNLIKE),
     function("bpcharlike(bpchar, text)", BPCHARLIKE),
     function("bpcharnlike(bpchar, text)", BPCHARNLIKE),
-    function("texticlike(text, text)", TEXTICLIKE).collated("ILIKE").ascii_variant(9003),
-    function("texticnlike(text, text)", TEXTICNLIKE).collated("ILIKE").ascii_variant(9004),
+    function("texticlike(text, text)", TEXTICLIKE).collated("ILIKE").ascii_variant(9003).icu_variant(9715),
+    function("texticnlike(text, text)", TEXTICNLIKE).collated("ILIKE").ascii_variant(9004).icu_variant(9716),
     function("like_escape(text, text)", LIKE_ESCAPE),
-    function("bpchariclike(bpchar, text)", BPCHARICLIKE),
-    function("bpcharicnlike(bpchar, text)", BPCHARICNLIKE),
+    function("bpchariclike(bpchar, text)", BPCHARICLIKE).ascii_variant(9717).icu_variant(9719),
+    function("bpcharicnlike(bpchar, text)", BPCHARICNLIKE).ascii_variant(9718).icu_variant(9727),
     function("(text, text) -> bool", TEXTICLIKE_ASCII).oid(9003),
     function("(text, text) -> bool", TEXTICNLIKE_ASCII).oid(9004),
+    function("(text, text) -> bool", ILIKE_ICU).oid(9715).since(Addition::Level(1)),
+    function("(text, text) -> bool", NOT_ILIKE_ICU).oid(9716).since(Addition::Level(1)),
+    function("(bpchar, text) -> bool", ILIKE_ASCII).oid(9717).since(Addition::Level(1)),
+    function("(bpchar, text) -> bool", NOT_ILIKE_ASCII).oid(9718).since(Addition::Level(1)),
+    function("(bpchar, text) -> bool", ILIKE_ICU).oid(9719).since(Addition::Level(1)),
+    function("(bpchar, text) -> bool", NOT_ILIKE_ICU).oid(9727).since(Addition::Level(1)),
 ];
 
 #[cfg(test)]

@@ -132,7 +132,7 @@ impl Class {
             | (Self::Trigram, 67, _)
             | (Self::Network, 920, _)
             | (Self::Path, 9310, _) => Strategy::Equals,
-            (Self::Trigram, 850 | 1633 | 9003, true) => Strategy::Like,
+            (Self::Trigram, 850 | 1633 | 9003 | 9715, true) => Strategy::Like,
             (Self::Trigram, 9578, _) => Strategy::IsSimilar(Measure::Whole),
             (Self::Trigram, 9579, false) | (Self::Trigram, 9580, true) => {
                 Strategy::IsSimilar(Measure::Word)

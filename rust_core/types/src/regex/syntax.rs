@@ -1,7 +1,7 @@
 //! Translates PostgreSQL's "advanced" regular expressions into the syntax of the regex library.
 //!
 //! Differences are made explicit: `.` matches line breaks, `$` matches only at the end of the text,
-//! character classes follow ctype `C.UTF-8`, and brackets contain no operators. Errors are
+//! character classes follow the `Ctype`, and brackets contain no operators. Errors are
 //! PostgreSQL's. The library lacks lookaround and back references, so only the tree has these.
 
 use std::iter::Peekable;
@@ -9,6 +9,7 @@ use std::str::Chars;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::ctype::Ctype;
 use super::tree::{Around, Count, Kind, Node, Preference};
 
 /// The largest count in a `{m,n}` quantifier, as in PostgreSQL.
@@ -83,6 +84,7 @@ pub(crate) struct Written {
     pub flags: Flags,
     /// The number of capture groups.
     pub groups: usize,
+    pub ctype: Ctype,
 }
 
 /// Translates a pattern.
@@ -90,7 +92,7 @@ pub(crate) struct Written {
 /// # Errors
 /// `2201B` for an invalid pattern, `0A000` for an unsupported feature.
 pub(crate) fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
-    let mut rest = pattern;
+    let (mut rest, ctype) = Ctype::split(pattern);
     if let Some(literal) = rest.strip_prefix("***=") {
         (rest, flags.is_literal) = (literal, true);
     } else if let Some(advanced) = rest.strip_prefix("***:") {
@@ -109,8 +111,9 @@ pub(crate) fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
         open_groups: Vec::new(),
         arounds: Vec::new(),
         is_in_around: false,
+        ctype,
     };
-    if flags.ignores_case {
+    if flags.ignores_case && ctype != Ctype::Ascii {
         writer.out.push_str("(?i)");
     }
     // A literal has neither groups nor preferences, so it needs no tree.
@@ -123,7 +126,14 @@ pub(crate) fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
             return Err(invalid("parentheses () not balanced"));
         }
     }
-    Ok(Written { pattern: writer.out, tree, arounds: writer.arounds, flags, groups: writer.groups })
+    Ok(Written {
+        pattern: writer.out,
+        tree,
+        arounds: writer.arounds,
+        flags,
+        groups: writer.groups,
+        ctype,
+    })
 }
 
 /// Parses embedded options such as `(?i)` at the start of a pattern, and returns the rest.
@@ -159,13 +169,55 @@ struct Writer<'a> {
     open_groups: Vec<usize>,
     arounds: Vec<Around<Node>>,
     is_in_around: bool,
+    ctype: Ctype,
 }
 
 /// The maximum nesting depth of a pattern, since the parser recurses.
 const DEPTH_MAX: usize = 200;
 
 impl Writer<'_> {
+    /// Whether the translation must list both cases, because the library would fold more than ASCII.
+    fn lists_cases(&self) -> bool {
+        self.flags.ignores_case && self.ctype == Ctype::Ascii
+    }
+
     fn literal(&mut self, c: char) {
+        if self.lists_cases() && c.is_ascii_alphabetic() {
+            self.out.extend(['[', c.to_ascii_lowercase(), c.to_ascii_uppercase(), ']']);
+        } else {
+            self.escaped(c);
+        }
+    }
+
+    /// Writes a range in a bracket expression.
+    fn range(&mut self, from: char, to: char) {
+        self.escaped(from);
+        self.out.push('-');
+        self.escaped(to);
+        if self.lists_cases() {
+            (from..=to.min('z')).filter(char::is_ascii_alphabetic).for_each(|it| self.literal(it));
+        }
+    }
+
+    /// Translates `\m`, `\M`, `\y` or `\Y`. The library's own boundaries fit only libc's words.
+    fn word_boundary(&mut self, letter: char) -> Result<Node> {
+        let (of_library, lookaround) = match letter {
+            'm' => (r"\b{start}", r"(?=(?<!\w)\w)"),
+            'M' => (r"\b{end}", r"(?=(?<=\w)(?!\w))"),
+            'y' => (r"\b", r"(?=(?<!\w)\w|(?<=\w)(?!\w))"),
+            _ => (r"\B", r"(?!(?<!\w)\w|(?<=\w)(?!\w))"),
+        };
+        if self.ctype == Ctype::Libc {
+            self.out.push_str(of_library);
+            return Ok(Node::new(Kind::Constraint(of_library.to_owned()), None));
+        }
+        let rest = std::mem::replace(&mut self.rest, lookaround.chars().peekable());
+        let node = self.atom(0);
+        self.rest = rest;
+        node
+    }
+
+    fn escaped(&mut self, c: char) {
         let means_more = "\\.+*?()|[]{}^$#&-~".contains(c);
         if means_more {
             self.out.push('\\');
@@ -308,11 +360,10 @@ impl Writer<'_> {
         match next {
             '(' => return self.group(depth),
             '[' => {
-                for (name, boundary) in [("[:<:]]", "\\b{start}"), ("[:>:]]", "\\b{end}")] {
+                for (name, letter) in [("[:<:]]", 'm'), ("[:>:]]", 'M')] {
                     if self.rest.clone().take(name.len()).eq(name.chars()) {
                         self.rest.nth(name.len() - 1);
-                        self.out.push_str(boundary);
-                        return Ok(self.leaf(Kind::Constraint, start));
+                        return self.word_boundary(letter);
                     }
                 }
                 self.bracket()?;
@@ -396,17 +447,14 @@ impl Writer<'_> {
         let place = match next {
             'A' => "\\A",
             'Z' => "\\z",
-            'm' => "\\b{start}",
-            'M' => "\\b{end}",
-            'y' => "\\b",
-            'Y' => "\\B",
+            'm' | 'M' | 'y' | 'Y' => return self.word_boundary(next),
             _ => "",
         };
         if !place.is_empty() {
             self.out.push_str(place);
             return Ok(self.leaf(Kind::Constraint, start));
         }
-        if let Some((class, is_negated)) = class_of(next) {
+        if let Some((class, is_negated)) = self.ctype.escaped_class(next) {
             self.out.push_str(if is_negated { "[^" } else { "[" });
             self.out.push_str(class);
             self.out.push(']');
@@ -485,16 +533,15 @@ impl Writer<'_> {
             let Some(from) = self.member(next)? else { continue };
             let mut ahead = self.rest.clone();
             let is_range = ahead.next() == Some('-') && ahead.next().is_some_and(|c| c != ']');
-            self.literal(from);
             if !is_range {
+                self.literal(from);
                 continue;
             }
             self.rest.next();
             let next = self.rest.next().ok_or_else(unbalanced)?;
             let to = self.member(next)?.filter(|to| *to >= from);
             let to = to.ok_or_else(|| invalid("invalid character range"))?;
-            self.out.push('-');
-            self.literal(to);
+            self.range(from, to);
         }
     }
 
@@ -505,7 +552,7 @@ impl Writer<'_> {
             ('\\', _) => {
                 let letter =
                     self.rest.next().ok_or_else(|| invalid("invalid escape \\ sequence"))?;
-                match class_of(letter) {
+                match self.ctype.escaped_class(letter) {
                     Some((class, false)) => self.out.push_str(class),
                     Some((class, true)) => {
                         self.out.push_str("[^");
@@ -534,45 +581,14 @@ impl Writer<'_> {
                         _ => Err(invalid("invalid collating element")),
                     };
                 }
-                let class = named_class(&name);
+                let is_any_letter = self.flags.ignores_case
+                    && self.ctype != Ctype::Libc
+                    && matches!(&*name, "lower" | "upper");
+                let class = self.ctype.class(if is_any_letter { "alpha" } else { &name });
                 self.out.push_str(class.ok_or_else(|| invalid("invalid character class"))?);
                 Ok(None)
             }
             (c, _) => Ok(Some(c)),
         }
     }
-}
-
-const SPACES: &str = "\\x09-\\x0D\\x20\\x{1680}\\x{2000}-\\x{2006}\\x{2008}-\\x{200A}\\x{2028}\\x{2029}\\x{205F}\\x{3000}";
-
-/// The members of `\d`, `\s` or `\w`, and whether the class is negated.
-fn class_of(letter: char) -> Option<(&'static str, bool)> {
-    let class = match letter.to_ascii_lowercase() {
-        'd' => "0-9",
-        's' => SPACES,
-        'w' => "\\p{Alphabetic}\\p{Nd}_",
-        _ => return None,
-    };
-    Some((class, letter.is_ascii_uppercase()))
-}
-
-/// The members of `[:name:]`.
-fn named_class(name: &str) -> Option<&'static str> {
-    Some(match name {
-        "alnum" => "\\p{Alphabetic}\\p{Nd}",
-        "alpha" => "\\p{Alphabetic}",
-        "ascii" => "\\x00-\\x7F",
-        "blank" => "\\x09\\x20",
-        "cntrl" => "\\p{Cc}",
-        "digit" => "0-9",
-        "graph" => "\\p{L}\\p{M}\\p{N}\\p{P}\\p{S}",
-        "lower" => "\\p{Lowercase}",
-        "print" => "\\x20\\p{L}\\p{M}\\p{N}\\p{P}\\p{S}",
-        "punct" => "\\p{P}\\p{S}",
-        "space" => SPACES,
-        "upper" => "\\p{Uppercase}",
-        "word" => "\\p{Alphabetic}\\p{Nd}_",
-        "xdigit" => "0-9A-Fa-f",
-        _ => return None,
-    })
 }

@@ -86,6 +86,8 @@ pub struct Properties {
     pub collated: Option<&'static str>,
     /// The OID of its variant for collations that fold only ASCII letters.
     pub ascii_variant: Option<u32>,
+    /// The same for ICU collations, which may map a letter to several, or by its neighbours.
+    pub icu_variant: Option<u32>,
     /// Whether a vector index can return rows in the order of its result.
     pub is_distance: bool,
     /// Whether `VARIADIC NULL` passes no values, instead of making the result NULL.
@@ -102,6 +104,7 @@ impl Properties {
         reads_catalog: false,
         collated: None,
         ascii_variant: None,
+        icu_variant: None,
         is_distance: false,
         ignores_null_array: false,
         is_yielding: false,
@@ -204,6 +207,12 @@ impl<B> Builtin<B> {
     /// See `Properties::collated`.
     pub const fn collated(mut self, operation: &'static str) -> Self {
         self.properties.collated = Some(operation);
+        self
+    }
+
+    /// See `Properties::icu_variant`.
+    pub const fn icu_variant(mut self, oid: u32) -> Self {
+        self.properties.icu_variant = Some(oid);
         self
     }
 

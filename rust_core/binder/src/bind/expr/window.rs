@@ -72,7 +72,8 @@ impl Binder<'_> {
         let (procedure, mut arguments, ty) = self.window_function(name, arguments, call)?;
         let mut window = self.window(over)?;
         clauses::adapt_window(self, &mut window)?;
-        let is_key = clauses::adapt_extreme(self, procedure, &mut arguments)?;
+        let is_key =
+            clauses::adapt_extreme(self, procedure, &mut arguments, !window.order.is_empty())?;
         let domain = of_aggregate(self, name, &arguments).filter(|it| is_plain(*it));
         let typmod = domain.map_or(NO_TYPMOD, |_| arguments[0].typmod);
         let mut call_of = WindowCall { procedure, arguments: arguments.clone(), filter, ty };

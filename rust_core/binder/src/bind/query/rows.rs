@@ -344,7 +344,8 @@ impl Binder<'_> {
 
     /// Takes the select list's set-returning functions, as a relation to join with FROM.
     pub(super) fn take_listed(&mut self) -> Option<Derived> {
-        let Listed { relation, calls } = self.level.listed.take()?;
+        let Listed { relation, mut calls } = self.level.listed.take()?;
+        crate::bind::expr::collation::clauses::pass_to_columns(self, &mut calls, &mut []);
         let types = calls.iter().flat_map(|call| call.types.iter().copied()).collect();
         let rows = Rows::Calls { of: calls, counted: false };
         Some(Derived { relation, types, rows })

@@ -95,5 +95,8 @@ pub(super) fn collect_arguments(
 
     let mut parameters = callee.parameters.clone();
     parameters[own.len() + 1] = Shape::of(array.ty);
-    Ok(Arc::new(Callee::new(callee.code.clone(), parameters, Arc::clone(&callee.columns), false)))
+    Ok(Arc::new(
+        Callee::new(callee.code.clone(), parameters, Arc::clone(&callee.columns), false)
+            .with_collation(callee.collation),
+    ))
 }

@@ -328,6 +328,7 @@ impl<'l> Symbolic<'l> {
             self.loaded.positional,
             program.conflict,
         )
+        .collated(&self.loaded.collations)
     }
 
     /// Binds an expression, and converts it to a type unless `wanted` is `None`.

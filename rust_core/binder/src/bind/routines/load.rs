@@ -5,11 +5,12 @@ use pg_query::protobuf::{self, TypeName};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::catalog::Collation;
 use phantom_query::catalog::{Declared, Language, Mode, Routine, Table};
 use phantom_types::TypeId;
 
 use crate::bind::access::check_usage;
-use crate::bind::expr::collation::check_variable;
+use crate::bind::expr::collation;
 use crate::bind::expr::domains;
 use crate::bind::names::qualified;
 use crate::bind::stored::{domain_rules, parsed};
@@ -134,9 +135,10 @@ impl Binder<'_> {
             }
         }
         Ok(Loaded {
-            domains,
             result_domains,
             field_checks: field_checks(self, &declared)?,
+            collations: collations(self, &program, callee, &domains)?,
+            domains,
             callee: Arc::clone(callee),
             inputs: slots(Mode::is_input),
             outputs: slots(Mode::is_output).into_iter().filter(|_| !is_sql).collect(),
@@ -212,9 +214,6 @@ impl Binder<'_> {
                     names.split_last().ok_or_else(|| Error::internal("no column"))?;
                 let table = self.declared_table(table)?;
                 let column = table.attnum(name).and_then(|attnum| table.column(attnum));
-                if let Some(column) = column {
-                    check_variable(self, callee.routine().map(|it| &**it), column.collation)?;
-                }
                 column.map(|it| Shape::Scalar(it.ty, it.typmod)).ok_or_else(|| {
                     let message = format!("invalid type name \"{}%TYPE\"", names.join("."));
                     Error::new(sqlstate::SYNTAX_ERROR, message)
@@ -327,4 +326,31 @@ fn field_checks(
         }
     }
     Ok(checks)
+}
+
+/// The value of `Loaded::collations`. As in PostgreSQL, COLLATE beats the call's collation, and that beats the type's.
+fn collations(
+    binder: &mut Binder<'_>,
+    program: &Program,
+    callee: &Callee,
+    domains: &Map<usize, Expr>,
+) -> Result<Map<usize, Collation>> {
+    let mut all = Map::new();
+    for (slot, variable) in program.variables.iter().enumerate() {
+        let words: Vec<&str> = variable.collation.iter().map(String::as_str).collect();
+        let own = match &variable.kind {
+            _ if !words.is_empty() => Some(collation::named(binder, &words)?),
+            Kind::ColumnType { names } => names.split_last().and_then(|(name, table)| {
+                let table = binder.declared_table(table).ok()?;
+                Some(table.column(table.attnum(name)?)?.collation)
+            }),
+            Kind::VariableType { slot, field: None } => all.get(slot).copied(),
+            _ if callee.collation.is_default() => {
+                domains.get(&slot).and_then(|it| collation::of_domain_cast(binder, it))
+            }
+            _ => Some(callee.collation),
+        };
+        all.extend(own.filter(|it| !it.is_default()).map(|it| (slot, it)));
+    }
+    Ok(all)
 }

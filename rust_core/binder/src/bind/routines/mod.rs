@@ -94,6 +94,8 @@ pub struct Routines {
     definer: Option<u32>,
     /// The receiver of the statement's rows.
     pub reader: crate::statement::internal_requests::RowReader,
+    /// See `Staged::locking`.
+    pub locking: Option<crate::statement::LockingCursor>,
     /// See `Prepared::cursor`.
     pub cursor: Option<phantom_query::bound::CursorLocks>,
     /// The domain of each parameter that stands for a variable, if `pg_typeof` may ask for it.

@@ -6,7 +6,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SelectStmt};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{CursorLocks, Expr, ExprKind, PARAMETERS_MAX, Query, Target};
+use phantom_query::bound::{Expr, ExprKind, PARAMETERS_MAX, Query, Target};
 use phantom_types::catalog::ASSIGN_ELEMENT;
 use phantom_types::{Datum, EvalContext, Meter, NO_TYPMOD, TypeId};
 
@@ -19,6 +19,7 @@ use crate::bind::expr::coerce::{self, can_coerce};
 use crate::bind::expr::collation;
 use crate::bind::expr::domains::{domain_of, track_variables};
 use crate::bind::expr::parts::with_part;
+use crate::bind::locking_cursor;
 use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::column;
 use crate::bind::scope::RangeColumn;
@@ -51,7 +52,7 @@ pub fn bind_nested(binding: &Binding, context: Context<'_>) -> Result<Bound> {
     bound.map_err(|error| error.with_position(0))
 }
 
-fn bind_text(
+pub(in crate::bind) fn bind_text(
     text: &str,
     usage: &Usage,
     environment: &Environment,
@@ -103,9 +104,8 @@ fn bind_statement(
     }
     binder.literals.kept =
         environment.literals.clone().filter(|it| it.is_current(context.catalog, context.settings));
-    binder.routines.cursor = environment.is_cursor.then_some(CursorLocks::AtStart);
     binder.routines.reader = reader_of(usage, environment);
-    binder.routines.is_named_cursor = environment.is_cursor;
+    locking_cursor::enter(&mut binder, environment);
     let takes_variables = matches!(
         node,
         Node::SelectStmt(_)
@@ -126,6 +126,7 @@ fn bind_statement(
         if *usage == Usage::FirstRow && !query.is_write() && query.has_locks() {
             limit_to_one_row(query);
         }
+        locking_cursor::split(&mut binder, node, query, Some(environment));
         used = compact_parameters(query);
     }
     // The steps of CREATE TABLE AS are bound later, and may read any variable.
@@ -218,7 +219,8 @@ impl Binder<'_> {
 
         // Each transition table is one parameter, which holds its packed rows.
         let Environment { names, positional, conflict, tables, .. } = environment;
-        let mut variables = Variables::new(names, values, *positional, *conflict);
+        let mut variables =
+            Variables::new(names, values, *positional, *conflict).collated(&environment.collations);
         variables.aggregate_owner = environment.aggregate_owner;
         for (at, (name, fields)) in tables.iter().enumerate() {
             let packed = parameter(Source::Table(at), TypeId::BYTEA, NO_TYPMOD);

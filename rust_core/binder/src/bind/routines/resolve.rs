@@ -537,7 +537,7 @@ impl Binder<'_> {
             ArgumentValue::Value(value) => Some((*place, *ty, value)),
             ArgumentValue::Row(_) => None,
         });
-        collation::check_routine_call(self, routine, scalars.clone().map(|(_, _, it)| it))?;
+        let collation = collation::of_call(self, scalars.clone().map(|(_, _, it)| it))?;
         let domains = domains::parameter_domains(self, routine, &scalars.collect::<Vec<_>>())?;
 
         // Resolve polymorphic types, and coerce the values in declared order.
@@ -565,7 +565,7 @@ impl Binder<'_> {
                 if routine.result == Declared::Trigger { it } else { self.located(location, it) }
             })?;
         let callee = Callee::new(Code::Routine(Arc::clone(routine)), parameters, columns, is_row);
-        Ok((Arc::new(callee.with_domains(domains)), values))
+        Ok((Arc::new(callee.with_domains(domains).with_collation(collation)), values))
     }
 
     /// The type of a parameter, and the values that a call passes for it. With `is_spread`, the arguments are

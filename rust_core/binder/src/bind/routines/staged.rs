@@ -138,6 +138,7 @@ fn staged(binder: &mut Binder<'_>, mut query: Query, triggers: Triggers) -> Resu
         late_checks,
         outputs: outputs.unwrap_or_default(),
         deferred: Set::new(),
+        locking: binder.routines.locking.take().map(Arc::new),
     })
 }
 

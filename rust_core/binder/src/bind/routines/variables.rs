@@ -6,11 +6,13 @@
 use pg_query::protobuf;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, JoinTree, Rows, SetCall};
+use phantom_query::catalog::Collation;
 use phantom_types::catalog::PACKED_ROWS;
 use phantom_types::{Datum, TypeId};
 
 use super::rows::RowValue;
 use crate::bind::Binder;
+use crate::bind::expr::collation;
 use crate::bind::query::rows::column;
 use crate::bind::scope::{Item, RangeColumn, Scope, Visible};
 use crate::routine::Fields;
@@ -67,6 +69,18 @@ impl Variables {
         }
         (0..positional).for_each(|slot| variables.add("", &format!("${}", slot + 1), slot));
         variables
+    }
+
+    /// Gives the scalar variables their `Loaded::collations`.
+    pub(super) fn collated(mut self, collations: &Map<usize, Collation>) -> Self {
+        for (slot, own) in collations {
+            if let Some(VariableValue::Scalar(value)) = self.values.get_mut(*slot)
+                && collation::is_collatable(value.ty)
+            {
+                *value = collation::implicit(value.clone(), *own);
+            }
+        }
+        self
     }
 
     /// Adds a name, unless an inner one hides it.

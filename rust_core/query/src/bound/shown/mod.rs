@@ -103,6 +103,9 @@ struct Printer<'a> {
 impl Printer<'_> {
     fn expr(&mut self, expr: &Expr) {
         match &expr.kind {
+            ExprKind::Const(Datum::Text(text)) => {
+                self.constant(&Datum::text(phantom_types::Ctype::split(text).0), expr, true);
+            }
             ExprKind::Const(value) => self.constant(value, expr, true),
             ExprKind::Param(_)
             | ExprKind::Column { .. }
@@ -111,6 +114,9 @@ impl Printer<'_> {
             | ExprKind::Subquery(_) => self.out += &(self.names)(expr),
             ExprKind::Call(catalog::SORT_KEY | catalog::VALUE_OF_SORT_KEY, of) => {
                 self.inside(&of[0], ParentExpr::Other);
+            }
+            ExprKind::Call(catalog::MARKED_PATTERN, of) => {
+                self.inside(&of[0], ParentExpr::Operator(None, false));
             }
             ExprKind::Call(catalog::COLLATED_LOWER, of) => self.listed("lower", &of[..1]),
             ExprKind::Call(catalog::COLLATED_UPPER, of) => self.listed("upper", &of[..1]),
@@ -587,13 +593,16 @@ fn operator_name(oid: u32, operands: usize) -> Option<&'static str> {
     row.map(|row| row.name)
 }
 
-/// Looks a function up. A variant for ASCII collations is replaced by the ordinary function.
+/// Looks a function up. A variant for some collations is replaced by the ordinary function.
 fn procedure_of(oid: u32) -> Option<&'static Procedure> {
     let row = catalog::procedure(oid)?;
     if !row.name.is_empty() {
         return Some(row);
     }
-    catalog::PROCEDURES.iter().find(|it| it.properties.ascii_variant == Some(oid)).or(Some(row))
+    catalog::PROCEDURES
+        .iter()
+        .find(|it| [it.properties.ascii_variant, it.properties.icu_variant].contains(&Some(oid)))
+        .or(Some(row))
 }
 
 /// Whether a call is a cast of its first argument.

@@ -163,3 +163,11 @@ fn within_limit(position: i64, purpose: &str) -> Result<i64> {
     }
     Err(invalid(format!("invalid large object {purpose} target: {position}")))
 }
+
+/// Whether a call opens an object for writing. Unlike a reader, it then sees the earlier writes of its statement.
+pub(crate) fn opens_for_writing(call: &crate::context::Invocation) -> bool {
+    matches!(call.arguments[..], [_, Datum::Int4(mode)] if mode & WRITE != 0)
+        && call.callee.routine().is_some_and(|it| {
+            it.name == "lo_open" && phantom_query::catalog::built_in_routines::contains(it)
+        })
+}

@@ -12,6 +12,7 @@ pub mod view;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::catalog::Collation;
 use phantom_query::catalog::{Routine, Table, Volatility};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
@@ -91,6 +92,8 @@ pub struct Callee {
     pub marks_null: bool,
     /// The domains that the call gives to polymorphic parameters or to their elements, by position.
     pub domains: Map<usize, u32>,
+    /// The collation of the call's arguments.
+    pub collation: Collation,
     /// Identifies all of the above within one version of the catalog.
     pub key: u128,
 }
@@ -108,7 +111,16 @@ impl Callee {
         };
         let described = format!("{parameters:?} {columns:?} {identity}");
         let key = xxhash_rust::xxh3::xxh3_128(described.as_bytes());
-        Self { code, parameters, columns, is_row, marks_null: false, domains: Map::new(), key }
+        Self {
+            code,
+            parameters,
+            columns,
+            is_row,
+            marks_null: false,
+            domains: Map::new(),
+            collation: Collation::Default,
+            key,
+        }
     }
 
     /// A callee that runs an internal statement, which may read `old` and `new` of a table.
@@ -125,6 +137,17 @@ impl Callee {
         }
         let key = xxhash_rust::xxh3::xxh3_128(format!("{} {domains:?}", self.key).as_bytes());
         Self { domains, key, ..self }
+    }
+
+    /// The same callee with `collation`.
+    #[must_use]
+    pub fn with_collation(self, collation: Collation) -> Self {
+        if collation.is_default() {
+            return self;
+        }
+        let key =
+            xxhash_rust::xxh3::xxh3_128(format!("{} {}", self.key, collation.oid()).as_bytes());
+        Self { collation, key, ..self }
     }
 
     /// The same callee with `marks_null`.
@@ -189,6 +212,8 @@ pub struct Loaded {
     pub result_domains: Map<usize, Expr>,
     /// Like `domains`, for the fields of row variables by slot and position.
     pub field_checks: Map<(usize, usize), Expr>,
+    /// The collations of variables by slot, unless they are the default.
+    pub collations: Map<usize, Collation>,
     /// The slots of the input parameters, in the order of a call's arguments.
     pub inputs: Vec<usize>,
     /// The slots of the output parameters.
@@ -232,6 +257,8 @@ pub struct Environment {
     pub shapes: Vec<Shape>,
     /// `ResultColumn::domain` for each value after the USING of an EXECUTE.
     pub using_domains: Vec<Option<u32>>,
+    /// See `Loaded::collations`.
+    pub collations: Map<usize, Collation>,
     /// See `Loaded::domains`.
     pub domains: Map<usize, Expr>,
     /// The number of leading slots that `$1`, `$2`, .. refer to.
@@ -248,10 +275,24 @@ pub struct Environment {
     pub is_dynamic: bool,
     /// Whether the text is the query of a cursor or a loop.
     pub is_cursor: bool,
+    /// Set if the text is one of the queries of a `LockingCursor`.
+    pub cursor_part: Option<CursorPart>,
     /// The session's earlier reading of the text's literals.
     pub literals: Option<Arc<super::LiteralReading>>,
     /// The type and modifier of the variable to which the text is assigned, if its literals depend on the session.
     pub target: Option<(TypeId, i32)>,
+}
+
+/// One of the queries of a `LockingCursor`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CursorPart {
+    /// `LockingCursor::listing`
+    Listing,
+    /// `LockingCursor::locking`
+    Locking {
+        /// Whether its rows end with the keys for WHERE CURRENT OF.
+        has_keys: bool,
+    },
 }
 
 /// The origin of a nested statement's parameter.

@@ -46,6 +46,9 @@ pub struct Variable {
     /// NOT NULL.
     #[serde(default)]
     pub not_null: bool,
+    /// The name after COLLATE, if it has that clause.
+    #[serde(default)]
+    pub collation: Vec<String>,
     /// Its declared type.
     #[serde(flatten)]
     pub kind: Kind,
@@ -333,7 +336,12 @@ impl Program {
     /// Adds a variable that all instructions can see.
     pub fn declare(&mut self, name: &str, kind: Kind) {
         self.add_name(name, Some(self.variables.len()));
-        self.variables.push(Variable { name: name.to_owned(), not_null: false, kind });
+        self.variables.push(Variable {
+            name: name.to_owned(),
+            not_null: false,
+            collation: Vec::new(),
+            kind,
+        });
     }
 
     /// Appends a name to the only chain.

@@ -39,6 +39,8 @@ pub struct Staged {
     pub outputs: Vec<Option<usize>>,
     /// For SET CONSTRAINTS: the OIDs of the triggers whose deferred firings it runs, and of the keys that it may check.
     pub deferred: Set<u32>,
+    /// The queries that run instead if it is fetched in parts, so that only the fetched rows are locked.
+    pub locking: Option<Arc<crate::statement::LockingCursor>>,
 }
 
 /// A value that a statement needs at most once. Computing it first lets the statement run by key, without a pause.
@@ -75,6 +77,7 @@ impl Staged {
             late_checks: Map::new(),
             outputs: Vec::new(),
             deferred: Set::new(),
+            locking: None,
         }
     }
 

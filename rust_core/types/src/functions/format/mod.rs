@@ -15,7 +15,8 @@ use crate::{Datum, EvalContext, Kernel, format as forms};
 pub(crate) use printf::TEXT_FORMAT;
 
 by_row! {
-    INITCAP(Text) -> Text = |text| Ok(initcap(text));
+    INITCAP(Text) -> Text = |text| Ok(initcap(text, |_| true));
+    INITCAP_ASCII(Text) -> Text = |text| Ok(initcap(text, char::is_ascii));
     ASCII(Text) -> Int4 = |text| Ok(text.chars().next().map_or(0, |c| u32::from(c) as i32));
     CHR(Int4) -> Text = |code| chr(code);
     TO_HEX32(Int4) -> Text = |value| Ok(format!("{value:x}"));
@@ -28,10 +29,16 @@ by_row! {
 }
 
 /// Converts the first letter of each word to upper case, and the others to lower case.
-fn initcap(text: &str) -> String {
+/// Only the characters that pass `has_class` can be part of words.
+fn initcap(text: &str, has_class: fn(&char) -> bool) -> String {
     let mut is_inside = false;
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
+        if !has_class(&c) {
+            out.push(c);
+            is_inside = false;
+            continue;
+        }
         let mut buffer = [0; 4];
         let one: &str = c.encode_utf8(&mut buffer);
         out.push_str(&if is_inside { super::lower(one) } else { super::upper(one) });
@@ -118,7 +125,8 @@ const CONCAT_WS: Kernel = Kernel::scalar(|arguments, cx| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("initcap(text)", INITCAP),
+    function("initcap(text)", INITCAP).ascii_variant(9728),
+    function("(text) -> text", INITCAP_ASCII).oid(9728).since(crate::Addition::Level(1)),
     function("translate(text, text, text)", TRANSLATE),
     function("quote_ident(text)", QUOTE_IDENT),
     function("quote_literal(text)", QUOTE_LITERAL),

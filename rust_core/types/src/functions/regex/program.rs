@@ -10,6 +10,7 @@ use regex_automata::util::look::Look;
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{self, HirKind};
 
+use crate::Ctype;
 use crate::regex::syntax::{Written, too_complex};
 use crate::regex::tree::{Around, Count, Kind, Node, Preference};
 
@@ -83,6 +84,7 @@ pub(super) struct Program {
     pub root: Part,
     pub arounds: Vec<Around<Part>>,
     pub ignores_case: bool,
+    pub ctype: Ctype,
 }
 
 impl Program {
@@ -90,7 +92,10 @@ impl Program {
     /// `2201B` if the pattern is too large.
     pub fn new(written: &Written) -> Result<Self> {
         let ignores_case = written.flags.ignores_case;
-        let mut compiler = Compiler { ignores_case, ..Compiler::default() };
+        let mut compiler = Compiler {
+            ignores_case: ignores_case && written.ctype != Ctype::Ascii,
+            ..Compiler::default()
+        };
         let root = compiler.part(&written.tree)?;
         let mut arounds = Vec::new();
         for &Around { ref operand, is_behind, is_negated } in &written.arounds {
@@ -104,7 +109,15 @@ impl Program {
                 sources[*target].push(state);
             }
         }
-        Ok(Self { instructions, classes, sources, root, arounds, ignores_case })
+        Ok(Self {
+            instructions,
+            classes,
+            sources,
+            root,
+            arounds,
+            ignores_case,
+            ctype: written.ctype,
+        })
     }
 }
 

@@ -129,7 +129,9 @@ impl Search<'_> {
                 && text.as_bytes().chunks(group.len()).all(|it| it == group.as_bytes())
         };
         let [group, text] = [group, span].map(|it| &self.text[it]);
-        Ok(if self.program.ignores_case {
+        Ok(if self.program.ignores_case && self.program.ctype == crate::Ctype::Ascii {
+            repeats(&group.to_ascii_lowercase(), &text.to_ascii_lowercase())
+        } else if self.program.ignores_case {
             repeats(&lower(group), &lower(text))
         } else {
             repeats(group, text)

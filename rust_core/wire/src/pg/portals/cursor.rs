@@ -15,9 +15,7 @@ use phantom_sql::statement::{
 use phantom_types::Datum;
 
 use super::buffer::{History, RowBuffer};
-use super::{
-    Candidates, Fetch, FetchCommand, Lifetime, Movement, Origin, Portal, Portals, UnsentRows,
-};
+use super::{Fetch, FetchCommand, Lifetime, Movement, Origin, Portal, Portals, UnsentRows};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec::Frontend;
 use crate::pg::message::{Outcome, Piece, Request};
@@ -203,11 +201,8 @@ impl PgSession {
         match outcome {
             Outcome::Rows(batch) => {
                 let is_declared = matches!(then, SuspendedWork::Declare(_, Lifetime::Transaction));
-                match rest.listed() {
-                    Some(candidates) => candidates.add(batch),
-                    None => rest.rows.push(batch),
-                }
-                if !is_declared || rest.candidates.is_some() {
+                rest.rows.push(batch);
+                if !is_declared {
                     self.keep_rest(name, then);
                     return;
                 }
@@ -263,7 +258,7 @@ impl PgSession {
         parameters: Vec<Datum>,
         after: After,
     ) {
-        let Declare { name, outlives, query, locking, .. } = declare;
+        let Declare { name, outlives, query, .. } = declare;
         if self.transaction.block == Block::None && !outlives {
             let message = "DECLARE CURSOR can only be used in transaction blocks";
             self.fail(&Error::new(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message), &after);
@@ -274,8 +269,6 @@ impl PgSession {
             self.fail(&error, &after);
             return;
         }
-        let candidates =
-            locking.clone().map(|it| Box::new(Candidates::new(it, parameters.clone())));
         let portal = Portal::of_cursor(declare, Origin::of_command(self), &self.settings);
         let life = portal.life;
         if let Err(error) =
@@ -284,8 +277,6 @@ impl PgSession {
             self.fail(&error, &after);
             return;
         }
-        self.portals.rest_of(name).candidates = candidates;
-        let query = locking.as_ref().map_or(query, |locking| &locking.listing);
         let request = self.run_request(query.clone(), parameters, false);
         let then = SuspendedWork::Declare(after, life);
         self.ask(request, Activity::Keeping { portal: name.clone(), then });

@@ -78,11 +78,7 @@ impl Portals {
             Activity::Executing(Fetch { portal, movement, .. }) => (portal, movement.rows_ahead()),
             _ => return None,
         };
-        let rest = self
-            .get_mut(name)?
-            .rest
-            .as_mut()
-            .filter(|it| it.candidates.as_ref().is_none_or(|keys| keys.is_listing))?;
+        let rest = self.get_mut(name)?.rest.as_mut()?;
         Some((rest, usize::try_from(wanted).unwrap_or(usize::MAX)))
     }
 
@@ -98,10 +94,7 @@ impl PgSession {
         let rest = self.portals.rest_of(&fetch.portal);
         match outcome {
             Outcome::Rows(batch) if batch.is_empty() => {}
-            Outcome::Rows(batch) => match rest.listed() {
-                Some(candidates) => candidates.add(batch),
-                None => rest.rows.push(batch),
-            },
+            Outcome::Rows(batch) => rest.rows.push(batch),
             Outcome::Done { rows, notices } => {
                 rest.end = Some(Ok(rows));
                 self.notices(&notices);
@@ -214,18 +207,8 @@ fn after_rows(session: &mut PgSession, mut fetch: Fetch, written: Result<(), Err
         return;
     }
 
-    // A locking cursor locks only as many candidates as the client requests.
-    if let (Some(Ok(_)), Some(candidates)) = (&rest.end, &mut rest.candidates)
-        && let Some((locking, parameters)) = candidates.take(wanted)
-    {
-        rest.end = None;
-        let request = session.run_request(locking, parameters, false);
-        return session.ask(request, Activity::Executing(fetch));
-    }
-
     if matches!(rest.end, Some(Ok(_))) && rest.continuation.is_some() {
         rest.end = None;
-        let statement = rest.candidates.as_mut().map_or(statement, |it| it.resume_listing());
         return session.begin_call(statement, Vec::new(), Activity::Executing(fetch));
     }
 

@@ -12,14 +12,12 @@
 //! movement the directions of FETCH
 //! routines the cursors of routines
 //! views    `pg_cursors` and `pg_prepared_statements`
-//! candidates the keys of a cursor that locks rows as it fetches them
 //! prepared PREPARE, EXECUTE
 //! current  the row of WHERE CURRENT OF
 //! named    the map that holds statements or portals
 //! ```
 
 mod buffer;
-mod candidates;
 mod current;
 mod cursor;
 mod fetch;
@@ -43,7 +41,6 @@ use super::message::Request;
 use super::requests::Requests;
 use super::session::PgSession;
 use buffer::RowBuffer;
-use candidates::Candidates;
 pub(super) use cursor::{SuspendedWork, as_locking_cursor, cursor_bound};
 pub(super) use cursor::{move_cursor, no_cursor};
 pub(super) use fetch::{Fetch, FetchCommand};
@@ -154,9 +151,7 @@ pub(super) struct UnsentRows {
     rows: RowBuffer,
     /// Set once the query has ended: the total row count, or its error.
     end: Option<Result<u64>>,
-    /// For a locking cursor, the rows that follow once the running query has ended.
-    candidates: Option<Box<Candidates>>,
-    /// The same for a query whose calls have effects.
+    /// For a query that locks rows or whose calls have effects, the rows that follow once the running fetch has ended.
     pub continuation: Option<Continuation>,
     /// The last fetched row of a cursor that has keys.
     current: Option<CurrentRow>,
@@ -176,11 +171,6 @@ impl UnsentRows {
     /// Buffers the next rows.
     pub fn push(&mut self, batch: Batch) {
         self.rows.push(batch);
-    }
-
-    /// The candidates, if the running query lists them.
-    fn listed(&mut self) -> Option<&mut Candidates> {
-        self.candidates.as_deref_mut().filter(|it| it.is_listing)
     }
 }
 
@@ -223,9 +213,7 @@ impl Portal {
 
     /// Whether fetching from it may start a query.
     pub fn starts_query(&self) -> bool {
-        self.rest.as_ref().is_none_or(|rest| {
-            rest.continuation.is_some() || rest.candidates.as_ref().is_some_and(|it| !it.is_empty())
-        })
+        self.rest.as_ref().is_none_or(|rest| rest.continuation.is_some())
     }
 
     /// Whether the driver still runs it.
@@ -338,9 +326,7 @@ impl PgSession {
 
     /// The size of all rows buffered for portals and routines, in bytes.
     pub fn kept_bytes(&self) -> usize {
-        let bytes = |rest: &UnsentRows| {
-            rest.rows.size_bytes() + rest.candidates.as_ref().map_or(0, |it| it.bytes)
-        };
+        let bytes = |rest: &UnsentRows| rest.rows.size_bytes();
         let of_portals: usize =
             self.portals.values().filter_map(|it| it.rest.as_ref()).map(bytes).sum();
         of_portals

@@ -29,14 +29,8 @@ impl Portal {
     pub(in crate::pg) fn opened(cursor: OpenedCursor, time: i64, settings: &Settings) -> Self {
         let OpenedCursor { statement: query, rows, scroll, .. } = cursor;
         let origin = Origin { command: Some(Arc::clone(&query.text)), time };
-        let declare = Declare {
-            name: String::new(),
-            is_binary: false,
-            outlives: false,
-            scroll,
-            query,
-            locking: None,
-        };
+        let declare =
+            Declare { name: String::new(), is_binary: false, outlives: false, scroll, query };
         let history = if scroll == Some(false) { History::None } else { History::All };
         let rest = Some(UnsentRows { rows: RowBuffer::new(history), ..UnsentRows::default() });
         Self { rest, holder: Holder::Routine, ..Self::of_cursor(&declare, origin, settings) }

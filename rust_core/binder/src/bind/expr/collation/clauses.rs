@@ -177,9 +177,16 @@ pub(in crate::bind) fn adapt_extreme(
     binder: &mut Binder<'_>,
     procedure: u32,
     arguments: &mut [Expr],
+    is_ordered: bool,
 ) -> Result<bool> {
     let ([argument], true) = (arguments, is_extreme(procedure)) else { return Ok(false) };
-    Ok(collator(binder, argument)?.map(|it| argument.collate(it.deterministic())).is_some())
+    let Some(collator) = collator(binder, argument)? else { return Ok(false) };
+    if is_ordered && !collator.is_deterministic() {
+        // PostgreSQL returns the last of equal texts, and sort keys would choose by bytes.
+        return Err(nondeterministic("min and max with ORDER BY"));
+    }
+    argument.collate(collator.deterministic());
+    Ok(true)
 }
 
 /// Adapts an aggregate with its ORDER BY and DISTINCT. Returns whether the result is a sort key.
@@ -189,7 +196,7 @@ pub(in crate::bind) fn adapt_aggregate(
 ) -> Result<bool> {
     let Aggregate { procedure, arguments, distinct, sort, keys, .. } = aggregate;
     if is_extreme(*procedure) {
-        return adapt_extreme(binder, *procedure, arguments);
+        return adapt_extreme(binder, *procedure, arguments, !sort.is_empty());
     }
     for key in &mut *keys {
         if let Some(collator) = collator(binder, key)? {
@@ -262,7 +269,7 @@ pub(in crate::bind) fn check_compared(operation: &str, columns: &[RangeColumn]) 
     }
 }
 
-/// Gives the only column of each set-returning call the collation of the call's arguments.
+/// Gives each set-returning call, and its only column, the collation of the call's arguments.
 pub(in crate::bind) fn pass_to_columns(
     binder: &mut Binder<'_>,
     calls: &mut [SetCall],
@@ -270,12 +277,14 @@ pub(in crate::bind) fn pass_to_columns(
 ) {
     let mut at = 0;
     for call in calls {
+        // A conflict was reported when the call was bound.
+        let collation = common(binder, &mut call.arguments).unwrap_or(Collation::Default);
+        super::operations::adapt_set_call(call, resolved(binder, collation).ctype());
         if let ([ty], Some(column)) = (&call.types[..], columns.get_mut(at))
             && is_collatable(*ty)
             && column.collation.is_default()
         {
-            // A conflict was reported when the call was bound.
-            column.collation = common(binder, &mut call.arguments).unwrap_or(column.collation);
+            column.collation = collation;
         }
         at += call.types.len();
     }

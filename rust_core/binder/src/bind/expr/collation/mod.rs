@@ -16,7 +16,6 @@ mod operations;
 
 pub(super) use names::visibility;
 pub use names::{find, named};
-pub(in crate::bind) use operations::{check_routine_call, check_variable};
 
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
@@ -139,13 +138,22 @@ pub(in crate::bind) fn has_own_order(catalog: &CatalogSnapshot, collation: Colla
     !collation.is_default() && collation.collator() != catalog.database().collation.collator()
 }
 
-/// Such a collation of the table column that a field of a row comes from.
+/// The collation that a call gives to the parameters and variables of a routine.
+pub(in crate::bind) fn of_call<'e>(
+    binder: &mut Binder<'_>,
+    arguments: impl Iterator<Item = &'e Expr>,
+) -> Result<Collation> {
+    let mut texts: Vec<Expr> = arguments.filter(|it| is_collatable(it.ty)).cloned().collect();
+    common(binder, &mut texts)
+}
+
+/// The collation, other than the default, of the table column that a field of a row comes from.
 pub(in crate::bind) fn of_field(
     catalog: &CatalogSnapshot,
     field: &crate::statement::ResultColumn,
 ) -> Option<Collation> {
     Some(catalog.table_by_oid(field.table)?.column(field.attnum)?.collation)
-        .filter(|it| has_own_order(catalog, *it))
+        .filter(|it| !it.is_default())
 }
 
 /// Gives a value the collation of the expressions that it is computed from elsewhere.
@@ -300,6 +308,7 @@ impl Binder<'_> {
                     || column.is_some_and(|it| (1..FIRST_USER_OID).contains(&it.origin.0));
                 let collation = match resolved(self, collation) {
                     own if own != collation && is_of_system => Collation::C,
+                    Collation::Default if expr.ty == TypeId::NAME => Collation::C,
                     own => own,
                 };
                 let place = self.used_at(relation, attnum);
@@ -407,7 +416,7 @@ impl Binder<'_> {
 }
 
 /// The collation of a cast to a domain that has one of its own.
-fn of_domain_cast(binder: &Binder<'_>, expr: &Expr) -> Option<Collation> {
+pub(in crate::bind) fn of_domain_cast(binder: &Binder<'_>, expr: &Expr) -> Option<Collation> {
     let ExprKind::Call(catalog::DOMAIN_CAST, arguments) = &expr.kind else { return None };
     let ExprKind::Const(phantom_types::Datum::Oid(domain)) = arguments.get(1)?.kind else {
         return None;

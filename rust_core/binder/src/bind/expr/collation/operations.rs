@@ -1,19 +1,58 @@
 //! Adapts one operator or function to the collation of its operands. Doing so twice changes nothing.
 
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{Expr, ExprKind};
-use phantom_query::catalog::{Collation, Routine};
-use phantom_types::{Collator, TypeId, catalog};
+use phantom_query::bound::{Expr, ExprKind, SetCall};
+use phantom_query::catalog::Collation;
+use phantom_types::{Collator, Ctype, Datum, TypeId, catalog};
 
-use super::{collator_of, common, has_own_order, is_collatable};
-use crate::bind::Binder;
+use super::collator_of;
 
 pub(super) fn adapt(expr: &mut Expr, collation: Collation) -> Result<()> {
-    if let ExprKind::Call(procedure, _) = &mut expr.kind
-        && collation.is_ascii()
-    {
-        *procedure = catalog::of_ascii(*procedure).unwrap_or(*procedure);
+    adapt_to_collator(expr, collation)?;
+    let ctype = collation.ctype();
+    let (procedure, pattern) = match &mut expr.kind {
+        _ if ctype == Ctype::Libc => return Ok(()),
+        ExprKind::Call(procedure, arguments) => (procedure, arguments.get_mut(1)),
+        ExprKind::AnyOf { procedure, array, .. } => (procedure, Some(&mut **array)),
+        _ => return Ok(()),
+    };
+    let Some(properties) = catalog::procedure(*procedure).map(|it| &it.properties) else {
+        return Ok(());
+    };
+    if let (Some(pattern), Some("regular expression")) = (pattern, properties.collated) {
+        mark_pattern(*procedure, pattern, ctype);
     }
+    let variant =
+        if ctype == Ctype::Icu { properties.icu_variant } else { properties.ascii_variant };
+    *procedure = variant.unwrap_or(*procedure);
+    Ok(())
+}
+
+/// Like `adapt`, for a set-returning function.
+pub(super) fn adapt_set_call(call: &mut SetCall, ctype: Ctype) {
+    if ctype != Ctype::Libc && name_of(call.procedure).starts_with("regexp_") {
+        mark_pattern(call.procedure, &mut call.arguments[1], ctype);
+    }
+}
+
+/// Gives a regular expression its character classes, unless it certainly uses none.
+fn mark_pattern(procedure: u32, pattern: &mut Expr, ctype: Ctype) {
+    let is_settled = match &pattern.kind {
+        ExprKind::Call(catalog::MARKED_PATTERN, _) => true,
+        ExprKind::Const(Datum::Text(text)) => {
+            Ctype::split(text).1 != Ctype::Libc
+                || matches!(name_of(procedure), "~" | "!~")
+                    && !["\\", "[:", "(?"].iter().any(|it| text.contains(it))
+        }
+        _ => false,
+    };
+    if !is_settled {
+        let mark = Expr::constant(Datum::text(ctype.mark()), TypeId::TEXT);
+        *pattern = Expr::call(catalog::MARKED_PATTERN, vec![pattern.clone(), mark], pattern.ty);
+    }
+}
+
+fn adapt_to_collator(expr: &mut Expr, collation: Collation) -> Result<()> {
     let Some(collator) = collation.collator() else { return Ok(()) };
     let mut has_texts = false;
     let mut has_keys = false;
@@ -119,81 +158,4 @@ pub(super) fn nondeterministic(what: &str) -> Error {
         sqlstate::FEATURE_NOT_SUPPORTED,
         format!("nondeterministic collations are not supported for {what}"),
     )
-}
-
-/// Refuses a call that would have a routine compare its parameters by a language. A body is bound once for all
-/// calls, with the default collation.
-pub(in crate::bind) fn check_routine_call<'e>(
-    binder: &mut Binder<'_>,
-    routine: &Routine,
-    arguments: impl Iterator<Item = &'e Expr>,
-) -> Result<()> {
-    let mut texts: Vec<Expr> =
-        arguments.filter(|it| is_collatable(it.ty) && it.ty != TypeId::NAME).cloned().collect();
-    let collation = common(binder, &mut texts)?;
-    let catalog = binder.context.catalog;
-    if has_own_order(catalog, collation) && may_compare(binder, routine, collation) {
-        let what = format!(
-            "an argument of function {} with collation \"{}\"",
-            routine.name,
-            collation.name()
-        );
-        return Err(Error::unsupported(what).with_hint(
-            "Pass it with COLLATE \"default\", and name the collation in the function.",
-        ));
-    }
-    Ok(())
-}
-
-/// Likewise for a variable that `%TYPE` would give the collation of a column. A DO block has no `routine`.
-pub(in crate::bind) fn check_variable(
-    binder: &Binder<'_>,
-    routine: Option<&Routine>,
-    collation: Collation,
-) -> Result<()> {
-    if has_own_order(binder.context.catalog, collation)
-        && routine.is_none_or(|it| may_compare(binder, it, collation))
-    {
-        let what = format!("%TYPE of a column with collation \"{}\"", collation.name());
-        return Err(Error::unsupported(what)
-            .with_hint("Name the type, and write COLLATE where the variable is compared."));
-    }
-    Ok(())
-}
-
-/// Whether a routine's body may depend on the collation of a value, or pass the value to another routine.
-fn may_compare(binder: &Binder<'_>, routine: &Routine, collation: Collation) -> bool {
-    let catalog = binder.context.catalog;
-    let called = || routine.aggregate.iter().flat_map(|it| [it.transition, it.finish]);
-    let sources: Vec<_> = called()
-        .filter_map(|it| catalog.routine(it))
-        .map(|it| &*it.source)
-        .chain([&*routine.source])
-        .collect();
-    let body = sources.join(" ").to_lowercase().replace("<>", "=");
-    let mut words = body.split(|it: char| !it.is_alphanumeric() && it != '_');
-    let schemas = || binder.context.settings.path().iter().chain([&routine.schema]);
-    let is_routine = |name: &str| schemas().any(|it| catalog.routines(it, name).next().is_some());
-    !collation.is_deterministic()
-        || called().any(|it| it != 0 && catalog.routine(it).is_none())
-        || body.contains(['<', '>'])
-        || words.any(|it| {
-            is_routine(it)
-                || matches!(
-                    it,
-                    "order"
-                        | "between"
-                        | "min"
-                        | "max"
-                        | "least"
-                        | "greatest"
-                        | "lower"
-                        | "upper"
-                        | "initcap"
-                        | "ilike"
-                        | "within"
-                        | "distinct"
-                        | "array_sort"
-                )
-        })
 }

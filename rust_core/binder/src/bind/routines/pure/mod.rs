@@ -446,7 +446,8 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             values,
             self.loaded.positional,
             program.conflict,
-        );
+        )
+        .collated(&self.loaded.collations);
         variables.aggregate_owner = self.loaded.callee.aggregate_owner();
         variables
     }

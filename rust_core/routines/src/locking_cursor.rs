@@ -1,0 +1,134 @@
+//! The frame of a cursor or a loop that locks rows as they are fetched.
+//!
+//! It takes keys from a listing query, which stays suspended in between, and runs a locking query for them.
+
+use phantom_base::Error;
+use phantom_base::sync::Arc;
+use phantom_statements::routine::{Bound, Source};
+use phantom_statements::statement::{Body, LockingCursor, Prepared};
+use phantom_types::{Array, BATCH_ROWS, Datum};
+
+use crate::code::OPEN;
+use crate::context::{Reply, Stop};
+use crate::host::Action;
+use crate::rows::Rows;
+
+/// The limit on how often one fetch binds its query again after schema changes.
+const REBINDS_MAX: u32 = 8;
+
+/// A running `LockingCursor`.
+pub(crate) struct CursorFrame {
+    cursor: Arc<LockingCursor>,
+    /// `LockingCursor::locking`, as it was last bound.
+    locking: Arc<Prepared>,
+    /// The values that the cursor's variables had when it was opened.
+    variables: Vec<(Source, Datum)>,
+    /// The listing's remaining rows; `None` until it has started.
+    listed: Option<Rows>,
+    /// While the locking query runs: an array for each key column.
+    keys: Vec<Datum>,
+    rebinds: u32,
+    rows: Rows,
+    /// The number of rows that the current fetch needs.
+    pub wanted: usize,
+}
+
+impl CursorFrame {
+    /// The frame for a statement whose first fetch needs `wanted` rows; `None` if it locks all rows at once.
+    pub fn new(statement: &Prepared, parameters: &[Datum], wanted: usize) -> Option<Box<Self>> {
+        let Body::Staged(staged) = &statement.body else { return None };
+        let cursor = staged.locking.clone().filter(|_| wanted < usize::MAX)?;
+        let source =
+            |at: usize| statement.nested.as_ref().map_or(Source::Scalar(at), |it| it.sources[at]);
+        Some(Box::new(Self {
+            locking: Arc::clone(&cursor.locking),
+            cursor,
+            variables: (0..parameters.len()).map(source).zip(parameters.iter().cloned()).collect(),
+            listed: None,
+            keys: Vec::new(),
+            rebinds: 0,
+            rows: Rows::default(),
+            wanted,
+        }))
+    }
+
+    pub fn has_started(&self) -> bool {
+        self.listed.is_some()
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        self.rows.size_bytes() + self.listed.as_ref().map_or(0, Rows::size_bytes)
+    }
+
+    /// The request that binds the locking query again, if that is the query which has gone stale.
+    pub fn rebind(&mut self) -> Option<Action> {
+        self.rebinds += 1;
+        (!self.keys.is_empty() && self.rebinds <= REBINDS_MAX)
+            .then(|| Action::Bind(Arc::clone(&self.cursor.binding)))
+    }
+
+    /// Continues until it must wait, or has served the fetch.
+    pub fn run(&mut self, reply: Reply) -> Stop {
+        match reply {
+            Reply::Rows(rows, _) if self.keys.is_empty() => self.listed = Some(rows),
+            Reply::Rows(rows, _) => {
+                self.rows.append(rows);
+                self.keys.clear();
+                self.rebinds = 0;
+            }
+            Reply::Bound(Bound::Statement(locking)) => return self.lock_with(locking),
+            _ => {}
+        }
+        let Some(listed) = &mut self.listed else { return self.start(&self.cursor.listing, OPEN) };
+        let missing = self.wanted.saturating_sub(self.rows.len()).min(BATCH_ROWS);
+        if listed.is_empty() && listed.rest.is_none() {
+            self.rows.count = self.rows.len() as u64;
+            return Stop::Return(std::mem::take(&mut self.rows));
+        }
+        if missing == 0 {
+            return Stop::Suspend(std::mem::take(&mut self.rows));
+        }
+        if listed.is_empty()
+            && let Some(rest) = listed.rest.take()
+        {
+            return Stop::Fetch(rest, missing);
+        }
+
+        // Lock the next rows, whose last columns are their keys.
+        let rows: Vec<Vec<Datum>> = std::iter::from_fn(|| listed.pop()).take(missing).collect();
+        let arrays = &self.cursor.arrays;
+        for (column, ty) in (rows[0].len() - arrays.len()..).zip(arrays) {
+            let keys: Vec<Datum> = rows.iter().map(|row| row[column].clone()).collect();
+            self.keys.push(Datum::Array(Array::of(*ty, &keys).into()));
+        }
+        self.start(&self.locking, usize::MAX)
+    }
+
+    /// Runs a locking query that was bound again, unless its names have changed their meaning.
+    fn lock_with(&mut self, locking: Arc<Prepared>) -> Stop {
+        if locking.columns != self.locking.columns
+            || locking.cursor_tables != self.locking.cursor_tables
+        {
+            return Stop::Fail(Error::unsupported(
+                "fetching from a locking cursor whose tables have changed",
+            ));
+        }
+        self.locking = locking;
+        self.start(&self.locking, usize::MAX)
+    }
+
+    fn start(&self, query: &Arc<Prepared>, rows_max: usize) -> Stop {
+        let value = |source: &Source| match *source {
+            Source::Scalar(slot) if slot >= self.cursor.first_array => {
+                self.keys.get(slot - self.cursor.first_array).cloned()
+            }
+            _ => self.variables.iter().find(|(it, _)| it == source).map(|(_, value)| value.clone()),
+        };
+        match query.nested.iter().flat_map(|it| &it.sources).map(value).collect() {
+            Some(parameters) => Stop::Run(Arc::clone(query), parameters, rows_max),
+            None => Stop::Fail(Error::unsupported(
+                "a locking cursor whose key is named like a variable",
+            )),
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The character classes of collations.
+//!
+//! The executor knows no collations. So the binder appends a mark to each pattern whose collation has other classes
+//! than `C.UTF-8`. The mark is a comment, which earlier releases ignore.
+
+/// A set of character classes, with its case mapping.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Ctype {
+    /// That of `C.UTF-8`, and of the other locales of libc.
+    #[default]
+    Libc,
+    /// That of `C`, which classifies only ASCII characters.
+    Ascii,
+    /// That of all ICU locales.
+    Icu,
+}
+
+const LIBC_SPACES: &str =
+    r"\x09-\x0D\x20\x{1680}\x{2000}-\x{2006}\x{2008}-\x{200A}\x{2028}\x{2029}\x{205F}\x{3000}";
+
+impl Ctype {
+    /// The suffix that selects it. Unicode reserves these characters for a program's internal use.
+    pub fn mark(self) -> &'static str {
+        match self {
+            Self::Libc => "",
+            Self::Ascii => "(?#\u{FDD0})",
+            Self::Icu => "(?#\u{FDD1})",
+        }
+    }
+
+    /// A pattern without its mark, and its classes.
+    pub fn split(pattern: &str) -> (&str, Self) {
+        let marked = |it: Self| Some((pattern.strip_suffix(it.mark())?, it));
+        marked(Self::Ascii).or_else(|| marked(Self::Icu)).unwrap_or((pattern, Self::Libc))
+    }
+
+    /// The members of `\d`, `\s` or `\w`, and whether the class is negated.
+    pub(super) fn escaped_class(self, letter: char) -> Option<(&'static str, bool)> {
+        let name = match letter.to_ascii_lowercase() {
+            'd' => "digit",
+            's' => "space",
+            'w' => "word",
+            _ => return None,
+        };
+        Some((self.class(name)?, letter.is_ascii_uppercase()))
+    }
+
+    /// The members of `[:name:]`, in the library's syntax.
+    pub(super) fn class(self, name: &str) -> Option<&'static str> {
+        let [libc, ascii, icu] = match name {
+            "alnum" => [r"\p{Alphabetic}\p{Nd}", "[:alnum:]", r"\p{L}\p{Nd}"],
+            "alpha" => [r"\p{Alphabetic}", "[:alpha:]", r"\p{L}"],
+            "ascii" => [r"\x00-\x7F"; 3],
+            "blank" => [r"\x09\x20"; 3],
+            "cntrl" => [r"\p{Cc}"; 3],
+            "digit" => ["0-9", "0-9", r"\p{Nd}"],
+            "graph" => {
+                [r"\p{L}\p{M}\p{N}\p{P}\p{S}", "[:graph:]", r"\p{L}\p{M}\p{N}\p{P}\p{S}\p{Co}"]
+            }
+            "lower" => [r"\p{Lowercase}", "a-z", r"\p{Ll}"],
+            "print" => [r"\x20\p{L}\p{M}\p{N}\p{P}\p{S}", "[:print:]", r"\P{C}"],
+            "punct" => [r"\p{P}\p{S}", "[:punct:]", r"\p{P}"],
+            "space" => [LIBC_SPACES, "[:space:]", r"\p{Z}\x09-\x0D\x1C-\x1F\x85"],
+            "upper" => [r"\p{Uppercase}", "A-Z", r"\p{Lu}"],
+            "word" => [r"\p{Alphabetic}\p{Nd}_", "[:word:]", r"\p{L}\p{Nd}_"],
+            "xdigit" => ["0-9A-Fa-f"; 3],
+            _ => return None,
+        };
+        Some(match self {
+            Self::Libc => libc,
+            Self::Ascii => ascii,
+            Self::Icu => icu,
+        })
+    }
+}
