@@ -95,3 +95,7 @@ pub(crate) fn merged_twice() -> Error {
     Error::new(sqlstate::CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time")
         .with_hint("Ensure that not more than one source row matches any one target row.")
 }
+
+pub(crate) fn negative_limit() -> Error {
+    Error::new(sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE, "LIMIT must not be negative")
+}

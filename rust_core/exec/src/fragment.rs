@@ -11,6 +11,7 @@ use phantom_types::{
 };
 
 use crate::brief::allows_brief_steps;
+use crate::build::kept::KeptUse;
 use crate::build::lock::watching_subqueries;
 use crate::build::{Builder, Inputs, SessionLink};
 use crate::earlier::{ChangedRow, EarlierWrites};
@@ -97,6 +98,7 @@ pub struct Finished {
 /// The rows that a fragment works on.
 enum Subject<'a> {
     Query,
+    Kept(KeptUse),
     Chunk(Arc<dyn Chunk>),
     Changes(&'a [ChangedRow]),
 }
@@ -153,6 +155,11 @@ impl Fragment {
         Self::build(input, &Subject::Query)
     }
 
+    /// Like `new`, by the statement's kept plan if it can have one.
+    pub(crate) fn kept(input: FragmentInput, kept: KeptUse) -> Result<Self> {
+        Self::build(input, &Subject::Kept(kept))
+    }
+
     /// Like `new`, for an INSERT of one row that is repeated for each row of a chunk. The values of
     /// that row replace the first parameters.
     ///
@@ -196,6 +203,7 @@ impl Fragment {
             counts: analyzed.as_ref().map(|analyzed| analyzed.counts.clone()),
             known,
             chunk: if let Subject::Chunk(chunk) = subject { Some(Arc::clone(chunk)) } else { None },
+            kept: if let Subject::Kept(kept) = subject { Some(kept.clone()) } else { None },
             ..inputs_of(&query, tables, parameters, memory)
         };
         let mut memory = reserved;
@@ -355,6 +363,11 @@ impl Fragment {
         self.session.as_ref().expect("only a query with calls pauses").queue.answer(results);
     }
 
+    /// Whether its meter has refused something, even if a handler has caught that error.
+    pub(crate) fn has_exhausted_meter(&self) -> bool {
+        self.eval.meter.ran_out()
+    }
+
     /// How many rows of tables it has read so far, before any condition.
     pub fn rows_read(&self) -> u64 {
         self.rows_read
@@ -481,6 +494,7 @@ fn inputs_of(
         partition_feeds: Arc::default(),
         merged_partition: None,
         merge: None,
+        kept: None,
     }
 }
 

@@ -5,6 +5,7 @@
 //! then commits or has the statement retried.
 //!
 //! - `point` runs statements by primary key. All others run as a `Fragment`, in budgeted steps.
+//! - `short` runs the statements that have been short in one go, by plans that it keeps.
 //! - `plan` orders the joins, `path` chooses the keys that each scan reads, `build` makes the
 //!   operators of `op`, and `program` evaluates expressions over batches. `explain` prints the same plan.
 //! - Rows are read through the traits of `storage`. For a routine, the query stops and asks its session (`pause`).
@@ -40,6 +41,7 @@ mod referring;
 mod report;
 mod row_store;
 mod run;
+mod short;
 mod spill;
 mod storage;
 mod system_rows;
@@ -59,6 +61,7 @@ pub use path::{Place, Span};
 pub use pause::{CallRequest, CallResults, Pause};
 pub use report::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
 pub use run::SortedRun;
+pub use short::{ShortResult, ShortRuns};
 pub use storage::{
     Exchange, Fetch, Gathered, KeySpan, LockedRow, Neighbours, NoStorage, RowSource, RowWrite,
     ScannedRow, Seen, SinceView, Storage, StoredRow, VectorSearch,

@@ -25,6 +25,7 @@
 //! ```
 
 mod batch;
+pub mod brief;
 mod compact;
 mod engine;
 mod error;

@@ -44,6 +44,10 @@ impl Leaders {
         self.busy.iter().filter_map(|group| Some((*group, self.groups.get(group)?)))
     }
 
+    pub fn query_counts(&self) -> phantom_txn::leader::QueryCounts {
+        self.shared.queries
+    }
+
     /// How many requests have not ended, and how many statements were begun again.
     pub fn counts(&self) -> (usize, u64) {
         (self.busy().map(|(_, leader)| leader.count()).sum(), self.shared.repeats)

@@ -7,6 +7,7 @@
 
 mod derived;
 mod each;
+pub(crate) mod kept;
 pub(crate) mod lock;
 mod merge;
 mod partitions;
@@ -103,6 +104,8 @@ pub(crate) struct Inputs {
     pub merged_partition: Option<(u16, usize)>,
     /// Set while the actions of a MERGE are built.
     pub merge: Option<merge::MergeInput>,
+    /// Set if the statement may run by a kept plan.
+    pub kept: Option<kept::KeptUse>,
 }
 
 /// A statement's connection to the session that runs its calls.
@@ -140,6 +143,14 @@ impl Inputs {
 }
 
 type Built = (Box<dyn Operator>, Shape);
+
+/// The order of the rows of FROM and WHERE.
+struct RowOrder<'q> {
+    /// The order that the scans try to achieve.
+    sorted: Option<RowGoal<'q>>,
+    /// Whether the rows certainly need no sort.
+    is_final: bool,
+}
 
 impl Builder<'_> {
     fn compiler(&self) -> Compiler<'_> {
@@ -211,17 +222,12 @@ impl Builder<'_> {
             if self.takes_locks(exported) { lock::with_replacements(self, it) } else { it }
         });
 
-        // Plan and build FROM and WHERE.
-        let wanted = RowGoal::of(query, &self.estimator());
-        let mut plan = plan(query, wanted.as_ref(), &self.estimator())?;
-        partitions::adapt_plan(self, &mut plan, wanted.as_ref());
-        let mut needed = self.needed();
-        needed.extend(self.identities().chain(exported.iter().copied()));
-        let mut built = self.without_taken(self.rows(&plan, &needed)?)?;
+        let (built, order) = self.found_rows(exported, bound)?;
+        let mut built = self.without_taken(built)?;
 
         // Add grouping and windows. Presorted input can stop after the first groups.
         let has_on = !query.distinct_on.is_empty();
-        let mut sorted = wanted.filter(|wanted| !wanted.order.is_empty());
+        let RowOrder { mut sorted, is_final } = order;
         if let Some(wanted) =
             sorted.take_if(|_| query.grouping.is_some() || query.distinct && !has_on)
         {
@@ -257,7 +263,7 @@ impl Builder<'_> {
             operator = Box::new(Distinct::new(operator, self.visible()));
             operator = self.counted(Role::Distinct, operator);
         }
-        if is_ordered {
+        if is_ordered && !is_final {
             let bound =
                 limit.filter(|_| !has_on && !query.with_ties).map(|it| it.saturating_add(skipped));
             operator = self.sorted((operator, &types), bound, sorted)?;
@@ -275,6 +281,23 @@ impl Builder<'_> {
             operator = Box::new(Limit::new(operator, offset, None, Vec::new()));
         }
         Ok(self.counted(Role::Locks, operator))
+    }
+
+    /// Plans and builds the FROM and WHERE of a SELECT.
+    fn found_rows(&self, exported: &[Source], bound: Option<u64>) -> Result<(Built, RowOrder<'_>)> {
+        let needed = || {
+            let mut needed = self.needed();
+            needed.extend(self.identities().chain(exported.iter().copied()));
+            needed
+        };
+        if let Some((built, is_final)) = kept::rows(self, needed, bound) {
+            return Ok((built, RowOrder { sorted: None, is_final }));
+        }
+        let wanted = RowGoal::of(self.query, &self.estimator());
+        let mut plan = plan(self.query, wanted.as_ref(), &self.estimator())?;
+        partitions::adapt_plan(self, &mut plan, wanted.as_ref());
+        let sorted = wanted.filter(|wanted| !wanted.order.is_empty());
+        Ok((self.rows(&plan, &needed())?, RowOrder { sorted, is_final: false }))
     }
 
     /// Adds DISTINCT ON over sorted rows.
@@ -506,10 +529,7 @@ impl Builder<'_> {
         let value = program.run(one.columns(), one.selection(), self.eval)?.datum(0);
         let Some(count) = value.as_i64() else { return Ok(None) };
         u64::try_from(count).map(Some).map_err(|_| match clause {
-            Clause::Limit => Error::new(
-                sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE,
-                "LIMIT must not be negative",
-            ),
+            Clause::Limit => crate::errors::negative_limit(),
             Clause::Offset => Error::new(
                 sqlstate::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE,
                 "OFFSET must not be negative",

@@ -118,7 +118,10 @@ impl Builder<'_> {
     pub(super) fn source_rows(&self, needed: &Set<Source>) -> Result<Built> {
         match &self.inputs.merge {
             Some(merge) => merge.rows_of(self),
-            None => self.rows(&plan(self.query, None, &self.estimator())?, needed),
+            None => match super::kept::rows(self, || needed.clone(), None) {
+                Some((built, _)) => Ok(built),
+                None => self.rows(&plan(self.query, None, &self.estimator())?, needed),
+            },
         }
     }
 

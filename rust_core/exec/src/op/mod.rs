@@ -18,6 +18,7 @@ mod index;
 mod join;
 mod limit;
 mod lookup_join;
+mod loops;
 mod ordered;
 mod probe;
 mod row_by_row;
@@ -50,6 +51,7 @@ pub(crate) use index::{
 pub(crate) use join::{HashJoin, JoinParts, Side};
 pub(crate) use limit::Limit;
 pub(crate) use lookup_join::LookupJoin;
+pub(crate) use loops::Loops;
 pub(crate) use probe::{Count, Counts, Probe, Watch};
 pub(crate) use row_by_row::RowByRow;
 pub(crate) use scan::{Scan, ScanConditions, ScanParts};

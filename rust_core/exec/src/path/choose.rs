@@ -64,22 +64,36 @@ impl Finder<'_> {
             return (access, true);
         }
         let order = wanted.map_or(&[][..], |wanted| &wanted.order);
+        self.in_scope(order, |scope| {
+            let access = Choice::new(scope, wanted.map(|wanted| wanted.rows)).access(keeps_index);
+            (access, scope.has_late_value.get())
+        })
+    }
+
+    /// The path through an index, or else the table's own key. `None` if the index lacks rows of the scan.
+    pub fn along(&self, index: Option<&Index>, order: &[(&Expr, SortKey)]) -> Option<Path> {
+        self.in_scope(order, |scope| {
+            index.map_or_else(|| Some(scope.by_table()), |it| scope.by_index(it))
+        })
+        .map(|it| it.path)
+    }
+
+    fn in_scope<T>(&self, order: &[(&Expr, SortKey)], find: impl Fn(&Scope<'_>) -> T) -> T {
         let has_late_value = Cell::new(false);
         let choose = |relation, conditions: &[&Expr], order: &[(&Expr, SortKey)]| {
             let Self { table, with, .. } = *self;
             let (scan, has_late_value) = (self, &has_late_value);
             let scope = Scope { table, relation, conditions, order, with, scan, has_late_value };
-            Choice::new(&scope, wanted.map(|wanted| wanted.rows)).access(keeps_index)
+            find(&scope)
         };
-        let access = if self.table.has_formulas() {
+        if self.table.has_formulas() {
             let conditions = self.bare_conditions();
             let exprs: Vec<Expr> = order.iter().map(|(it, _)| self.comparable(it)).collect();
             let order: Vec<_> = exprs.iter().zip(order).map(|(it, (_, key))| (it, *key)).collect();
             choose(0, &conditions.iter().collect::<Vec<_>>(), &order)
         } else {
             choose(self.relation, self.conditions, order)
-        };
-        (access, has_late_value.get())
+        }
     }
 
     /// Whether an index has entries for all rows that pass the conditions and have a value in each
@@ -193,27 +207,33 @@ impl Scope<'_> {
 
     /// The paths through the indexes that have all rows of the scan.
     fn by_indexes(&self) -> impl Iterator<Item = Candidate> {
-        self.table.indexes.iter().filter(|index| index.method.has_entries()).filter_map(|index| {
-            implies_predicate(self.conditions, index, self.with).then_some(())?;
-            let formulas = formulas_of(index, self.with);
-            let mut expressions = formulas.into_iter().flat_map(|it| &it.expressions);
-            let part = |column| match column {
-                0 => expressions.next().map(Part::Formula),
-                column => Some(Part::Column(column)),
-            };
-            let parts: Vec<Part<'_>> = index.columns().map(part).collect::<Option<_>>()?;
-            if !index.method.is_ordered() {
-                return self.by_items(index, parts);
-            }
-            let keys = parts.iter().zip(index.collators(self.table));
-            let mut parts: Vec<_> = keys
-                .map(|(part, collator)| collator.map_or(*part, |it| Part::Collated(part, it)))
-                .collect();
-            if !index.is_unique {
-                parts.extend(self.primary_key());
-            }
-            Some(self.candidate(Some(index), &parts))
-        })
+        self.table
+            .indexes
+            .iter()
+            .filter(|index| index.method.has_entries())
+            .filter_map(|it| self.by_index(it))
+    }
+
+    fn by_index(&self, index: &Index) -> Option<Candidate> {
+        implies_predicate(self.conditions, index, self.with).then_some(())?;
+        let formulas = formulas_of(index, self.with);
+        let mut expressions = formulas.into_iter().flat_map(|it| &it.expressions);
+        let part = |column| match column {
+            0 => expressions.next().map(Part::Formula),
+            column => Some(Part::Column(column)),
+        };
+        let parts: Vec<Part<'_>> = index.columns().map(part).collect::<Option<_>>()?;
+        if !index.method.is_ordered() {
+            return self.by_items(index, parts);
+        }
+        let keys = parts.iter().zip(index.collators(self.table));
+        let mut parts: Vec<_> = keys
+            .map(|(part, collator)| collator.map_or(*part, |it| Part::Collated(part, it)))
+            .collect();
+        if !index.is_unique {
+            parts.extend(self.primary_key());
+        }
+        Some(self.candidate(Some(index), &parts))
     }
 
     /// The path through an inverted index, if the conditions require items of it.

@@ -17,6 +17,7 @@
 
 mod chain;
 mod feed;
+pub(crate) mod kept;
 mod lookup;
 mod partitions;
 mod scan;
@@ -230,19 +231,21 @@ fn extremes<'q>(
     let is_repeatable = |it: &Expr| !it.draws() && (aggregates.len() == 1 || !it.has_subquery());
     let fits =
         (1..=EXTREMES_MAX).contains(&aggregates.len()) && query.filter.iter().all(is_repeatable);
-    let order = |of: &'q Aggregate| {
-        let function = phantom_agg::aggregate(of.procedure)?.function;
-        let ([argument], None) = (of.arguments.as_slice(), &of.filter) else { return None };
-        let is_extreme =
-            matches!(function, Function::Min | Function::Max) && of.phase != Phase::Final;
-        let descending = matches!(function, Function::Max);
-        is_extreme.then_some((argument, SortKey { target: 0, descending, nulls_first: false }))
-    };
-    let orders: Vec<_> = aggregates.iter().map(order).collect::<Option<_>>().filter(|_| fits)?;
+    let orders: Vec<_> =
+        aggregates.iter().map(order_of_extreme).collect::<Option<_>>().filter(|_| fits)?;
     let arms = orders.into_iter().map(|key| scan(Some(RowGoal::new(vec![key], 1.0))));
     let is_sorted =
         |arm: &Plan<'_>| arm.as_scan().is_some_and(|it| it.access.first().presorted > 0);
     arms.map(|arm| is_sorted(&arm).then_some(arm)).collect::<Option<_>>().map(Plan::Extremes)
+}
+
+/// For `min` and `max`: the order in which the first row has the result.
+fn order_of_extreme(of: &Aggregate) -> Option<(&Expr, SortKey)> {
+    let function = phantom_agg::aggregate(of.procedure)?.function;
+    let ([argument], None) = (of.arguments.as_slice(), &of.filter) else { return None };
+    let is_extreme = matches!(function, Function::Min | Function::Max) && of.phase != Phase::Final;
+    let descending = matches!(function, Function::Max);
+    is_extreme.then_some((argument, SortKey { target: 0, descending, nulls_first: false }))
 }
 
 /// A guess at the rows of a derived relation, if the statement has estimates at all.

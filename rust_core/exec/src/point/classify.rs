@@ -17,7 +17,7 @@ use crate::foreign::{ForeignKeyChecks, ParentKey, is_deferred};
 fn is_plain(query: &Query, tables: &[Arc<Table>]) -> bool {
     query.grouping.is_none()
         && !query.distinct
-        && query.limit.is_none()
+        && (query.limit.is_none() || !query.from.is_empty() && !query.is_write())
         && query.offset.is_none()
         && query.with.is_empty()
         && query.windows.is_empty()
@@ -105,7 +105,8 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
                 && (query.locks.is_empty() || !filter.any(&mut is_other));
             let skips = query.locks.iter().any(|lock| lock.taken == WaitPolicy::Skip);
             let is_key_list = is_composite || !is_plain;
-            ((is_plain || is_listed) && !skips)
+            let fits_limit = query.limit.is_none() || keys.len() == 1 && !query.with_ties;
+            ((is_plain || is_listed) && !skips && fits_limit)
                 .then(|| PointPlan { is_key_list, ..made(Some(table), keys) })
         }
     }

@@ -11,7 +11,7 @@ use phantom_types::{Batch, Datum, EvalContext, RowEvent, SideEffects, TypeId, co
 use super::PointPlan;
 use crate::check::{as_error_of_upsert, check_row, generate};
 use crate::entries::{Entry, MaintainedIndex};
-use crate::errors::{changed_twice, duplicate_key};
+use crate::errors::{changed_twice, duplicate_key, negative_limit};
 use crate::events::event;
 use crate::foreign::{missing_parent, mixed_nulls};
 use crate::keys::key_of;
@@ -178,6 +178,13 @@ impl PointRun<'_> {
 
     fn found_keys(&self) -> Result<Vec<Vec<u8>>> {
         let scope = self.scope();
+        if let Some(limit) = &self.plan.query.limit {
+            match scope.value(limit, &NoColumns)?.as_i64() {
+                Some(..0) => return Err(negative_limit()),
+                Some(0) => return Ok(Vec::new()),
+                _ => {}
+            }
+        }
         let mut keys = Vec::with_capacity(self.plan.keys.len());
         for columns in &self.plan.keys {
             let values: Result<Vec<Datum>> =

@@ -20,7 +20,7 @@ pub enum PlannedRead<'a> {
 impl Engine {
     /// Whether recent reads have waited for the disk. Otherwise `prefetch` does nothing.
     pub fn is_disk_bound(&self) -> bool {
-        self.inner.store.misses.is_recent()
+        self.inner.store.misses.is_recent() && !crate::brief::is_active()
     }
 
     /// Has the disk fetch the blocks of these reads side by side. May block for filters and indexes.

@@ -15,6 +15,7 @@ use arc_swap::Guard;
 use phantom_base::sync::Ordering;
 
 use super::{Engine, Inner, PlannedRead, Snapshot};
+use crate::brief;
 use crate::iter::{
     EmptySpans, History, Iter, LevelCursor, Merge, Scope, Source, Tree, VersionIter, Writes,
 };
@@ -109,6 +110,13 @@ impl Engine {
         key: &[u8],
         sight: &Visibility,
     ) -> Result<Option<(u64, Slice)>> {
+        if brief::is_active() {
+            let Cached::Hit(found) = self.get_at_cached(at, k, key, sight)? else {
+                return Err(brief::refuse());
+            };
+            return brief::spend(found.as_ref().map_or(0, |(_, value)| value.len()))
+                .map(|()| found);
+        }
         self.inner.seen(at, k, key, sight, Access::Fill).map(|found| existing(found.hit()))
     }
 

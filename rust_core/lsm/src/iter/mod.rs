@@ -83,11 +83,18 @@ pub(crate) struct Merge {
     /// The sources that have a current entry, next one last, so that a step changes only the tail.
     order: Vec<usize>,
     direction: Direction,
+    /// Whether its moves count towards the budget of a `brief` read.
+    is_brief: bool,
 }
 
 impl Merge {
     pub fn new(sources: Vec<Source>, direction: Direction) -> Self {
-        Self { order: Vec::with_capacity(sources.len()), sources, direction }
+        Self {
+            order: Vec::with_capacity(sources.len()),
+            sources,
+            direction,
+            is_brief: crate::brief::is_active(),
+        }
     }
 
     /// Seeks forward to the first entry at or after an internal key, or backward to the last before
@@ -102,7 +109,7 @@ impl Merge {
             }
             self.place(i);
         }
-        Ok(())
+        self.charge()
     }
 
     /// The current entry: key, tag and value.
@@ -120,7 +127,16 @@ impl Merge {
             self.order.truncate(others);
             self.place(i);
         }
-        Ok(())
+        self.charge()
+    }
+
+    #[inline(always)]
+    fn charge(&self) -> Result<()> {
+        if self.is_brief {
+            crate::brief::spend(self.entry().map_or(0, |(_, _, value)| value.len()))
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether the entry of source `i` precedes those of the first `others` sources in `order`.

@@ -12,6 +12,7 @@ use super::partition::{Directory, Partition, PartitionAt};
 use super::read_ahead::ReadAhead;
 use super::store::{Metadata, MetadataEntry, Part};
 use super::{Access, Block, Properties, Table, TableStore, block};
+use crate::brief;
 use crate::{Error, Result};
 
 /// The largest stored block that a read which must not wait takes from the page cache.
@@ -31,6 +32,10 @@ impl TableFile<'_> {
 
     /// Reads stored bytes, which are not verified yet.
     pub fn read(&self, offset: u64, len: usize) -> Result<Vec<u8>> {
+        if brief::is_active() {
+            brief::spend(len)?;
+            return self.read_from_page_cache(offset, len).ok_or_else(brief::refuse);
+        }
         let handle = self.store.open(self.number, self.size)?;
         let mut stored = vec![0; len];
         let cached = handle.read_cached_at(&mut stored, offset);
@@ -44,6 +49,14 @@ impl TableFile<'_> {
             _ => self.store.unreadable(self.number, offset, &error),
         })?;
         Ok(stored)
+    }
+
+    /// Like `read`, if that needs no wait.
+    fn read_from_page_cache(&self, offset: u64, len: usize) -> Option<Vec<u8>> {
+        let handle =
+            self.store.files.get(&self.number).filter(|_| len <= UNWAITED_BYTES_MAX as usize)?;
+        let mut stored = vec![0; len];
+        (handle.read_cached_at(&mut stored, offset) == len).then_some(stored)
     }
 
     fn footer_offset(&self) -> u64 {
@@ -245,11 +258,7 @@ impl Table {
     /// Reads a block without waiting. A failure counts as a miss, and the blocking read that
     /// follows reports it.
     fn block_from_page_cache(&self, at: BlockAt) -> Option<Arc<Block>> {
-        let handle = self.store.files.get(&self.file).filter(|_| at.len <= UNWAITED_BYTES_MAX)?;
-        let mut stored = vec![0; at.len as usize];
-        if handle.read_cached_at(&mut stored, at.offset) < stored.len() {
-            return None;
-        }
+        let stored = self.stored().read_from_page_cache(at.offset, at.len as usize)?;
         self.unpack(stored, at, Access::CachedOnly).ok()
     }
 }

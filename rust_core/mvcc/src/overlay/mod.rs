@@ -518,6 +518,7 @@ impl Merged {
     /// Advances to a buffered key, skipping a stored row with that key. Returns false for a
     /// deletion.
     fn pass(&mut self, own: Vec<u8>) -> Result<bool, Error> {
+        phantom_lsm::brief::spend(0).map_err(|it| Error::new(it.sqlstate(), it.to_string()))?;
         if matches!(&self.next, Next::Row(stored) if stored.key == own) {
             if self.is_snapshot && self.own.get(&own).is_some_and(Own::is_new) {
                 return Err(reused_key());

@@ -65,6 +65,10 @@ impl NodeCore {
         let (requests, repeats) = self.leaders.counts();
         let mut fronts = self.front_counts();
         *fronts.get_mut("statement_repeats") += repeats;
+        let queries = self.leaders.query_counts();
+        *fronts.get_mut("worker_queries") += queries.on_workers;
+        *fronts.get_mut("short_queries") += queries.short;
+        *fronts.get_mut("kept_plan_queries") += queries.by_kept_plans;
         let by_lease =
             self.replication.barriers().by_lease + *fronts.get_mut("session_thread_reads");
         let (disk, elections) = (self.replication.disk(), self.replication.elections());

@@ -3,7 +3,7 @@
 use super::FrontState;
 use crate::health::Tally;
 
-const COUNTERS: usize = 15;
+const COUNTERS: usize = 18;
 
 /// The counters of one front, or their sum over several.
 #[derive(Clone)]
@@ -35,6 +35,9 @@ impl Counts {
             ("transactions_by_rollback", tally.rollbacks),
             ("flows", gateway.len() as u64),
             ("session_thread_reads", front.lease_reads),
+            ("worker_queries", front.lease_queries.on_workers),
+            ("short_queries", front.lease_queries.short),
+            ("kept_plan_queries", front.lease_queries.by_kept_plans),
         ];
         Self { numbers, tally }
     }

@@ -60,6 +60,7 @@ pub(crate) struct FrontState {
     pub is_standby: bool,
     /// The reads that were answered without the core.
     lease_reads: u64,
+    lease_queries: phantom_txn::leader::QueryCounts,
 }
 
 impl FrontState {
@@ -86,6 +87,7 @@ impl FrontState {
             role_until: 0,
             is_standby: false,
             lease_reads: 0,
+            lease_queries: phantom_txn::leader::QueryCounts::default(),
         }
     }
 

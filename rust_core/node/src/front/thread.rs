@@ -179,13 +179,17 @@ impl ThreadFront {
     }
 
     fn read(&mut self, now: Nanos, fragment: &mut Fragment) -> bool {
-        let Some((rows, count)) = self.reads.answer(fragment, &self.view) else { return false };
+        let Some(result) = self.reads.answer(fragment, &self.view) else { return false };
         self.state.lease_reads += 1;
         let (node, flow) = (self.view.node(), fragment.flow);
-        if !rows.is_empty() {
+        self.state.lease_queries = self.reads.queries;
+        if result.rows_read > 0 {
+            self.front().send(now, Input::Reply(node, flow, Reply::RowsRead(result.rows_read)));
+        }
+        for rows in result.batches.into_iter().filter(|it| !it.is_empty()) {
             self.front().send(now, Input::Reply(node, flow, Reply::Rows(Rows::Local(rows))));
         }
-        let end = Reply::Finished { count, commit: Timestamp::MIN };
+        let end = Reply::Finished { count: result.count, commit: Timestamp::MIN };
         self.front().send(now, Input::Reply(node, flow, end));
         true
     }

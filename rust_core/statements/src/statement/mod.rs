@@ -235,6 +235,8 @@ pub struct Planned {
     pub point: Option<PointPlan>,
     /// The leading key columns that its filter fixes, if it reads one table without a point plan.
     pub prefixes: Option<KeyPrefixes>,
+    /// The history of its executions, and its kept plan.
+    pub short_runs: Arc<phantom_exec::ShortRuns>,
     /// The row locks of the query and its subqueries.
     pub locks: Vec<RowLock>,
     /// The CBOR form of the query.
@@ -315,6 +317,7 @@ impl Planned {
         let has_application_sql = query.has_application_sql();
         let additions = query.additions();
         Self {
+            short_runs: Arc::new(phantom_exec::ShortRuns::new(&query, &tables)),
             shared: asks.session.then(|| SharedPlan::of(&query, &tables)).flatten(),
             query,
             tables,

@@ -1,4 +1,4 @@
-//! Reads by key that a session thread answers by itself, under the lease of a leader on its node.
+//! Short reads that a session thread answers by itself, under the lease of a leader on its node.
 //!
 //! The leader keeps a `Gate` (`phantom_base::read_gate`) by these rules, each of which has a mutant:
 //!
@@ -7,6 +7,7 @@
 //! - It closes before another node can learn of a step-down or of a change of members.
 //! - A commit raises its keys before it is proposed, and lowers them once it is applied. A prepared
 //!   part keeps them raised until it is resolved.
+//! - It also raises the prefixes of their relations, on which scans depend.
 //! - A commit of intents or of a schema change raises all keys of the group.
 //!
 //! A read that the gate does not admit goes to the leader, whose next barrier renews the gate. So
@@ -16,15 +17,21 @@ use phantom_base::panics::contain;
 use phantom_base::read_gate::{Gate, KeyTable, Raised, Version};
 use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{Clock, GroupId, Map, SecureRandom, Term, Timestamp, mark, mutant};
+use phantom_exec::FragmentInput;
 use phantom_exec::StoredRow;
 use phantom_lsm::{Cached, Engine};
+use phantom_mvcc::View;
+use phantom_mvcc::key::RelationId;
 use phantom_mvcc::key::set_of_group;
 use phantom_mvcc::{Horizon, Overlay, Reader, Row};
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
+use phantom_types::QueryMemory;
 use phantom_types::{Batch, Datum, EvalContext, Meter, VolatileState};
 
+use super::leased_storage::LeasedStorage;
 use super::rows::HERE_BYTES_MAX;
+use super::steps::short::{self, QueryCounts};
 use super::storage::whole_key_of;
 use super::work::{Call, Fragment, Work};
 use super::{GroupLeader, Shared};
@@ -53,7 +60,13 @@ impl GroupLeader {
         keys: impl Iterator<Item = &'k Vec<u8>>,
         is_wide: bool,
     ) -> Option<Raised> {
-        Some(self.read_gate.as_ref()?.raise(keys.map(Vec::as_slice), is_wide))
+        let mut last = None;
+        let with_prefix = |key: &'k Vec<u8>| {
+            let prefix = RelationId::parse(key).map(|(_, rest)| &key[..key.len() - rest.len()]);
+            let is_new = std::mem::replace(&mut last, prefix) != prefix;
+            prefix.filter(|_| is_new).into_iter().chain([key.as_slice()])
+        };
+        Some(self.read_gate.as_ref()?.raise(keys.flat_map(with_prefix), is_wide))
     }
 }
 
@@ -77,6 +90,20 @@ pub struct LeaseReads {
     snapshot: Option<Snapshot>,
     reads: u64,
     samples: super::HashSamples,
+    memory_bytes: usize,
+    unwritten: Arc<Overlay>,
+    /// How its queries have run.
+    pub queries: QueryCounts,
+}
+
+/// The result of a read.
+pub struct LeaseResult {
+    /// The returned rows.
+    pub batches: Vec<Batch>,
+    /// Their number.
+    pub count: u64,
+    /// The rows that a query has scanned.
+    pub rows_read: u64,
 }
 
 /// The rows as of one moment. Reads share it, so that they seldom take the node's locks.
@@ -101,6 +128,9 @@ impl LeaseReads {
             snapshot: None,
             reads: 0,
             samples: leaders.samples.clone(),
+            unwritten: Arc::default(),
+            memory_bytes: leaders.memory.bytes,
+            queries: QueryCounts::default(),
         })
     }
 
@@ -145,11 +175,8 @@ impl LeaseReads {
         self.reads += 1;
         if self.reads.is_multiple_of(READS_PER_COUNT) {
             gate.reads.fetch_add(READS_PER_COUNT, Ordering::Relaxed);
-            self.samples.add(
-                table,
-                phantom_mvcc::key::RelationId::parse(key)
-                    .and_then(|(_, key)| table.bits_of_key(key)),
-            );
+            self.samples
+                .add(table, RelationId::parse(key).and_then(|(_, key)| table.bits_of_key(key)));
         }
         let name = (group, table.oid, table.version);
         let known = readers.iter().position(|(of, _)| *of == name);
@@ -170,12 +197,12 @@ impl LeaseReads {
         readers.last().map(|(_, reader)| reader)
     }
 
-    /// The rows of a request and their count, if it is a plain read by key that needs no leader.
-    pub fn answer(&mut self, fragment: &mut Fragment, hlc: &dyn ReadClock) -> Option<(Batch, u64)> {
+    /// The rows of a request if it is a plain read that needs no leader.
+    pub fn answer(&mut self, fragment: &mut Fragment, hlc: &dyn ReadClock) -> Option<LeaseResult> {
         let is_plain = fragment.is_autocommit() && fragment.held.is_none();
         let Work::Query(query) = &mut fragment.work else { return None };
         let Call::Local { planned, parameters } = &query.call else { return None };
-        if !is_plain || !query.is_point || planned.takes_locks() || !planned.sequences.is_empty() {
+        if !is_plain || planned.takes_locks() || !planned.sequences.is_empty() {
             return None;
         }
         let now = hlc.present()?;
@@ -185,6 +212,9 @@ impl LeaseReads {
         let eval = &mut query.eval;
         eval.draws =
             VolatileState::of(&mut self.random).at(now.ms()).with_clock(self.clock.clone());
+        if !query.is_point {
+            return self.run_short(fragment.group, (hlc, now), planned, parameters, eval);
+        }
         let meter = std::mem::replace(&mut eval.meter, Meter::brief());
         let answer = self.evaluate((fragment.group, (hlc, now)), planned, parameters, eval);
         let is_whole = !eval.meter.ran_out() && eval.draws.side_effects().is_empty();
@@ -198,7 +228,7 @@ impl LeaseReads {
         planned: &Planned,
         parameters: &[Datum],
         eval: &EvalContext,
-    ) -> Option<(Batch, u64)> {
+    ) -> Option<LeaseResult> {
         let point = planned.point.as_ref().filter(|it| !it.watches_locks)?;
         let [table] = planned.tables.as_slice() else { return None };
         let run = point.run(parameters, eval);
@@ -219,6 +249,52 @@ impl LeaseReads {
             return None;
         }
         let effect = contain("point plan", || run.effect(&touched, &found)).ok()?;
-        Some((effect.rows, effect.count))
+        Some(LeaseResult { batches: vec![effect.rows], count: effect.count, rows_read: 0 })
+    }
+
+    /// Runs a query that is not by key, if it is short and no commit in flight touches its keys or scanned relations.
+    fn run_short(
+        &mut self,
+        group: GroupId,
+        time: (&dyn ReadClock, Timestamp),
+        planned: &Planned,
+        parameters: &Arc<[Datum]>,
+        eval: &EvalContext,
+    ) -> Option<LeaseResult> {
+        let set = set_of_group(group);
+        let is_here = |it: &Arc<Table>| it.sets().contains(&set) && !it.has_global_index();
+        if !short::is_promising(planned, parameters) || !planned.tables.iter().all(is_here) {
+            return None;
+        }
+
+        // Check the lease and each table's schema. All readers then show the same rows of current keys.
+        let mut reader = None;
+        for table in &planned.tables {
+            reader = Some(self.reader((group, table), &[], time)?.clone());
+        }
+        let view = View::new(reader?, &self.unwritten);
+        let storage = LeasedStorage::new(set, view, &self.keys, self.snapshot.as_ref()?.version);
+
+        let input = FragmentInput {
+            query: Arc::clone(&planned.query),
+            tables: planned.tables.clone(),
+            parameters: Arc::clone(parameters),
+            eval: eval.clone(),
+            hidden_keys: Vec::new(),
+            memory: QueryMemory::alone(self.memory_bytes),
+            defers: false,
+            clock: None,
+            known: Vec::new(),
+        };
+        let result = short::attempt(planned, input, &storage, &self.catalog, &self.unwritten);
+        let result = result.filter(|it| it.finished.side_effects.is_empty())?;
+        mark!("a_front_runs_a_short_query");
+        planned.short_runs.note_attempt(true);
+        self.queries.add_short(&result);
+        Some(LeaseResult {
+            batches: result.batches,
+            count: result.finished.count,
+            rows_read: result.rows_read,
+        })
     }
 }

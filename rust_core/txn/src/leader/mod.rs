@@ -49,6 +49,7 @@ mod free_space;
 mod inputs;
 mod large_rows;
 mod lease_reads;
+mod leased_storage;
 mod load;
 mod pieces;
 mod point;
@@ -93,6 +94,7 @@ use shards::Shards;
 pub use shards::lost_registration;
 pub(crate) use shared::stale_schema;
 pub use shared::{PLAN_BYTES_MAX, Shared, is_stale_schema};
+pub use steps::short::QueryCounts;
 pub(crate) use steps::{
     Progress, Restarts, Running, Stepped, removal_locks, too_much_returned, write_modes,
 };

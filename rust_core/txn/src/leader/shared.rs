@@ -69,6 +69,8 @@ pub struct Shared {
     pub random: SecureRandom,
     /// The number of statement restarts.
     pub repeats: u64,
+    /// How its queries have run.
+    pub queries: super::QueryCounts,
     /// Whether a write is waiting for the clock to issue a timestamp.
     pub awaits_stamps: bool,
     /// Reserved sequence values, by set.
@@ -113,6 +115,7 @@ impl Shared {
             next_request: 1,
             random: SecureRandom::drawn(&mut SeededRandom::new(node.0.into())),
             repeats: 0,
+            queries: super::QueryCounts::default(),
             awaits_stamps: false,
             sequences: phantom_base::Map::new(),
             intents_from_bytes: USUAL_ENTRY_BYTES_MAX / 2,

@@ -6,6 +6,7 @@ use phantom_exec::{
     Fetch, KeySpan, Neighbours, Place, RowSource, RowWrite, ScannedRow, Storage, StoredRow,
     VectorSearch,
 };
+use phantom_lsm::brief;
 use phantom_lsm::{Cached, Direction, PlannedRead, Span, Visibility};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Mode, OWN, Seen, View, ViewIter};
@@ -291,6 +292,10 @@ impl Storage for GroupStorage {
     }
 
     fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {
+        if brief::is_active() {
+            brief::refuse();
+            return None;
+        }
         // Any new row could be a neighbour.
         if let Some(reads) = &self.reads {
             reads.add([whole_span(self.relation(table), (None, None))]);

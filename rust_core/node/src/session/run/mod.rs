@@ -24,6 +24,7 @@ mod results;
 mod shard_views;
 mod views;
 
+use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId};
 use phantom_exec::point::PointPlan;
@@ -184,8 +185,12 @@ impl Sessions {
     ) {
         let is_analysis = matches!(planned.query.command, Command::Analyze(_));
         let reads_nothing = planned.tables.is_empty() && planned.sequences.is_empty();
-        let has_key_lists = || services.leaders.common_features() & KEY_LISTS != 0;
-        match planned.point.as_ref().filter(|point| !point.is_key_list || has_key_lists()) {
+        let is_supported = |point: &&PointPlan| {
+            let features = || services.leaders.common_features();
+            (!point.is_key_list || features() & KEY_LISTS != 0)
+                && (point.query.limit.is_none() || ReleaseLevel::of(features()) >= ReleaseLevel(1))
+        };
+        match planned.point.as_ref().filter(is_supported) {
             // Even a query without tables must take the snapshot that it exports.
             _ if reads_nothing && self.live[id].lacks_exported_snapshot() => {
                 self.start_at_table(services, id, planned, false);

@@ -9,6 +9,7 @@
 //! pinned   a query in a shard        tally    the progress of a bulk statement
 //! build    a query that fills a new index with runs
 //! restarts the limits that end its restarts
+//! short    a query that needs no worker
 //! ```
 
 mod build;
@@ -16,6 +17,7 @@ mod checked;
 mod pinned;
 mod restarts;
 mod running;
+pub(super) mod short;
 mod tally;
 
 use std::cell::LazyCell;
@@ -23,7 +25,9 @@ use std::cell::LazyCell;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Set, Term, Timestamp, sqlstate};
-use phantom_exec::{Finished, FragmentInput, LockedRow, RowWrite, Seen, concurrent_update};
+use phantom_exec::{
+    Finished, FragmentInput, LockedRow, RowWrite, Seen, Storage, concurrent_update,
+};
 use phantom_mvcc::run::Run;
 use phantom_mvcc::{Mode, Reader, Reads, View};
 use phantom_query::bound::Command;
@@ -31,9 +35,12 @@ use phantom_query::catalog::Table;
 use phantom_query::scalar::Scope;
 use phantom_replication::features::{DETOURS, PROGRESS};
 use phantom_sql::statement::Planned;
-use phantom_types::{Datum, EvalContext, Meter, SequenceValues, SideEffects, has_used_up_values};
+use phantom_types::{
+    Datum, EvalContext, Meter, QueryMemory, SequenceValues, SideEffects, has_used_up_values,
+};
 
 use super::active::{Active, Answer, Job, Stage, Task};
+use super::rows::rows_for;
 use super::sequences::Calls;
 use super::storage::{GroupStorage, relation_in, whole_key, whole_key_of};
 use super::transactions::locks::{LOCK_BYTES, lost_locks, mode_of, mode_of_write};
@@ -263,6 +270,21 @@ impl StepsJob {
         self.tables_since.is_some()
     }
 
+    /// The executor's input, without statistics and a clock.
+    fn input(&self, tables: Vec<Arc<Table>>, memory: QueryMemory) -> FragmentInput {
+        FragmentInput {
+            query: self.planned.query.clone(),
+            tables,
+            parameters: self.parameters.clone(),
+            eval: self.eval.clone(),
+            hidden_keys: self.hidden_keys.clone(),
+            memory,
+            defers: self.defers,
+            clock: None,
+            known: Vec::new(),
+        }
+    }
+
     /// Discards the state of a run before a restart.
     fn reset(&mut self) {
         self.held_since = None;
@@ -294,6 +316,43 @@ impl Active {
         Some(View::new(newest, &self.overlay))
     }
 
+    /// Runs its query on this thread if that is short, and holds its rows back.
+    fn run_short(
+        &mut self,
+        context: &mut Context<'_>,
+        tables: &[Arc<Table>],
+        storage: &dyn Storage,
+    ) -> Option<Finished> {
+        let Job::Steps(job) = &mut self.job else { return None };
+        if !short::is_promising(&job.planned, &job.parameters) {
+            return None;
+        }
+        let shared = &mut *context.shared;
+        let input = job.input(tables.to_vec(), QueryMemory::alone(shared.memory.bytes));
+        let result = short::attempt(&job.planned, input, storage, &shared.catalog, &self.overlay)
+            .filter(|it| {
+                it.finished.writes.iter().map(RowWrite::size_bytes).sum::<usize>()
+                    <= shared.intents_from_bytes
+            })
+            .filter(|it| {
+                self.held
+                    .grow(it.batches.iter().map(phantom_types::Batch::size_bytes).sum())
+                    .is_ok()
+            });
+        job.planned.short_runs.note_attempt(result.is_some());
+
+        let result = result?;
+        phantom_base::mark!("a_short_query_needs_no_worker");
+        shared.queries.add_short(&result);
+        if shared.reports_rows_read && result.rows_read > 0 {
+            context.reply(self.origin, Reply::RowsRead(result.rows_read));
+        }
+        job.storage = None;
+        job.drawn = result.finished.side_effects.clone().only_drawn();
+        job.held.extend(result.batches.into_iter().flat_map(|it| rows_for(job.is_local, it)));
+        Some(result.finished)
+    }
+
     fn report_counts(&self, context: &mut Context<'_>, group: GroupId, stepped: &Stepped) {
         if let Some(count) = stepped.rows_read().filter(|_| context.shared.reports_rows_read) {
             context.reply(self.origin, Reply::RowsRead(count));
@@ -322,53 +381,31 @@ impl GroupLeader {
             return;
         }
 
-        // Collect the executor's input.
-        let (memory, clock) = (context.shared.memory.for_fragments(), context.shared.clock.clone());
-        let known = match &active.job {
-            Job::Steps(job) if job.planned.needs_statistics() => {
-                context.shared.catalog.known(job.tables(), &active.overlay)
-            }
-            _ => Vec::new(),
-        };
-        let (is_cancelled, budget) = (active.flag(), active.budget);
-        let meter = Meter::of_query(&memory, Arc::clone(&is_cancelled));
-        let job = active.steps_job();
-        job.read_at = at;
-        let mut input = FragmentInput {
-            query: job.planned.query.clone(),
-            tables: job.planned.tables.clone(),
-            parameters: job.parameters.clone(),
-            eval: EvalContext { meter, ..job.eval.clone() },
-            hidden_keys: job.hidden_keys.clone(),
-            memory,
-            defers: job.defers,
-            clock,
-            known,
-        };
-
-        // Open the storage that the query reads.
-        let planned = Arc::clone(&job.planned);
-        let (is_local, is_pinned) = (job.is_local, job.pin.is_some());
-        let taken = active.taken_rows(self.group, &self.admissions, &planned);
-        let newest =
-            planned.query.is_write().then(|| active.newest_view(context, self.group)).flatten();
-        let scope = &active.scope;
-        let (intents, has_snapshot) = (Arc::clone(&scope.intents), scope.has_snapshot());
+        let mut tables = active.job.tables().to_vec();
         let check = (!check.is_empty()).then(|| (check, view.stored().clone()));
-        let settles = matches!(planned.query.command, Command::Settle(_));
-        let earlier = settles.then(|| self.transactions.snapshot_view(context, active)).flatten();
-        let reads = self.transactions.read_set(&active.scope).cloned();
-        let storage =
-            GroupStorage::over(self.set(), (view, newest), taken, intents, (has_snapshot, earlier));
-        let storage = Arc::new(storage.of_request(context.shared, request).recording(reads));
-        let active = &mut self.active[request];
-        active.steps_job().storage = Some(Arc::clone(&storage));
-        let rows = match active.confine(context, &storage, &mut input.tables) {
+        active.steps_job().read_at = at;
+        let rows = match open_storage(self, context, request, view, &mut tables) {
             Ok(rows) => rows,
             Err(error) => return self.fail(context, request, error),
         };
+        let active = &mut self.active[request];
+        if check.is_none()
+            && let Some(finished) = active.run_short(context, &tables, &*rows)
+        {
+            return self.steps_done(context, request, finished);
+        }
 
         // A worker builds the fragment and runs its first step.
+        context.shared.queries.on_workers += 1;
+        let (is_cancelled, budget) = (active.flag(), active.budget);
+        let mut input = active.steps_job().input(tables, context.shared.memory.for_fragments());
+        input.eval.meter = Meter::of_query(&input.memory, Arc::clone(&is_cancelled));
+        input.clock.clone_from(&context.shared.clock);
+        if active.steps_job().planned.needs_statistics() {
+            input.known = context.shared.catalog.known(active.job.tables(), &active.overlay);
+        }
+        let job = active.steps_job();
+        let (is_local, is_pinned) = (job.is_local, job.pin.is_some());
         let running = Box::new(Running {
             check,
             tally: tally::Tally::of(&input),
@@ -448,6 +485,9 @@ impl GroupLeader {
         let active = &mut self.active[request];
         active.steps_job().drawn = stepped.running.drawn();
         active.report_counts(context, self.group, &stepped);
+        if matches!(stepped.result, Ok(Progress::Done(_))) {
+            active.steps_job().planned.short_runs.note_execution(stepped.rows_read().unwrap_or(0));
+        }
         match stepped.result {
             Ok(Progress::Rows(rows)) => {
                 active.steps_job().parked = Some(stepped.running);
@@ -592,6 +632,36 @@ impl GroupLeader {
             Err(error) => self.fail(context, request, error),
         }
     }
+}
+
+/// Opens the storage that a request's query reads, and confines its tables to that.
+fn open_storage(
+    leader: &mut GroupLeader,
+    context: &Context<'_>,
+    request: RequestId,
+    view: View,
+    tables: &mut [Arc<Table>],
+) -> Result<Arc<dyn Storage>, Error> {
+    let set = leader.set();
+    let active = &mut leader.active[request];
+    let planned = Arc::clone(&active.steps_job().planned);
+    let taken = active.taken_rows(leader.group, &leader.admissions, &planned);
+    let newest =
+        planned.query.is_write().then(|| active.newest_view(context, leader.group)).flatten();
+    let settles = matches!(planned.query.command, Command::Settle(_));
+    let earlier = settles.then(|| leader.transactions.snapshot_view(context, active)).flatten();
+    let scope = &active.scope;
+    let reads = leader.transactions.read_set(scope).cloned();
+    let storage = GroupStorage::over(
+        set,
+        (view, newest),
+        taken,
+        Arc::clone(&scope.intents),
+        (scope.has_snapshot(), earlier),
+    );
+    let storage = Arc::new(storage.of_request(context.shared, request).recording(reads));
+    active.steps_job().storage = Some(Arc::clone(&storage));
+    active.confine(context, &storage, tables)
 }
 
 /// The mode in which each of a statement's writes locks its row. A row that gets a new value in a unique index

@@ -306,7 +306,7 @@ impl LeaderScene {
         let reads = self.reads.as_mut().expect("`gate` comes first");
         let answer = reads.answer(&mut fragment, &self.replica);
         reads.release();
-        let shown = answer.map(|(rows, _)| shown(&Reply::Rows(Rows::Local(rows))));
+        let shown = answer.map(|found| shown(&Reply::Rows(Rows::Local(found.batches))));
         format!("peek: {}", shown.as_deref().unwrap_or("left to the leader"))
     }
 

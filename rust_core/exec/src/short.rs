@@ -1,0 +1,201 @@
+//! Runs a statement in one go, if its earlier executions were short.
+//!
+//! Such an attempt has no effects, so it may be given up at any point. It reports no error either: the ordinary
+//! execution that follows does.
+
+use std::sync::OnceLock;
+
+use phantom_base::panics::contain;
+use phantom_base::sync::{Arc, AtomicU32, Ordering, RwLock};
+use phantom_base::{Result, sqlstate};
+use phantom_query::bound::{Command, Query};
+use phantom_query::catalog::{NO_COLOCATION, Table};
+use phantom_query::statistics::Known;
+use phantom_types::{Batch, Datum, Meter, QueryMemory};
+
+use crate::build::kept::KeptUse;
+use crate::fragment::{Finished, Fragment, FragmentInput, Step, StepBudget};
+use crate::plan::kept::KeptPlan;
+use crate::storage::{RowWrite, Storage};
+
+/// The limits on a statement, which bound the time to plan it: its nodes, its scans, and the size of its parameters.
+const NODES_MAX: usize = 600;
+const SCANS_MAX: usize = 6;
+const PARAMETER_BYTES_MAX: usize = 16 << 10;
+/// The limits on an attempt: the rows that it reads, its steps, its memory, and the size of its rows and writes.
+const ROWS_MAX: u32 = 512;
+const STEPS_MAX: usize = 12;
+const STEP: StepBudget = StepBudget { rows: 1_024 };
+const MEMORY_BYTES: usize = 2 << 20;
+const RESULT_BYTES_MAX: usize = 128 << 10;
+/// A kept plan may read twice as many rows as plans for known values have, and so many more.
+const SPARE_READS: u32 = 32;
+
+/// The history of a statement's executions on this node, and its kept plan.
+pub struct ShortRuns {
+    is_eligible: bool,
+    attempts: Credit,
+    kept_uses: Credit,
+    /// The most rows that a short execution has read by a plan for its own values.
+    rows_read: AtomicU32,
+    /// The kept plan, with the version of the catalog whose statistics it rests on.
+    kept: RwLock<(u64, PlanSlot)>,
+}
+
+type PlanSlot = Arc<OnceLock<Option<Arc<KeptPlan>>>>;
+
+/// The whole result of an attempt.
+pub struct ShortResult {
+    /// The returned rows.
+    pub batches: Vec<Batch>,
+    /// The count, the writes and the locks.
+    pub finished: Finished,
+    /// See `Fragment::rows_read`.
+    pub rows_read: u64,
+    /// Whether it ran by a plan that an earlier execution had made.
+    pub has_reused_plan: bool,
+}
+
+/// Allows something as long as at most about one try in eight fails. Concurrent updates may be lost.
+struct Credit(AtomicU32);
+
+impl Credit {
+    const FAILURE: u32 = 8;
+    const MAX: u32 = 4 * Self::FAILURE;
+
+    /// A credit that needs so many successes first.
+    fn after(successes: u32) -> Self {
+        Self(AtomicU32::new(Self::FAILURE - successes))
+    }
+
+    fn is_enough(&self) -> bool {
+        self.0.load(Ordering::Relaxed) >= Self::FAILURE
+    }
+
+    fn note(&self, is_success: bool) {
+        let old = self.0.load(Ordering::Relaxed);
+        let new =
+            if is_success { Self::MAX.min(old + 1) } else { old.saturating_sub(Self::FAILURE) };
+        // In a steady state, threads only read it.
+        if new != old {
+            self.0.store(new, Ordering::Relaxed);
+        }
+    }
+}
+
+impl std::fmt::Debug for ShortRuns {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ShortRuns").finish_non_exhaustive()
+    }
+}
+
+impl ShortRuns {
+    /// The empty history of a query over the tables of its range table.
+    pub fn new(query: &Query, tables: &[Arc<Table>]) -> Self {
+        let is_eligible = !matches!(query.command, Command::Enforce(_) | Command::Analyze(_))
+            && query.analysis.is_none()
+            && !query.pauses()
+            && tables.iter().all(|it| it.colocation != NO_COLOCATION)
+            && query.size() <= NODES_MAX
+            && query.parameters.len() <= NODES_MAX
+            && query.scanned().len() <= SCANS_MAX;
+        Self {
+            is_eligible,
+            attempts: Credit::after(2),
+            kept_uses: Credit::after(0),
+            rows_read: AtomicU32::new(0),
+            kept: RwLock::new((0, PlanSlot::default())),
+        }
+    }
+
+    /// Whether an attempt is likely to succeed.
+    pub fn is_promising(&self, parameters: &[Datum]) -> bool {
+        self.is_eligible
+            && self.attempts.is_enough()
+            && parameters.iter().map(Datum::heap_bytes).sum::<usize>() <= PARAMETER_BYTES_MAX
+    }
+
+    /// Records an ordinary execution, which has read so many rows.
+    pub fn note_execution(&self, rows_read: u64) {
+        let rows = u32::try_from(rows_read).ok().filter(|it| *it <= ROWS_MAX);
+        self.rows_read.fetch_max(rows.unwrap_or(0), Ordering::Relaxed);
+        self.attempts.note(rows.is_some());
+    }
+
+    /// Records whether an attempt's result could be used.
+    pub fn note_attempt(&self, is_used: bool) {
+        self.attempts.note(is_used);
+    }
+
+    /// Runs the statement to its end, or gives up. The caller bounds the reads of `storage`. `known` is called only for planning.
+    pub fn attempt(
+        &self,
+        mut input: FragmentInput,
+        storage: &dyn Storage,
+        catalog_version: u64,
+        known: impl FnOnce() -> Vec<Option<Known>>,
+    ) -> Option<ShortResult> {
+        input.memory = QueryMemory::alone(MEMORY_BYTES.min(input.memory.bytes));
+        input.eval.meter = Meter::brief();
+        let slot = self.kept_uses.is_enough().then(|| self.plan_slot(catalog_version));
+        let has_plan = || slot.as_ref().is_some_and(|it| matches!(it.get(), Some(Some(_))));
+        let has_reused_plan = has_plan();
+        if !has_reused_plan || input.query.is_nested() {
+            input.known = known();
+        }
+
+        let reads_max = 2 * self.rows_read.load(Ordering::Relaxed) + SPARE_READS;
+        let run = || match slot.clone() {
+            Some(plan) => run_whole(Fragment::kept(input, KeptUse { plan, reads_max })?, storage),
+            None => run_whole(Fragment::new(input)?, storage),
+        };
+        let result = contain("executor", run);
+
+        // A read that storage has refused says nothing about the plan.
+        let has_plan_failed =
+            has_plan() && result.as_ref().is_err_and(|it| it.sqlstate == sqlstate::INTERNAL_ERROR);
+        self.kept_uses.note(!has_plan_failed);
+        if has_plan_failed && !self.kept_uses.is_enough() {
+            // The tables may have grown since it was made.
+            self.kept.write().1 = PlanSlot::default();
+        }
+        result.ok()?.map(|it| ShortResult { has_reused_plan, ..it })
+    }
+
+    fn plan_slot(&self, catalog_version: u64) -> PlanSlot {
+        let (version, slot) = self.kept.read().clone();
+        if version == catalog_version {
+            return slot;
+        }
+        let slot = PlanSlot::default();
+        *self.kept.write() = (catalog_version, Arc::clone(&slot));
+        slot
+    }
+}
+
+/// `None` if the fragment is not short.
+fn run_whole(mut fragment: Fragment, storage: &dyn Storage) -> Result<Option<ShortResult>> {
+    let mut batches = Vec::new();
+    for _ in 0..STEPS_MAX {
+        match fragment.step(storage, STEP)? {
+            Step::Batch(batch) => batches.push(batch),
+            Step::Yield => {}
+            Step::Paused(_) => break,
+            Step::Done(finished) => {
+                let sizes = batches
+                    .iter()
+                    .map(Batch::size_bytes)
+                    .chain(finished.writes.iter().map(RowWrite::size_bytes));
+                let is_short =
+                    !fragment.has_exhausted_meter() && sizes.sum::<usize>() <= RESULT_BYTES_MAX;
+                return Ok(is_short.then(|| ShortResult {
+                    batches,
+                    finished,
+                    rows_read: fragment.rows_read(),
+                    has_reused_plan: false,
+                }));
+            }
+        }
+    }
+    Ok(None)
+}

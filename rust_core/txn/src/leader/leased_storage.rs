@@ -1,0 +1,69 @@
+//! The rows that a session thread's query reads under a lease (`lease_reads`).
+
+use phantom_base::read_gate::{KeyTable, Version};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
+use phantom_exec::{Fetch, Neighbours, RowSource, Storage, StoredRow, VectorSearch};
+use phantom_lsm::brief;
+use phantom_mvcc::View;
+use phantom_query::catalog::Table;
+
+use super::storage::{GroupStorage, TakenRows, relation_in};
+
+/// A snapshot that ends its `brief` read at the first key or relation of which it may lack a commit. The query's
+/// tables must be current.
+pub(super) struct LeasedStorage<'a> {
+    set: u32,
+    rows: GroupStorage,
+    keys: &'a KeyTable,
+    version: Version,
+}
+
+impl<'a> LeasedStorage<'a> {
+    /// `view` was taken after `version`.
+    pub fn new(set: u32, view: View, keys: &'a KeyTable, version: Version) -> Self {
+        let rows =
+            GroupStorage::over(set, (view, None), TakenRows::new(), Arc::default(), (false, None));
+        Self { set, rows, keys, version }
+    }
+
+    /// The rows, if they are current under a key. The empty key stands for the whole relation.
+    fn current(&self, table: &Table, key: &[u8]) -> Result<&GroupStorage> {
+        if self.keys.is_current(&relation_in(self.set, table).key(key), self.version) {
+            return Ok(&self.rows);
+        }
+        Err(Error::new(brief::refuse().sqlstate(), "a commit is in flight"))
+    }
+}
+
+impl Storage for LeasedStorage<'_> {
+    fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
+        self.current(table, key)?.get(table, key)
+    }
+
+    fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
+        self.current(table, key)?.get_cached(table, key)
+    }
+
+    fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {
+        self.rows.nearest(table, search)
+    }
+
+    fn scan(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        self.current(table, &[])?.scan(table, start, end)
+    }
+
+    fn scan_back(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        self.current(table, &[])?.scan_back(table, start, end)
+    }
+}
