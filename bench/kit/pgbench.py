@@ -48,6 +48,12 @@ def pgbench(
     )
 
 
+def prepared(port: int, script: Path, *, clients: int, seconds: float) -> Ran:
+    """Run the statements of a file as prepared ones, for some seconds."""
+    workload = ("-f", str(script), "-T", f"{seconds:.0f}", "-M", "prepared")
+    return _run(port, *workload, clients=clients, database="postgres")
+
+
 def builtin(
     port: int,
     script: str,

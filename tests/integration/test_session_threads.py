@@ -67,6 +67,20 @@ def test_reads_by_key_stay_on_their_thread_and_see_every_acknowledged_write(thre
         assert result(reader, "SELECT v FROM t WHERE k = 1") == rows
 
 
+def test_short_joins_stay_on_their_thread_and_see_every_acknowledged_write(threaded, pair):
+    writer, reader = pair
+    writer.execute("""
+        CREATE TABLE parent (k int PRIMARY KEY); INSERT INTO parent VALUES (1);
+        CREATE TABLE child (n int PRIMARY KEY, k int); CREATE INDEX ON child (k, n)""")
+    reads = "phantomdb_session_thread_reads_total"
+    before = metric(threaded, reads)
+    newest = "SELECT n FROM child JOIN parent USING (k) WHERE k = 1 ORDER BY n DESC LIMIT 1"
+    for value in range(300):
+        writer.execute("INSERT INTO child VALUES ($1, 1)", (value,))
+        assert reader.execute(newest).fetchall() == [(value,)]
+    wait_until(threaded, "they are counted", lambda: metric(threaded, reads) - before > 200)
+
+
 def test_a_read_of_several_keys_sees_whole_transactions(pair):
     writer, reader = pair
     writer.execute("CREATE TABLE t (k int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0), (2, 0)")

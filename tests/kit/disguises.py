@@ -10,6 +10,7 @@ from pathlib import Path
 
 from kit.cold import ColdNode
 from kit.frontend import Frontend
+from kit.short_queries import WARM_UP_RUNS
 from kit.sqlfile import ask
 
 _CREATE = re.compile(r'CREATE TABLE (?!IF NOT EXISTS)("[^"]+"|[\w.]+)\s[^;]*', re.IGNORECASE)
@@ -167,6 +168,18 @@ class Savepoint(Disguise):
         return answer
 
 
+class Warm(Disguise):
+    """Each statement has run a few times before, so a short one has a kept plan."""
+
+    def wear(self, sql, protocol):
+        is_alone = self.status == "I"
+        for _ in range(WARM_UP_RUNS):
+            self.run("BEGIN" if is_alone else "SAVEPOINT disguise")
+            super().wear(sql, protocol)
+            self.run("ROLLBACK" if is_alone else "ROLLBACK TO disguise; RELEASE disguise")
+        return super().wear(sql, protocol)
+
+
 class Partitions(WithHelpers):
     """Each new table is replaced by one with partitions."""
 
@@ -262,4 +275,10 @@ def pinned_differences(path: Path, name: str) -> set[tuple[str, str]]:
     return {(sql, answer) for file, sql, answer in cases if file == name}
 
 
-DISGUISES = {"trigger": Trigger, "policy": Policy, "savepoint": Savepoint, "partitions": Partitions}
+DISGUISES = {
+    "trigger": Trigger,
+    "policy": Policy,
+    "savepoint": Savepoint,
+    "partitions": Partitions,
+    "warm": Warm,
+}

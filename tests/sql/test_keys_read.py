@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from kit.databases import fresh_database
 from kit.gauges import metric
+from kit.short_queries import WARM_UP_RUNS
 from kit.spread import distribute
 
 CORPUS = Path(__file__).with_name("keys_read")
@@ -74,6 +75,12 @@ def check(wanted, found, nodes, author, *, shards=1):
             keys = min(cost(sql, expected), cost(sql, expected))
         if not 0 < keys <= bound:
             costly.append(f"{name}: {keys} keys for {rows} rows")
+
+        # The bound also holds once the statement has a kept plan.
+        for _ in range(WARM_UP_RUNS):
+            assert answer(found, sql) == expected, sql
+        if all(cost(sql, expected) > bound for _ in range(2)):
+            costly.append(f"{name}: over {bound} keys when warm")
     assert not costly, "\n".join(costly)
 
 

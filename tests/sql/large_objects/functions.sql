@@ -235,3 +235,8 @@ CREATE FUNCTION lo_create(oid) RETURNS oid RETURN 0
 CREATE FUNCTION lo_get(text, text) RETURNS int RETURN 0
 
 SELECT lo_create(5), lo_get(5), lo_get('a', 'b')
+
+SELECT lo_from_bytea(77, 'old')
+
+# A reader has the snapshot of its statement, and a writer sees that statement's writes.
+SELECT lo_put(77, 0, 'new'), loread(lo_open(77, 262144), 3), loread(lo_open(77, 393216), 3)

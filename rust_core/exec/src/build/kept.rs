@@ -31,9 +31,9 @@ pub(super) fn rows(
     let make = || KeptPlan::new(query, &needed(), &builder.estimator()).map(Arc::new);
     let plan = kept.plan.get_or_init(make).as_ref()?;
     let wanted = match plan.stop {
-        Stop::AtEnd => None,
-        Stop::AtLimit => bound.and_then(|it| usize::try_from(it).ok()),
-        Stop::AtFirstRow => Some(1),
+        Stop::End => None,
+        Stop::Limit => bound.and_then(|it| usize::try_from(it).ok()),
+        Stop::FirstRow => Some(1),
     };
     let loops = Loops::new(
         Arc::clone(plan),
@@ -42,5 +42,5 @@ pub(super) fn rows(
         wanted.unwrap_or(usize::MAX),
         kept.reads_max,
     );
-    Some(((Box::new(loops), plan.shape.clone()), plan.stop == Stop::AtLimit))
+    Some(((Box::new(loops), plan.shape.clone()), plan.stop == Stop::Limit))
 }

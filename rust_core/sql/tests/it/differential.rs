@@ -184,6 +184,7 @@ impl Maker<'_> {
 
 #[test]
 fn random_queries_agree_with_the_reference_evaluator() {
+    let mut kept = 0;
     let mut found = 0;
     for seed in 0..1_500 {
         let mut random = SeededRandom::new(seed);
@@ -206,6 +207,14 @@ fn random_queries_agree_with_the_reference_evaluator() {
             }
             assert_eq!(shown(&ran), shown(&wanted), "seed {seed} in steps of {rows}: {text}");
         }
+        if let Some(mut ran) = database.rows_by_kept_plan(&planned, &[]) {
+            kept += 1;
+            if !is_ordered {
+                ran.sort_by_key(by_text);
+            }
+            assert_eq!(shown(&ran), shown(&wanted), "seed {seed} by a kept plan: {text}");
+        }
     }
     assert!(found > 10_000, "{found} rows");
+    assert!(kept > 500, "{kept} kept plans");
 }

@@ -11,6 +11,7 @@ mod operators;
 mod ranges;
 mod reference;
 mod references;
+mod short;
 mod subqueries;
 mod writes;
 
@@ -156,8 +157,17 @@ impl Database {
         memory: QueryMemory,
         eval: EvalContext,
     ) -> Result<Fragment> {
-        let planned = self.bind(text)?;
-        Fragment::new(FragmentInput {
+        Fragment::new(self.input(&*self.bind(text)?, parameters, memory, eval))
+    }
+
+    fn input(
+        &self,
+        planned: &Planned,
+        parameters: &[Datum],
+        memory: QueryMemory,
+        eval: EvalContext,
+    ) -> FragmentInput {
+        FragmentInput {
             query: planned.query.clone(),
             tables: planned.tables.clone(),
             parameters: parameters.into(),
@@ -167,7 +177,7 @@ impl Database {
             memory,
             clock: Some(Arc::new(Still)),
             known: self.catalog.known(&planned.tables, |_| None),
-        })
+        }
     }
 
     fn run_with(&self, text: &str, parameters: &[Datum], rows: u32, memory: usize) -> Result<Ran> {

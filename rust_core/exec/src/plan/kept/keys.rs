@@ -48,6 +48,11 @@ impl LoopKeys {
         })
     }
 
+    /// Whether it finds at most one row, whatever the values are.
+    pub fn is_single(&self) -> bool {
+        self.prefix.as_ref().is_some_and(|it| it.is_whole_key)
+    }
+
     pub fn is_index(&self) -> bool {
         self.empty.is_index
     }

@@ -39,11 +39,11 @@ pub(crate) struct KeptPlan {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
     /// The query needs all rows.
-    AtEnd,
+    End,
     /// The rows come in the order of ORDER BY, and each counts towards LIMIT.
-    AtLimit,
+    Limit,
     /// The first row has the query's only `min` or `max`.
-    AtFirstRow,
+    FirstRow,
 }
 
 /// The reading of one table for each row of the loops around it.
@@ -106,7 +106,8 @@ impl KeptPlan {
         let firsts = planner.inputs.iter().filter(|it| it.kind == JoinKind::Inner);
         let nests = firsts.filter_map(|it| planner.nest(it, goal.as_ref().map(|(goal, _)| goal)));
         let (nest, _) = nests.min_by(|a, b| a.1.total_cmp(&b.1))?;
-        let stop = goal.filter(|_| nest[0].is_sorted).map_or(Stop::AtEnd, |(_, stop)| stop);
+        let stop =
+            goal.filter(|_| nest.iter().any(|it| it.is_sorted)).map_or(Stop::End, |(_, stop)| stop);
         let loops = nest.into_iter().map(|it| it.planned).collect();
         Some(Self { loops, width: parameters + planner.slots.len(), shape, stop })
     }
@@ -116,14 +117,14 @@ impl KeptPlan {
 fn goal_of<'q>(query: &'q Query, with: &Estimator<'_>) -> Option<(RowGoal<'q>, Stop)> {
     if let Some(grouping) = &query.grouping {
         let ([], [only]) = (&grouping.keys[..], &grouping.aggregates[..]) else { return None };
-        return Some((RowGoal::new(vec![order_of_extreme(only)?], 1.0), Stop::AtFirstRow));
+        return Some((RowGoal::new(vec![order_of_extreme(only)?], 1.0), Stop::FirstRow));
     }
     let counts_other_rows = query.distinct
         || query.with_ties
         || query.locks.iter().any(|it| it.taken == WaitPolicy::Skip);
     let goal = RowGoal::of(query, with)
         .filter(|it| !counts_other_rows && it.order.len() == query.sort.len());
-    Some((goal?, Stop::AtLimit))
+    Some((goal?, Stop::Limit))
 }
 
 impl<'q> Planner<'q, '_> {
@@ -200,26 +201,29 @@ impl<'q> Planner<'q, '_> {
     }
 
     /// The loops that begin with a table and go on with the cheapest one each time, and their cost.
-    fn nest(&self, first: &Input<'q>, goal: Option<&RowGoal<'q>>) -> Option<(Vec<Candidate>, f64)> {
-        let is_own =
-            |expr: &Expr| !expr.has_subquery() && relations_of(expr) == [first.relation].into();
-        let goal = goal.filter(|it| it.order.iter().all(|(expr, _)| is_own(expr)));
+    fn nest(
+        &self,
+        first: &Input<'q>,
+        mut goal: Option<&RowGoal<'q>>,
+    ) -> Option<(Vec<Candidate>, f64)> {
         let mut around = Set::new();
         let mut nest = Vec::new();
         let mut cost = 0.0;
         let mut rows = 1.0;
         while nest.len() < self.inputs.len() {
-            let next = if nest.is_empty() {
+            let inner = if nest.is_empty() {
                 self.candidate(first, &around, goal)?
             } else {
                 let left = self.inputs.iter().filter(|it| !around.contains(&it.relation));
-                left.filter_map(|it| self.candidate(it, &around, None))
+                left.filter_map(|it| self.candidate(it, &around, goal))
                     .min_by(|a, b| a.cost.total_cmp(&b.cost))?
             };
-            cost += rows * next.cost;
-            rows *= next.rows;
-            around.insert(next.planned.relation);
-            nest.push(next);
+            // A loop decides the order only if those around it have at most one row.
+            goal = goal.filter(|_| inner.planned.keys.is_single());
+            cost += rows * inner.cost;
+            rows *= inner.rows;
+            around.insert(inner.planned.relation);
+            nest.push(inner);
         }
         Some((nest, cost))
     }
@@ -248,6 +252,9 @@ impl<'q> Planner<'q, '_> {
         };
 
         // Choose the path for unknown values.
+        let is_own = |expr: &Expr| !expr.has_subquery() && relations_of(expr) == [relation].into();
+        let goal = goal
+            .filter(|it| kind == JoinKind::Inner && it.order.iter().all(|(expr, _)| is_own(expr)));
         let listed: Vec<&Expr> = conditions.iter().collect();
         let finder = Finder { table, relation, conditions: &listed, with: &self.with };
         let (access, _) = finder.choose(goal, false);

@@ -337,6 +337,7 @@ pub enum Usage {
 
 /// A request of the interpreter to the binder.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "it is always behind an Arc")]
 pub enum Binding {
     /// Loads a routine. A DO comes with its compiled body.
     Routine(Arc<Callee>, Option<String>),

@@ -24,6 +24,7 @@ struct Word<'a> {
     text: Option<&'a str>,
     start: u32,
     end: u32,
+    is_protected: bool,
 }
 
 impl Shingles {
@@ -47,7 +48,7 @@ impl Shingles {
                         end: word.end,
                         position,
                         branch: None,
-                        is_protected: false,
+                        is_protected: first.is_protected,
                     })?;
                 }
                 text.push_str(&self.separator);
@@ -64,13 +65,18 @@ impl Shingles {
     fn words<'a>(&self, tokens: &'a [Token<'_>], extent: Extent) -> Vec<Word<'a>> {
         let gap = |count: u32, at: u32| {
             let count = (count as usize).min(self.max.saturating_sub(1));
-            std::iter::repeat_n(Word { text: None, start: at, end: at }, count)
+            std::iter::repeat_n(Word { text: None, start: at, end: at, is_protected: false }, count)
         };
         let mut words = Vec::with_capacity(tokens.len());
         let mut next = 0;
         for token in tokens {
             words.extend(gap(token.position.saturating_sub(next), token.start));
-            words.push(Word { text: Some(&token.text), start: token.start, end: token.end });
+            words.push(Word {
+                text: Some(&token.text),
+                start: token.start,
+                end: token.end,
+                is_protected: token.is_protected,
+            });
             next = token.position + 1;
         }
         words.extend(gap(extent.positions.saturating_sub(next), extent.bytes));

@@ -1,0 +1,148 @@
+"""Warm short queries need neither planning nor a worker, and keep PostgreSQL's answers."""
+
+import re
+from contextlib import contextmanager
+
+import pytest
+from kit import drawn_plans
+from kit.cluster import session
+from kit.cold import cold_node
+from kit.databases import fresh_database
+from kit.gauges import metric
+from kit.marks import slow_except
+from kit.plans import is_same_answer
+from kit.short_queries import BY_KEY, SCHEMA, STATEMENTS, WARM_UP_RUNS
+from psycopg import RawCursor
+
+RUNS = 40
+#: Background work adds a few queries and keys to a node's counts.
+BACKGROUND = 5
+WRITES = [
+    "UPDATE post SET title = 'new' WHERE author = $1 AND day < 600 RETURNING id > 0",
+    "DELETE FROM post WHERE author = $1 AND day < 0 RETURNING id",
+    """INSERT INTO author VALUES (0, $1, 'new')
+        ON CONFLICT (number) DO UPDATE SET name = excluded.name RETURNING id""",
+    """UPDATE post SET author = 500, topic = 1, day = $1::int, title = 'all' WHERE id = 499
+        RETURNING day""",
+]
+
+
+class Both:
+    """A session on each server."""
+
+    def __init__(self, wanted, found):
+        self.sessions = wanted, found
+
+    def execute(self, sql):
+        for db in self.sessions:
+            db.execute(sql)
+
+    def compare(self, sql, *values):
+        wanted, found = (RawCursor(db).execute(sql, values).fetchall() for db in self.sessions)
+        assert is_same_answer(sql, wanted, found), (sql, values, wanted, found)
+
+    def warm_up(self, sql, *values):
+        for _ in range(WARM_UP_RUNS + 1):
+            self.compare(sql, *values)
+
+
+@contextmanager
+def counting(node):
+    """Give a dictionary, which has the growth of some counters afterwards."""
+
+    def read():
+        names = ["worker_queries", "kept_plan_queries", "keys_read"]
+        return {name: metric(node, f"phantomdb_{name}_total") for name in names}
+
+    before, counts = read(), {}
+    yield counts
+    counts.update({name: count - before[name] for name, count in read().items()})
+
+
+@pytest.fixture(scope="module")
+def both(oracle, quiet_node):
+    with (
+        fresh_database(oracle, "short") as theirs,
+        fresh_database(quiet_node.pg.port, "short") as ours,
+        theirs.connect() as wanted,
+        ours.connect() as found,
+    ):
+        made = Both(wanted, found)
+        made.execute(SCHEMA)
+        made.execute(re.sub(r"SELECT create_.*;", "", drawn_plans.SCHEMA))
+        yield made
+
+
+@pytest.mark.parametrize("name", STATEMENTS)
+def test_a_warm_statement_needs_no_planning_and_no_worker(both, quiet_node, name):
+    both.warm_up(STATEMENTS[name], 1)
+    with counting(quiet_node) as counts:
+        for value in range(1, RUNS + 1):
+            both.compare(STATEMENTS[name], value)
+
+    assert counts["worker_queries"] <= BACKGROUND
+    assert counts["keys_read"] <= 45 * RUNS
+    if name in BY_KEY:
+        assert counts["kept_plan_queries"] <= BACKGROUND
+    else:
+        assert counts["kept_plan_queries"] >= RUNS
+
+
+@pytest.mark.parametrize("sql", WRITES, ids=["update", "delete", "upsert", "all columns"])
+def test_a_warm_write_needs_no_worker(both, quiet_node, sql):
+    both.warm_up(sql, 1)
+    with counting(quiet_node) as counts:
+        for value in range(1, RUNS + 1):
+            both.compare(sql, value)
+    assert counts["worker_queries"] <= BACKGROUND
+
+
+@pytest.mark.parametrize("rows", slow_except([1_000, 100_000], {1_000}))
+def test_a_kept_plan_that_meets_a_common_value_reads_few_keys(both, quiet_node, rows):
+    both.execute(f"""
+        DROP TABLE IF EXISTS job; CREATE TABLE job (id int PRIMARY KEY, state int, queue int);
+        INSERT INTO job SELECT k, k % 2 * k, (1 - k % 2) * k FROM generate_series(1, {rows}) k;
+        CREATE INDEX ON job (state); CREATE INDEX ON job (queue); ANALYZE job""")
+    sql = "SELECT id FROM job WHERE state = $1 AND queue = $2"
+    # Half of the rows have a 0 in each column, so either index is ruinous for one of these.
+    for common in (0, 2), (3, 0):
+        for _ in range(5):
+            both.warm_up(sql, 1, 2)
+        with counting(quiet_node) as counts:
+            both.compare(sql, *common)
+        assert counts["keys_read"] <= 100
+
+
+def test_a_kept_plan_follows_writes_and_schema_changes(both):
+    sql = STATEMENTS["five rows from three tables"]
+    for change in [
+        "DELETE FROM post WHERE id = 9506",
+        "BEGIN; INSERT INTO post VALUES (-1, 7, 1, 20000, 'own')",
+        "DROP INDEX post_by_author",
+        "ROLLBACK",
+        "ALTER TABLE topic ALTER name TYPE text USING upper(name)",
+    ]:
+        both.warm_up(sql, 7)
+        both.execute(change)
+        both.compare(sql, 7)
+
+
+@pytest.mark.parametrize("seed", slow_except(range(20), {0, 1}))
+def test_drawn_queries_keep_their_answers_when_warm(both, quiet_node, seed):
+    drawn = drawn_plans.Queries(seed)
+    with counting(quiet_node) as counts:
+        for _ in range(50):
+            both.warm_up(drawn.statement())
+    assert counts["kept_plan_queries"] > 0
+
+
+def test_a_block_outside_the_cache_is_left_to_a_worker(tmp_path):
+    with cold_node(tmp_path) as cold, session(cold.node) as db:
+        db.execute("CREATE TABLE t (k int PRIMARY KEY, v int UNIQUE); INSERT INTO t VALUES (1, 2)")
+        sql = "SELECT k FROM t WHERE v > 1"
+        for _ in range(RUNS):
+            db.execute(sql)
+        cold.evict()
+        with counting(cold.node) as counts:
+            assert db.execute(sql).fetchall() == [(1,)]
+        assert counts["worker_queries"] >= 1
