@@ -170,3 +170,32 @@ def test_the_tables_that_a_cursor_does_not_lock_keep_their_snapshot(sessions):
     own.execute(f"DECLARE c CURSOR FOR {join} FOR UPDATE OF p")
     other.execute("UPDATE jobs SET state = 'done'")
     assert ids(own, "FETCH 2 FROM c") == ["new", "new"]
+
+
+@pytest.mark.parametrize("wait", ["", "SKIP LOCKED"])
+def test_a_loop_keeps_the_rows_that_policies_and_settings_gave_it(sessions, wait):
+    own, _ = sessions
+    own.execute("""
+        INSERT INTO jobs SELECT generate_series(9, 70); SET LOCAL app.open = 1;
+        CREATE POLICY with_parts ON jobs USING (EXISTS (TABLE parts));
+        GRANT ALL ON jobs, parts TO PUBLIC""")
+    loop = f"""DO $$ DECLARE r record; n int := 0; BEGIN
+        FOR r IN SELECT * FROM jobs {{}} FOR UPDATE {wait} LOOP n := n + 1; {{}}; END LOOP;
+        ASSERT n = 70, n; END $$"""
+    own.execute(loop.format("WHERE current_setting('app.open') = '1'", "SET LOCAL app.open = 0"))
+    own.execute("ALTER TABLE jobs ENABLE ROW LEVEL SECURITY")
+    own.execute("SET LOCAL SESSION AUTHORIZATION pg_read_all_data")
+    own.execute(loop.format("", "DELETE FROM parts"))
+
+
+@pytest.mark.parametrize("wait", ["", "SKIP LOCKED"])
+def test_a_cursor_keeps_the_rights_of_the_routine_that_opened_it(sessions, wait):
+    own, _ = sessions
+    own.execute(f"""CREATE FUNCTION opened(c refcursor) RETURNS void SECURITY DEFINER
+        LANGUAGE plpgsql AS $$
+        BEGIN OPEN c FOR SELECT id FROM jobs ORDER BY id FOR UPDATE {wait}; END $$""")
+    own.execute("SELECT opened('first')")
+    for change in "ROLE", "SESSION AUTHORIZATION":
+        own.execute(f"SET LOCAL {change} pg_read_all_data; SELECT opened('c')")
+        assert ids(own, "FETCH 2 FROM c") == [1, 2]
+        own.execute("CLOSE c")

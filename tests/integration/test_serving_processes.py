@@ -237,3 +237,15 @@ def test_remote_shards_answer_every_process_also_after_one_was_killed(tmp_path):
         )
         check()
         assert former.isdisjoint(children_of(node))
+
+
+def test_the_first_miss_of_a_followed_key_allows_its_fill(node, cache):
+    with session(node) as db:
+        db.execute("CREATE TABLE pages (id int PRIMARY KEY); INSERT INTO pages VALUES (1)")
+        for key in KEYS:
+            db.execute(f"ALTER TABLE pages SET (phantom.follow_prefix = '{key}:')")
+            assert cache.get(f"{key}:1") is None
+            cache.set(f"{key}:1", "x")
+            assert cache.get(f"{key}:1") == b"x"
+            db.execute("ALTER TABLE pages RESET (phantom.follow_prefix)")
+            cache.rpush("list", 1)

@@ -37,7 +37,9 @@ def test_writing_back_over_an_exclusive_change_fails(sessions, reads_first):
         LOCKED_UPDATE,
         "ALTER TABLE t ALTER v TYPE int USING v * 2",
         "ALTER TABLE t ADD unit text; UPDATE t SET v = v * 2",
+        "ALTER TABLE t DROP v; ALTER TABLE t ADD v int DEFAULT 500",
         "TRUNCATE t",
+        "ALTER TABLE t RENAME TO former; CREATE TABLE t AS SELECT 1 k, 7 v",
     ):
         steps = [(own, "BEGIN; SELECT v FROM t WHERE k = 1"), (other, f"BEGIN; {change}")]
         for db, statements in steps if reads_first else reversed(steps):
@@ -62,6 +64,8 @@ def test_transactions_that_could_have_taken_turns_commit(sessions):
         (LOCKED_UPDATE, "SELECT v FROM t; COMMIT"),
         (LOCKED_UPDATE, "INSERT INTO log VALUES (1); COMMIT"),
         ("LOCK t", WRITE_BACK),
+        ("SAVEPOINT s; LOCK t; ROLLBACK TO s; UPDATE t SET v = 0", WRITE_BACK),
+        ("CREATE INDEX ON t (v); COMMENT ON TABLE t IS 'new'; UPDATE t SET v = 0", WRITE_BACK),
         ("LOCK t IN EXCLUSIVE MODE; UPDATE t SET v = 0", WRITE_BACK),
         ("LOCK log; UPDATE t SET v = 0", WRITE_BACK),
         ("ALTER TABLE t ALTER v TYPE bigint", WRITE_BACK),

@@ -159,3 +159,14 @@ def test_a_new_kind_of_field_waits_for_the_release_level(field):
         {"dynamic_templates": [{"a": {"mapping": field}}]},
     ):
         assert list(Definition.empty({}).with_mappings(mappings).parts_of_level_1())
+
+
+def test_shingles_keep_words_protected(server):
+    filters = [
+        {"type": "keyword_marker", "keywords": ["running", "dogs"]},
+        "shingle",
+        "porter_stem",
+    ]
+    body = {"text": "running dogs", "tokenizer": "standard", "filter": filters}
+    tokens = ok(server, "POST", "/_analyze", body)["tokens"]
+    assert [it["token"] for it in tokens] == ["running", "running dogs", "dogs"]

@@ -45,3 +45,17 @@ CREATE TRIGGER capitals BEFORE INSERT OR UPDATE ON letters FOR EACH ROW EXECUTE 
 INSERT INTO letters (c, icu) VALUES ('é', 'a') RETURNING c, icu
 
 UPDATE letters SET c = 'é', icu = 'a' WHERE id = 1 RETURNING c, icu
+
+CREATE FUNCTION by_record(a text) RETURNS text LANGUAGE plpgsql AS $$ DECLARE r record; BEGIN SELECT a AS x INTO r; FOR r IN SELECT unnest(ARRAY[r.x]) x LOOP RETURN upper(r.x) || (r.x < 'F'); END LOOP; END $$
+
+CREATE FUNCTION bound_early(a text) RETURNS text RETURN upper(a) || (a < 'F')
+
+CREATE FUNCTION beside_name(a name, b text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN upper(b); END $$
+
+SELECT by_record('é' COLLATE "C"), by_record('é' COLLATE "en-x-icu"), by_record('é'), beside_name('a', 'é')
+
+SELECT bound_early('é' COLLATE "C"), bound_early('é' COLLATE "en-x-icu")
+
+DROP FUNCTION by_record, bound_early, beside_name
+
+SELECT code, chr(code) ~ '[[:alpha:]]', chr(code) ~ '[[:print:]]', chr(code) ~ '[^[:graph:]]', chr(code) ~ '[[:punct:]]' FROM unnest('{9,32,33,48,65,160,173,178,769,1635,8205,8232,12288}'::int[]) code

@@ -136,6 +136,29 @@ def test_drawn_queries_keep_their_answers_when_warm(both, quiet_node, seed):
     assert counts["kept_plan_queries"] > 0
 
 
+def test_a_count_checks_the_entries_of_an_index_with_another_collation(both):
+    both.execute("""
+        CREATE COLLATION any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = off);
+        CREATE TABLE word (v text); CREATE INDEX ON word (v COLLATE any_case);
+        INSERT INTO word VALUES ('a'), ('A'), ('b')""")
+    both.warm_up("SELECT count(*) FROM word WHERE v = $1", "a")
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        "stddev(id::numeric)",
+        "sum(id) OVER ()",
+        "(WITH RECURSIVE r AS (SELECT id UNION SELECT 0 FROM r) SELECT count(*) FROM r)",
+    ],
+)
+def test_work_without_a_budget_is_left_to_workers(both, quiet_node, value):
+    with counting(quiet_node) as counts:
+        for _ in range(RUNS):
+            both.compare(f"SELECT {value} FROM author WHERE number = $1", 1)
+    assert counts["worker_queries"] >= RUNS
+
+
 def test_a_block_outside_the_cache_is_left_to_a_worker(tmp_path):
     with cold_node(tmp_path) as cold, session(cold.node) as db:
         db.execute("CREATE TABLE t (k int PRIMARY KEY, v int UNIQUE); INSERT INTO t VALUES (1, 2)")

@@ -23,6 +23,7 @@ _CORRECTED = rf"""
     {_STEMMING}
     | \bregexp_(match|matches|replace)\b
     | \bsubstring\b(?!"?\s*\(\s*[$\w]+(\s*,|\s+from)\s*\d+\s*([,)]|for\b))
+    | \[:(alpha|graph|print|punct):\]
     | \bkeyvalue\b
     | \bsimilar(\s+to|_to_escape)\b
     | \b(at\s+time\s+zone|timezone"?\s*\()(?!\s*'(utc|\w+/[^']+)')

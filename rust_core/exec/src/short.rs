@@ -5,10 +5,11 @@
 
 use std::sync::OnceLock;
 
+use phantom_agg::{AGGREGATES, Function};
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicU32, Ordering, RwLock};
 use phantom_base::{Result, sqlstate};
-use phantom_query::bound::{Command, Query};
+use phantom_query::bound::{Aggregate, Command, Query};
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_query::statistics::Known;
 use phantom_types::{Batch, Datum, Meter, QueryMemory};
@@ -97,6 +98,7 @@ impl ShortRuns {
             && !query.pauses()
             && tables.iter().all(|it| it.colocation != NO_COLOCATION)
             && query.size() <= NODES_MAX
+            && is_metered(query)
             && query.parameters.len() <= NODES_MAX
             && query.scanned().len() <= SCANS_MAX;
         Self {
@@ -198,4 +200,18 @@ fn run_whole(mut fragment: Fragment, storage: &dyn Storage) -> Result<Option<Sho
         }
     }
     Ok(None)
+}
+
+/// Whether the budgets cover all its work. They do not cover recursion, window frames, or the squares of long numbers.
+fn is_metered(query: &Query) -> bool {
+    let takes_squares = |call: &Aggregate| {
+        AGGREGATES
+            .iter()
+            .any(|it| it.oid == call.procedure && matches!(it.function, Function::Spread(_)))
+    };
+    let mut is_all = query.windows.is_empty()
+        && query.with.iter().all(|it| it.recursion.is_none())
+        && !query.grouping.iter().flat_map(|it| &it.aggregates).any(takes_squares);
+    query.for_each_query(&mut |inside| is_all = is_all && is_metered(inside));
+    is_all
 }

@@ -55,11 +55,6 @@ pub(super) fn declare_cursor(
     binder.routines.cursor = Some(CursorLocks::AtStart);
     binder.routines.reader = RowReader::Cursor;
     binder.routines.is_named_cursor = !has(HOLD);
-    if let (Some(node), Bound::Query(bound), false) =
-        (query, &bound.0, binder.routines.has_variables())
-    {
-        super::locking_cursor::split(binder, node, bound, None);
-    }
     binder.declared = Some(Declared {
         name: declare.portalname.clone(),
         scroll: (has(SCROLL) || has(NO_SCROLL)).then(|| has(SCROLL)),
@@ -67,6 +62,12 @@ pub(super) fn declare_cursor(
         outlives: declare.options & HOLD != 0,
         query: text_of(query.expect("DECLARE has a query"))?,
     });
+    if let (Some(node), Bound::Query(bound), false) =
+        (query, &bound.0, binder.routines.has_variables())
+    {
+        super::locking_cursor::split(binder, node, bound, None);
+    }
+
     Ok(bound)
 }
 

@@ -163,6 +163,7 @@ fn with_analysis(planned: &Planned, names: RelationNames, options: &Options) -> 
 
 fn explaining(prepared: Prepared, body: Body, ty: TypeId) -> Prepared {
     let column = ResultColumn {
+        collation: phantom_query::catalog::Collation::Default,
         name: COLUMN.to_owned(),
         table: 0,
         attnum: 0,

@@ -7,11 +7,13 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, BoolExpr, BoolExprType, SelectStmt};
 use phantom_base::sync::Arc;
-use phantom_query::bound::{CursorLocks, JoinKind, JoinTree, Query};
+use phantom_query::bound::{CursorLocks, Expr, ExprKind, JoinKind, JoinTree, Query, WaitPolicy};
+use phantom_query::catalog::Table;
 use phantom_types::{TypeId, quoted};
 
 use super::Binder;
 use super::cursor::text_of;
+use super::routines::CURRENT_SETTING;
 use super::routines::nested::bind_text;
 use crate::bind::stored::parsed;
 use crate::routine::{Binding, Bound, CursorPart, Environment, Shape, Usage};
@@ -38,6 +40,7 @@ pub(super) fn split(
     query: &Query,
     environment: Option<&Environment>,
 ) {
+    let is_declared = binder.declared.is_some() && environment.is_none();
     let statement = match statement {
         Node::DeclareCursorStmt(declare) => declare.query.as_ref().and_then(|it| it.node.as_ref()),
         other => Some(other),
@@ -45,6 +48,8 @@ pub(super) fn split(
     if let Some(Node::SelectStmt(select)) = statement
         && binder.routines.cursor == Some(CursorLocks::AtStart)
         && is_divisible(query)
+        && !follows_session(binder, query)
+        && (is_declared || is_queue(binder, query))
         && let Some(environment) = environment.cloned().or_else(|| of_parameters(binder))
     {
         binder.routines.locking = parts(binder, select, query, environment);
@@ -62,6 +67,28 @@ fn is_divisible(query: &Query) -> bool {
         && query.offset.is_none()
         && !query.draws()
         && !has_subquery
+}
+
+/// Whether policies or settings decide its rows. Later parts would see their later states.
+fn follows_session(binder: &Binder<'_>, query: &Query) -> bool {
+    let mut is_setting =
+        |it: &Expr| matches!(&it.kind, ExprKind::Call(oid, _) if CURRENT_SETTING.contains(oid));
+    let mut reads_setting = false;
+    query.for_each_expr(&mut |it| reads_setting |= it.any(&mut is_setting));
+    reads_setting || tables_of(binder).any(|it| it.security.is_enabled)
+}
+
+/// Whether it skips locked rows, so that locking them all would hide them from other sessions. Each part is checked as a
+/// statement that also reads the keys, so its rights must be the session's own, and cover whole tables.
+fn is_queue(binder: &Binder<'_>, query: &Query) -> bool {
+    let settings = binder.context.settings;
+    query.locks.iter().all(|it| it.taken == WaitPolicy::Skip)
+        && settings.role() == settings.session_role()
+        && tables_of(binder).all(|it| it.access.columns.is_none())
+}
+
+fn tables_of<'b>(binder: &'b Binder<'_>) -> impl Iterator<Item = &'b Arc<Table>> {
+    binder.ranges.values().filter_map(|it| it.table.as_ref())
 }
 
 /// The parameters of a client's statement, as variables.

@@ -119,6 +119,7 @@ fn setting_name(name: &str) -> String {
 
 fn text_column(name: &str) -> ResultColumn {
     ResultColumn {
+        collation: phantom_query::catalog::Collation::Default,
         domain: None,
         name: crate::settings::shown_name(name).to_owned(),
         table: 0,

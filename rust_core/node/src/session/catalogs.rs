@@ -18,7 +18,7 @@ pub(super) struct PrivateCatalog {
     applied_version: u64,
     database: Option<u32>,
     writes: CatalogWrites,
-    catalog: Arc<CatalogSnapshot>,
+    pub catalog: Arc<CatalogSnapshot>,
 }
 
 /// Builds the catalogs of a front's sessions.

@@ -81,6 +81,14 @@ impl Table {
         if self.sequence.is_some() {
             return self.storage_id != former.storage_id || self.sequence != former.sequence;
         }
+        // A column's name may have passed to another column.
+        let mut columns = (1..).zip(&former.columns).filter(|(_, it)| !it.is_dropped);
+        if self.version != former.version
+            && columns.any(|(attnum, it)| self.attnum(&it.name).is_some_and(|now| now != attnum))
+        {
+            return true;
+        }
+
         let itself = (Hint::TABLE, 0);
         self.storage_id != former.storage_id
             && !self.is_materialized()

@@ -46,6 +46,8 @@ impl Routes {
         let count = self.all.len();
         let at = match &event {
             Event::Resp(bindings @ RespEvent::Bindings(..)) => {
+                // The main process names the shared commands again, once it has seen the bindings.
+                self.sharing.commands.clear();
                 self.queue_for_all(|| Message::Event(Event::Resp(bindings.clone())));
                 return None;
             }

@@ -57,6 +57,7 @@ fn bind_call(
     let change = DistributionChange::new(function, arguments);
     let body = Body::Schema(SchemaChange::Distribution(Box::new(change)));
     let column = column.map(|name| ResultColumn {
+        collation: phantom_query::catalog::Collation::Default,
         name: name.to_owned(),
         table: 0,
         attnum: 0,

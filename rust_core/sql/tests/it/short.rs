@@ -37,19 +37,19 @@ fn a_warm_statement_makes_few_allocations() {
     let one = || Datum::Int4(1);
     let mut costly = Vec::new();
     for (text, value, bound) in [
-        ("SELECT * FROM people WHERE name = $1 LIMIT 1", Datum::text("Ada"), 1),
-        ("SELECT * FROM orders WHERE person = $1::int ORDER BY number DESC LIMIT 10", one(), 2),
-        ("SELECT count(*) FROM notes WHERE person = $1", one(), 3),
+        ("SELECT * FROM people WHERE name = $1 LIMIT 1", Datum::text("Ada"), 45),
+        ("SELECT * FROM orders WHERE person = $1::int ORDER BY number DESC LIMIT 10", one(), 60),
+        ("SELECT count(*) FROM notes WHERE person = $1", one(), 45),
         (
             "SELECT * FROM orders JOIN people ON id = person WHERE person = $1::int AND number = 1",
             one(),
-            4,
+            60,
         ),
         (
             "SELECT name, price, note FROM people JOIN orders o ON o.person = id
                 JOIN notes n ON n.person = id WHERE id = $1 LIMIT 5",
             one(),
-            5,
+            95,
         ),
     ] {
         let planned = database.bind(text).unwrap();

@@ -120,6 +120,8 @@ pub struct ResultColumn {
     pub ty: TypeId,
     /// Its type's modifier; -1 is none.
     pub typmod: i32,
+    /// The collation of a computed column.
+    pub collation: phantom_query::catalog::Collation,
     /// The binder's record of its domain, if the statement tracks domains.
     pub domain: Option<u32>,
 }

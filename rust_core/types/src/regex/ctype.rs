@@ -49,17 +49,23 @@ impl Ctype {
     pub(super) fn class(self, name: &str) -> Option<&'static str> {
         let [libc, ascii, icu] = match name {
             "alnum" => [r"\p{Alphabetic}\p{Nd}", "[:alnum:]", r"\p{L}\p{Nd}"],
-            "alpha" => [r"\p{Alphabetic}", "[:alpha:]", r"\p{L}"],
+            "alpha" => [r"\p{Alphabetic}[\p{Nd}--0-9]", "[:alpha:]", r"\p{L}"],
             "ascii" => [r"\x00-\x7F"; 3],
             "blank" => [r"\x09\x20"; 3],
             "cntrl" => [r"\p{Cc}"; 3],
             "digit" => ["0-9", "0-9", r"\p{Nd}"],
-            "graph" => {
-                [r"\p{L}\p{M}\p{N}\p{P}\p{S}", "[:graph:]", r"\p{L}\p{M}\p{N}\p{P}\p{S}\p{Co}"]
-            }
+            "graph" => [
+                r"[^\p{Cc}\p{Cn}\p{Z}]\xA0\x{2007}\x{202F}",
+                "[:graph:]",
+                r"\p{L}\p{M}\p{N}\p{P}\p{S}\p{Co}",
+            ],
             "lower" => [r"\p{Lowercase}", "a-z", r"\p{Ll}"],
-            "print" => [r"\x20\p{L}\p{M}\p{N}\p{P}\p{S}", "[:print:]", r"\P{C}"],
-            "punct" => [r"\p{P}\p{S}", "[:punct:]", r"\p{P}"],
+            "print" => [r"[^\p{Cc}\p{Cn}\p{Zl}\p{Zp}]", "[:print:]", r"\P{C}"],
+            "punct" => [
+                r"[^\p{Cc}\p{Cn}\p{Z}\p{Alphabetic}\p{Nd}]\xA0\x{2007}\x{202F}",
+                "[:punct:]",
+                r"\p{P}",
+            ],
             "space" => [LIBC_SPACES, "[:space:]", r"\p{Z}\x09-\x0D\x1C-\x1F\x85"],
             "upper" => [r"\p{Uppercase}", "A-Z", r"\p{Lu}"],
             "word" => [r"\p{Alphabetic}\p{Nd}_", "[:word:]", r"\p{L}\p{Nd}_"],

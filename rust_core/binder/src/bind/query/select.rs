@@ -596,6 +596,7 @@ impl Binder<'_> {
 
 pub(super) fn result_column(column: RangeColumn) -> ResultColumn {
     ResultColumn {
+        collation: column.collation,
         domain: column.domain,
         name: column.name,
         table: column.origin.0,

@@ -14,6 +14,7 @@ use phantom_query::bound::{Branching, DERIVED, Expr, ExprKind};
 use phantom_query::catalog::{Routine, Volatility};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
+use super::CURRENT_SETTING;
 use super::nested::only_value;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables, is_true};
@@ -57,7 +58,6 @@ pub(in crate::bind) fn expression_of(select: &str) -> Result<Node> {
 /// Whether an expression has a call that the session answers once before a statement, and whose answer may differ
 /// from row to row or inside a trigger.
 pub(super) fn needs_session(expr: &Expr) -> bool {
-    const CURRENT_SETTING: [u32; 2] = [2077, 3294];
     expr.any(&mut |it| {
         let is_setting =
             matches!(&it.kind, ExprKind::Call(oid, _) if CURRENT_SETTING.contains(oid));

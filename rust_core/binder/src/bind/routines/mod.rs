@@ -387,3 +387,6 @@ fn compact_parameters(query: &mut Query) -> Vec<u16> {
     });
     used
 }
+
+/// The OIDs of `current_setting`.
+pub(super) const CURRENT_SETTING: [u32; 2] = [2077, 3294];

@@ -156,8 +156,9 @@ impl Loop {
 
     /// Whether each key that it finds stands for a matching row, of which nothing is needed.
     pub fn only_counts(&self) -> bool {
-        let is_exact = |(value, _): &(Expr, _)| {
-            value.ty.is_integer() || value.ty.is_text() || value.ty == TypeId::UUID
+        let is_exact = |(value, collator): &(Expr, Option<&Collator>)| {
+            collator.is_none()
+                && (value.ty.is_integer() || value.ty.is_text() || value.ty == TypeId::UUID)
         };
         self.loads.is_empty()
             && self

@@ -11,7 +11,7 @@ use phantom_txn::commit::Commit;
 use phantom_txn::gateway::{self, Gateway, Input, Owner, Start};
 use phantom_txn::leader::lost_registration;
 use phantom_txn::leader::work::{Held, Level, Prepare, ShardWork, Work};
-use phantom_txn::leader::{TableMark, UnlockedReads, schema_key_in};
+use phantom_txn::leader::{TableMark, UnlockedReads};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
@@ -88,19 +88,17 @@ impl Transaction {
             return self.unlocked_reads.clear();
         }
 
-        // A schema change locks its table too.
+        // A change of columns or checks locks its table too.
         let mut locked = std::mem::take(&mut self.exclusive);
-        for (_, table) in self
-            .tables
-            .iter()
-            .filter(|(_, it)| self.changes_catalog && self.modified.contains(&it.oid))
-        {
-            let former = committed.table_by_oid(table.oid);
-            locked.extend(
-                former
-                    .filter(|it| self.has_written_at(&schema_key_in(it.colocation, it.oid)))
-                    .map(|it| it.oid),
-            );
+        if let Some(own) = self.catalog.as_ref().filter(|_| self.changes_catalog) {
+            let versions =
+                |oid: &u32| committed.table_by_oid(*oid).zip(own.catalog.table_by_oid(*oid));
+            let altered = self
+                .modified
+                .iter()
+                .filter_map(versions)
+                .filter(|(old, new)| old.columns != new.columns || old.checks != new.checks);
+            locked.extend(altered.map(|(old, _)| old.oid));
         }
         if locked.is_empty() {
             return;

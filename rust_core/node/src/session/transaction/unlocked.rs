@@ -11,7 +11,11 @@ use phantom_txn::leader::changed_since_use;
 
 /// The first use of each such relation, by OID.
 #[derive(Default)]
-pub struct UnlockedUses(Map<u32, FirstUse>);
+pub struct UnlockedUses {
+    uses: Map<u32, FirstUse>,
+    /// The version of the catalog at the first statement.
+    catalog_version: Option<u64>,
+}
 
 struct FirstUse {
     /// The relation's committed descriptor at that time.
@@ -33,14 +37,11 @@ impl UnlockedUses {
         at: Timestamp,
     ) -> Result<()> {
         let sequences = || planned.sequences.iter().map(|(oid, _)| *oid);
-        let written = planned
-            .tables
-            .iter()
-            .filter(|it| self.0.contains_key(&it.oid) && planned.may_change(it));
-        for oid in written.map(|it| it.oid).chain(sequences()) {
-            if let (Some(first), Some(now)) = (self.0.get(&oid), catalog.table_by_oid(oid))
-                && now.has_replaced_contents(&first.relation)
-            {
+        if *self.catalog_version.get_or_insert(catalog.version()) != catalog.version() {
+            let written =
+                planned.tables.iter().filter(|it| planned.may_change(it)).map(|it| it.oid);
+            let mut changed = written.chain(sequences()).filter_map(|it| catalog.table_by_oid(it));
+            if let Some(now) = changed.find(|it| self.is_replaced(it)) {
                 return Err(changed_since_use(&format!("{} \"{}\"", now.kind(), now.name)));
             }
         }
@@ -52,7 +53,7 @@ impl UnlockedUses {
         for relation in
             read.map(|it| it.oid).chain(sequences()).filter_map(|it| catalog.table_by_oid(it))
         {
-            self.0.entry(relation.oid).or_insert_with(|| FirstUse {
+            self.uses.entry(relation.oid).or_insert_with(|| FirstUse {
                 relation: Arc::clone(relation),
                 at,
                 statement,
@@ -61,14 +62,25 @@ impl UnlockedUses {
         Ok(())
     }
 
+    /// Whether a relation has other contents than at its first use, or has taken the name of a used one.
+    fn is_replaced(&self, now: &Table) -> bool {
+        match self.uses.get(&now.oid) {
+            Some(first) => now.has_replaced_contents(&first.relation),
+            None => self
+                .uses
+                .values()
+                .any(|it| it.relation.name == now.name && it.relation.schema == now.schema),
+        }
+    }
+
     /// Forgets a statement that starts again.
     pub fn remove(&mut self, statement: u64) {
-        self.0.retain(|_, first| first.statement != statement);
+        self.uses.retain(|_, first| first.statement != statement);
     }
 
     /// The value of `UnlockedReads::read`.
     pub(super) fn read_tables(&self) -> Vec<(u32, u64)> {
-        let tables = self.0.values().filter(|it| it.relation.sequence.is_none());
+        let tables = self.uses.values().filter(|it| it.relation.sequence.is_none());
         tables.map(|it| (it.relation.oid, it.at.0)).collect()
     }
 }

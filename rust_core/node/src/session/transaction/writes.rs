@@ -44,7 +44,7 @@ pub struct Transaction {
     /// The OIDs of the tables that its own statements may have written, as opposed to its schema changes.
     pub(super) modified: phantom_base::Set<u32>,
     /// The OIDs of the tables of its LOCK TABLE statements in ACCESS EXCLUSIVE mode.
-    pub exclusive: phantom_base::Set<u32>,
+    pub exclusive: Vec<u32>,
     /// At its end, the value of `UnlockedReads::read`.
     pub(super) unlocked_reads: Vec<(u32, u64)>,
     /// The transaction-level advisory locks.
@@ -84,6 +84,8 @@ struct Savepoint {
     bytes: usize,
     /// The number of written tables at the savepoint.
     tables: usize,
+    /// The length of `Transaction::exclusive`.
+    exclusive: usize,
     /// The intents of each group at the savepoint.
     intents: Map<GroupId, Arc<[u64]>>,
     /// The number of advisory locks at the savepoint.
@@ -136,7 +138,7 @@ impl Transaction {
             tables: Vec::new(),
             modified: phantom_base::Set::new(),
             locks: OwnLocks::default(),
-            exclusive: phantom_base::Set::new(),
+            exclusive: Vec::new(),
             unlocked_reads: Vec::new(),
             repeated_locks: RepeatedLocks::default(),
             changes_catalog: false,
@@ -312,6 +314,7 @@ impl Transaction {
             before: Map::new(),
             bytes: 0,
             tables: self.tables.len(),
+            exclusive: self.exclusive.len(),
             intents: groups.map(|(group, it)| (*group, Arc::clone(&it.intents))).collect(),
             locks: self.locks.len(),
             flow,
@@ -336,6 +339,7 @@ impl Transaction {
         for mut undone in self.savepoints.drain(savepoint..).rev() {
             (has_locked, from) = (undone.locks, undone.flow);
             self.tables.truncate(undone.tables);
+            self.exclusive.truncate(undone.exclusive);
             for (group, written) in &mut self.state.groups {
                 written.intents = undone.intents.remove(group).unwrap_or_default();
             }

@@ -27,13 +27,22 @@ pub type Fields = Arc<[ResultColumn]>;
 
 /// A field that is no column of a table.
 pub fn field(name: &str, ty: TypeId, typmod: i32) -> ResultColumn {
-    ResultColumn { name: name.to_owned(), table: 0, attnum: 0, ty, typmod, domain: None }
+    ResultColumn {
+        name: name.to_owned(),
+        table: 0,
+        attnum: 0,
+        ty,
+        typmod,
+        collation: Collation::Default,
+        domain: None,
+    }
 }
 
 /// The fields of a table's row type: its columns, except dropped ones.
 pub fn fields_of(table: &Table) -> Fields {
     let columns = (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped);
     let of_column = |(attnum, it): (u16, &phantom_query::catalog::Column)| ResultColumn {
+        collation: it.collation,
         domain: it.domain,
         table: table.oid,
         attnum,

@@ -306,7 +306,9 @@ impl LeaderScene {
         let reads = self.reads.as_mut().expect("`gate` comes first");
         let answer = reads.answer(&mut fragment, &self.replica);
         reads.release();
-        let shown = answer.map(|found| shown(&Reply::Rows(Rows::Local(found.batches))));
+        let shown = answer.map(|mut found| {
+            shown(&Reply::Rows(Rows::Local(found.batches.pop().unwrap_or_default())))
+        });
         format!("peek: {}", shown.as_deref().unwrap_or("left to the leader"))
     }
 

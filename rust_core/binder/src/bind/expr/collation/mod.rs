@@ -141,19 +141,31 @@ pub(in crate::bind) fn has_own_order(catalog: &CatalogSnapshot, collation: Colla
 /// The collation that a call gives to the parameters and variables of a routine.
 pub(in crate::bind) fn of_call<'e>(
     binder: &mut Binder<'_>,
-    arguments: impl Iterator<Item = &'e Expr>,
+    routine: &phantom_query::catalog::Routine,
+    arguments: impl Iterator<Item = (TypeId, &'e Expr)>,
 ) -> Result<Collation> {
-    let mut texts: Vec<Expr> = arguments.filter(|it| is_collatable(it.ty)).cloned().collect();
-    common(binder, &mut texts)
+    // Such a body has had its collations since it was created.
+    if routine.standard_body.is_some() {
+        return Ok(Collation::Default);
+    }
+
+    let mut has_name = false;
+    let mut texts = Vec::new();
+    for (declared, value) in arguments {
+        has_name |= declared == TypeId::NAME && value.ty == TypeId::UNKNOWN;
+        texts.extend(is_collatable(value.ty).then(|| value.clone()));
+    }
+    let found = common(binder, &mut texts)?;
+    Ok(if has_name && found.is_default() { Collation::C } else { found })
 }
 
-/// The collation, other than the default, of the table column that a field of a row comes from.
+/// The collation, other than the default, of a field of a row.
 pub(in crate::bind) fn of_field(
     catalog: &CatalogSnapshot,
     field: &crate::statement::ResultColumn,
 ) -> Option<Collation> {
-    Some(catalog.table_by_oid(field.table)?.column(field.attnum)?.collation)
-        .filter(|it| !it.is_default())
+    let source = catalog.table_by_oid(field.table).and_then(|it| it.column(field.attnum));
+    Some(source.map_or(field.collation, |it| it.collation)).filter(|it| !it.is_default())
 }
 
 /// Gives a value the collation of the expressions that it is computed from elsewhere.
