@@ -75,12 +75,3 @@ def test_transactions_that_could_have_taken_turns_commit(sessions):
         own.execute("BEGIN; SELECT v FROM t")
         other.execute(f"BEGIN; {change}; COMMIT")
         assert outcome(own, rest) == "COMMIT", change
-
-
-def test_a_sequence_does_not_restart_within_a_transaction(sessions):
-    own, other = sessions
-    own.execute("CREATE SEQUENCE s")
-    own.execute("BEGIN; SELECT nextval('s')")
-    other.execute("ALTER SEQUENCE s RESTART")
-    assert outcome(own, "SELECT nextval('s')") == "40001"
-    assert result(own, "SELECT nextval('s')") == [(1,)]

@@ -42,6 +42,12 @@ def test_the_functions_have_postgresqls_answers(both, protocol):
     assert not wrong, "\n".join(wrong)
 
 
+def test_a_reader_refuses_to_show_the_writes_of_its_statement(databases):
+    with databases[1].connect() as db:
+        db.execute("SELECT lo_from_bytea(1, 'old')")
+        assert result(db, "SELECT lo_put(1, 0, 'new'), loread(lo_open(1, 262144), 3)") == "0A000"
+
+
 def call(function, *values):
     """Return a FunctionCall message with values in text."""
     body = struct.pack("!Ihh", function, 0, len(values))

@@ -238,5 +238,5 @@ SELECT lo_create(5), lo_get(5), lo_get('a', 'b')
 
 SELECT lo_from_bytea(77, 'old')
 
-# A reader has the snapshot of its statement, and a writer sees that statement's writes.
-SELECT lo_put(77, 0, 'new'), loread(lo_open(77, 262144), 3), loread(lo_open(77, 393216), 3)
+# A writer sees the earlier writes of its statement.
+SELECT lo_put(77, 0, 'new'), loread(lo_open(77, 393216), 3)

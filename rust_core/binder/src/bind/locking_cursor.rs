@@ -81,9 +81,8 @@ fn follows_session(binder: &Binder<'_>, query: &Query) -> bool {
 /// Whether it skips locked rows, so that locking them all would hide them from other sessions. Each part is checked as a
 /// statement that also reads the keys, so its rights must be the session's own, and cover whole tables.
 fn is_queue(binder: &Binder<'_>, query: &Query) -> bool {
-    let settings = binder.context.settings;
     query.locks.iter().all(|it| it.taken == WaitPolicy::Skip)
-        && settings.role() == settings.session_role()
+        && !binder.context.settings.is_in_definer()
         && tables_of(binder).all(|it| it.access.columns.is_none())
 }
 

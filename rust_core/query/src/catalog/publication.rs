@@ -76,11 +76,8 @@ impl Publication {
 }
 
 impl Table {
-    /// Whether it was truncated, restarted, or rewritten with other values since it had the descriptor `former`.
+    /// Whether it was truncated, or rewritten with other values since it had the descriptor `former`.
     pub fn has_replaced_contents(&self, former: &Self) -> bool {
-        if self.sequence.is_some() {
-            return self.storage_id != former.storage_id || self.sequence != former.sequence;
-        }
         // A column's name may have passed to another column.
         let mut columns = (1..).zip(&former.columns).filter(|(_, it)| !it.is_dropped);
         if self.version != former.version

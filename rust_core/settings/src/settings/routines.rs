@@ -114,9 +114,14 @@ impl Settings {
         self.is_replica() && self.values.get(APPLIES_CHANGES).is_some_and(|it| it == "on")
     }
 
+    /// Whether a SECURITY DEFINER routine is running.
+    pub fn is_in_definer(&self) -> bool {
+        self.definers > 0
+    }
+
     /// Refuses a change of the role inside a SECURITY DEFINER routine.
     pub(super) fn check_not_in_definer(&self, name: &str) -> Result<()> {
-        if self.definers == 0 {
+        if !self.is_in_definer() {
             return Ok(());
         }
         let message = format!("cannot set parameter \"{name}\" within security-definer function");

@@ -335,6 +335,8 @@ fn collations(
     callee: &Callee,
     domains: &Map<usize, Expr>,
 ) -> Result<Map<usize, Collation>> {
+    // A body of the standard has had its collations since it was created.
+    let is_bound = callee.routine().is_some_and(|it| it.standard_body.is_some());
     let mut all = Map::new();
     for (slot, variable) in program.variables.iter().enumerate() {
         let words: Vec<&str> = variable.collation.iter().map(String::as_str).collect();
@@ -345,12 +347,16 @@ fn collations(
                 Some(table.column(table.attnum(name)?)?.collation)
             }),
             Kind::VariableType { slot, field: None } => all.get(slot).copied(),
-            _ if callee.collation.is_default() => {
+            _ if is_bound || callee.collation.is_default() => {
                 domains.get(&slot).and_then(|it| collation::of_domain_cast(binder, it))
             }
             _ => Some(callee.collation),
         };
-        all.extend(own.filter(|it| !it.is_default()).map(|it| (slot, it)));
+        let own = own.unwrap_or(Collation::Default);
+        // In an inlined body, even the default must replace the collations of the arguments.
+        if !own.is_default() || !callee.collation.is_default() {
+            all.insert(slot, collation::resolved(binder, own));
+        }
     }
     Ok(all)
 }

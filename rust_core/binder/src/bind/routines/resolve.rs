@@ -537,8 +537,7 @@ impl Binder<'_> {
             ArgumentValue::Value(value) => Some((*place, *ty, value)),
             ArgumentValue::Row(_) => None,
         });
-        let collation =
-            collation::of_call(self, routine, scalars.clone().map(|(_, ty, it)| (ty, it)))?;
+        let collation = collation::of_call(self, scalars.clone().map(|(_, ty, it)| (ty, it)))?;
         let domains = domains::parameter_domains(self, routine, &scalars.collect::<Vec<_>>())?;
 
         // Resolve polymorphic types, and coerce the values in declared order.

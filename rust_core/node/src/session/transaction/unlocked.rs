@@ -1,6 +1,6 @@
 //! The relations that a transaction has used without a lock, where PostgreSQL would hold one until its end.
 //!
-//! Their descriptors show a later TRUNCATE, conversion or restart, so the session refuses the next write or draw.
+//! Their descriptors show a later TRUNCATE or conversion, so the session refuses the next write.
 //! Leaders detect the other changes under an exclusive lock at the commit (`UnlockedReads`).
 
 use phantom_base::sync::Arc;
@@ -28,7 +28,7 @@ impl UnlockedUses {
     /// Checks and records a query that begins `at` a time. `catalog` is the committed one.
     ///
     /// # Errors
-    /// `40001` if it writes or draws from a relation whose contents were replaced since their first use.
+    /// `40001` if it writes a relation whose contents were replaced since their first use.
     pub fn add(
         &mut self,
         planned: &Planned,
@@ -36,11 +36,10 @@ impl UnlockedUses {
         statement: u64,
         at: Timestamp,
     ) -> Result<()> {
-        let sequences = || planned.sequences.iter().map(|(oid, _)| *oid);
         if *self.catalog_version.get_or_insert(catalog.version()) != catalog.version() {
             let written =
                 planned.tables.iter().filter(|it| planned.may_change(it)).map(|it| it.oid);
-            let mut changed = written.chain(sequences()).filter_map(|it| catalog.table_by_oid(it));
+            let mut changed = written.filter_map(|it| catalog.table_by_oid(it));
             if let Some(now) = changed.find(|it| self.is_replaced(it)) {
                 return Err(changed_since_use(&format!("{} \"{}\"", now.kind(), now.name)));
             }
@@ -50,9 +49,7 @@ impl UnlockedUses {
             .tables
             .iter()
             .filter(|it| !planned.takes_locks() && it.colocation != NO_COLOCATION);
-        for relation in
-            read.map(|it| it.oid).chain(sequences()).filter_map(|it| catalog.table_by_oid(it))
-        {
+        for relation in read.map(|it| it.oid).filter_map(|it| catalog.table_by_oid(it)) {
             self.uses.entry(relation.oid).or_insert_with(|| FirstUse {
                 relation: Arc::clone(relation),
                 at,

@@ -141,14 +141,9 @@ pub(in crate::bind) fn has_own_order(catalog: &CatalogSnapshot, collation: Colla
 /// The collation that a call gives to the parameters and variables of a routine.
 pub(in crate::bind) fn of_call<'e>(
     binder: &mut Binder<'_>,
-    routine: &phantom_query::catalog::Routine,
+
     arguments: impl Iterator<Item = (TypeId, &'e Expr)>,
 ) -> Result<Collation> {
-    // Such a body has had its collations since it was created.
-    if routine.standard_body.is_some() {
-        return Ok(Collation::Default);
-    }
-
     let mut has_name = false;
     let mut texts = Vec::new();
     for (declared, value) in arguments {
