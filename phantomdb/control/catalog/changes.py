@@ -215,12 +215,15 @@ class AlterSequence:
             return Decision(notices=(Notice(SUCCESS, f"{message}, skipping"),))
         if self.existing.sequence is None:
             raise WrongObjectType(f'"{self.name}" is not a sequence')
-        [storage_id] = numbers if self.restarts else [self.existing.storage_id]
-        version = self.existing.version + 1
-        altered = replace(
-            self.existing, version=version, storage_id=storage_id, sequence=self.options
-        )
-        return Decision({altered.oid: altered})
+
+        altered = replace(self.existing, version=self.existing.version + 1)
+        if self.restarts:
+            altered = replace(altered, storage_id=numbers[0], sequence=self.options)
+            return Decision({altered.oid: altered})
+
+        former = self.existing.sequence
+        altered = replace(altered, sequence=self.options.continuing(former))
+        return Decision({altered.oid: altered}, steps=self.options.checks(former, altered.oid))
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,8 +1,19 @@
 """The part of a descriptor that only a sequence has."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
+
+_CHECK_POSITION = """DO $$ DECLARE reached bigint; BEGIN
+    EXECUTE pg_catalog.format('SELECT last_value FROM %s', {oid}::regclass) INTO reached;
+    IF reached < {minimum} THEN
+        RAISE 'RESTART value (%) cannot be less than MINVALUE ({minimum})', reached
+            USING ERRCODE = 'invalid_parameter_value';
+    ELSIF reached > {maximum} THEN
+        RAISE 'RESTART value (%) cannot be greater than MAXVALUE ({maximum})', reached
+            USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+END $$"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,3 +43,14 @@ class SequenceOptions:
         """Return the stored form."""
         fields = [getattr(self, name) for name in self.__slots__]
         return fields if self.restart is not None else fields[:-1]
+
+    def continuing(self, former: "SequenceOptions") -> "SequenceOptions":
+        """Return these options with the former first value, which only RESTART may change."""
+        first = former.start if former.restart is None else former.restart
+        return replace(self, restart=None if first == self.start else first)
+
+    def checks(self, former: "SequenceOptions", oid: int) -> tuple[str, ...]:
+        """Return the steps that refuse these bounds if the sequence stands outside them."""
+        if self.minimum <= former.minimum and self.maximum >= former.maximum:
+            return ()
+        return (_CHECK_POSITION.format(oid=oid, minimum=self.minimum, maximum=self.maximum),)

@@ -25,7 +25,9 @@ impl Database {
         planned.short_runs.note_execution(500);
         self.attempt(planned, self.short_input(planned, parameters))?;
         let result = self.attempt(planned, self.short_input(planned, parameters))?;
-        result.has_reused_plan.then(|| result.batches.iter().flat_map(phantom_types::Batch::to_rows).collect())
+        result
+            .has_reused_plan
+            .then(|| result.batches.iter().flat_map(phantom_types::Batch::to_rows).collect())
     }
 }
 

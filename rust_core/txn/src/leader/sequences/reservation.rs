@@ -251,9 +251,17 @@ impl GroupLeader {
             None => {}
         }
 
-        let (next, left, ends) = sequence.following(last, reservation.count);
-        let is_called = last.is_some_and(|last| (sequence.min..=sequence.max).contains(&last));
+        let (mut next, left, mut ends) = sequence.following(last, reservation.count);
+        let is_within = |value: i64| (sequence.min..=sequence.max).contains(&value);
+        let mut is_called = last.is_some_and(is_within);
         let increment = sequence.increment;
+        if reservation.count == 0 {
+            // A reader gets the position itself, even if it is outside of new bounds.
+            let first = sequence.restart.unwrap_or(sequence.start);
+            next = last.map_or(first, |it| it.wrapping_add(increment));
+            is_called |= last.is_some() && !is_within(next);
+            ends = false;
+        }
         let limit = if increment > 0 { sequence.max } else { sequence.min };
         let end = ends && !sequence.cycles;
         let end = end.then(|| used_up(&reservation.sequence.name, increment, limit));

@@ -59,11 +59,12 @@ impl Steps {
     /// The steps of a statement, if it is a schema change that may have some.
     fn of_change(statement: &Prepared, parameters: &[Datum]) -> Option<Box<Self>> {
         let Body::Schema(change) = &statement.body else { return None };
-        // The steps of a call and of DROP OWNED are not known yet.
-        let has_some = matches!(change, SchemaChange::Distribution(_))
-            || matches!(change, SchemaChange::Delegated(it) if !it.dropped_owners.is_empty())
-            || !change.steps().is_empty()
-            || statement.partition_steps.is_some();
+        // The steps of a call, of ALTER SEQUENCE and of DROP OWNED are not known yet.
+        let has_some =
+            matches!(change, SchemaChange::Distribution(_) | SchemaChange::AlterSequence(_))
+                || matches!(change, SchemaChange::Delegated(it) if !it.dropped_owners.is_empty())
+                || !change.steps().is_empty()
+                || statement.partition_steps.is_some();
         has_some.then(|| {
             Box::new(Self {
                 added: change.steps().to_vec(),
