@@ -363,7 +363,7 @@ impl QueryMemory {
         }
     }
 
-    /// Sets whether the statement counts as the oldest, because any older ones wait for it.
+    /// Sets whether the statement may use the reserve of the oldest, because the queue of heavy ones controls it.
     pub fn set_precedence(&self, has_precedence: bool) {
         if let Some(statement) = &self.statement {
             statement.has_precedence.store(has_precedence, Ordering::Relaxed);

@@ -245,7 +245,7 @@ pub struct Ticket {
     place: Option<Arc<Place>>,
     /// Whether the task counts in `Entry::busy_tasks`.
     is_busy: bool,
-    is_first: bool,
+
     /// The memory that the task has needed before its admission.
     unadmitted_bytes: usize,
     /// The sum of its budgets in that time.
@@ -254,12 +254,13 @@ pub struct Ticket {
 
 impl Ticket {
     fn of(place: Option<Arc<Place>>) -> Self {
-        Self { place, is_busy: false, is_first: false, unadmitted_bytes: 0, unadmitted_rows: 0 }
+        Self { place, is_busy: false, unadmitted_bytes: 0, unadmitted_rows: 0 }
     }
 
-    /// Whether its statement was the oldest running heavy one when its step began.
-    pub fn is_first(&self) -> bool {
-        self.is_first
+    /// Whether its step runs in a slot. It may then use the account's reserve, since the queue stops a younger statement only
+    /// between steps.
+    pub fn has_slot(&self) -> bool {
+        self.is_busy
     }
 
     /// The ticket for another task of the same statement.
@@ -309,13 +310,13 @@ impl Ticket {
             entry.busy_tasks.fetch_add(1, Ordering::Relaxed);
         }
         queue.count_unadmitted(&mut self.unadmitted_bytes, 0);
-        self.is_first = queue.rank(entry);
+        let is_first = queue.rank(entry);
         if self.is_queued() {
             self.pause();
             return None;
         }
         // Short steps let a younger statement stop before the account refuses it.
-        Some(if self.is_first || queue.memory.held() < limit / 4 { wanted } else { short })
+        Some(if is_first || queue.memory.held() < limit / 4 { wanted } else { short })
     }
 
     /// Records that the task has left the workers.
@@ -431,7 +432,7 @@ mod tests {
         tickets[0].pause();
         assert_eq!(node.admitted_after(IDLE_NS), [Waiter::Span(1)]);
         assert_eq!(step_all(&mut tickets[1..]), 1);
-        assert!(tickets[1].is_first());
+        assert!(tickets[1].has_slot());
     }
 
     #[test]

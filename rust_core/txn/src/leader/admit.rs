@@ -1,7 +1,7 @@
 //! Admission of requests: barriers for reads, latches for writes, then the lookup of rows.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Term, Timestamp, mutant, sqlstate};
+use phantom_base::{Error, Term, Timestamp, mutant};
 use phantom_exec::{StoredRow, concurrent_update};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::set_of_group;
@@ -10,6 +10,7 @@ use phantom_query::bound::WaitPolicy;
 use phantom_types::Share;
 
 use super::active::{Answer, Blocker, Fetch, Job, Stage, Task, TaskOutput};
+use super::refusals::{misrouted, snapshot_too_old};
 use super::rows::{self, Checks, LookupData};
 use super::shards::{BulkAdmission, lost_registration};
 use super::shared::stale_schema;
@@ -599,25 +600,6 @@ impl GroupLeader {
             TaskOutput::Read(Err(error)) => self.fail(context, request, error),
         }
     }
-}
-
-/// The error for a snapshot whose versions were garbage-collected after the leader that pinned them was lost.
-pub(crate) fn snapshot_too_old() -> Error {
-    let message = "could not serialize access: the transaction's snapshot is no longer available";
-    Error::new(sqlstate::SERIALIZATION_FAILURE, message)
-        .with_detail("Its leader was lost, and row versions that it needs have been collected.")
-        .with_hint("Nothing was done; the transaction might succeed if retried.")
-}
-
-pub(super) fn deadlock() -> Error {
-    Error::new(sqlstate::DEADLOCK_DETECTED, "deadlock detected")
-        .with_detail("The transaction would wait for one that directly or indirectly waits for it.")
-        .with_hint("Nothing was committed; the transaction might succeed if retried.")
-}
-
-/// The error for a request with keys of another group.
-pub(super) fn misrouted() -> Error {
-    Error::internal("a request has reached a group that does not hold its rows")
 }
 
 /// Reads the newest versions of a request's latched keys.

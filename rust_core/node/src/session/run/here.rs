@@ -61,7 +61,7 @@ impl LocalQuery {
         }
         let fragment = self.fragment.as_mut().expect("the first step built the fragment");
         let budget = self.ticket.begin_step(fragment.demand_bytes(), StepBudget::WORKER);
-        fragment.set_precedence(self.ticket.is_first());
+        fragment.set_precedence(self.ticket.has_slot());
         match budget.map_or(Ok(Step::Yield), |budget| fragment.step(&NoStorage, budget))? {
             Step::Batch(batch) => {
                 let mut memory = self.memory.share();

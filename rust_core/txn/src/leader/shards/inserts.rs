@@ -13,7 +13,7 @@ use super::PreparedParts;
 use crate::leader::RequestId;
 use crate::leader::absence::AbsenceCheck;
 use crate::leader::active::{Fetch, Task};
-use crate::leader::admit::misrouted;
+use crate::leader::refusals::misrouted;
 use crate::leader::rows::{Checks, LookupData};
 use crate::leader::transactions::watches::Watches;
 use crate::leader::work::SortedRows;

@@ -5,7 +5,7 @@ use phantom_mvcc::Admissions;
 use phantom_replication::entry::TxnId;
 
 use crate::leader::active::Job;
-use crate::leader::admit::deadlock;
+use crate::leader::refusals::deadlock;
 use crate::leader::work::{ApplyAction, LockWait, ShardWork};
 use crate::leader::{Context, GroupLeader, RequestId};
 

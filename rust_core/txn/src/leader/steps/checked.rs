@@ -8,8 +8,8 @@ use phantom_mvcc::Admissions;
 
 use super::{Restarts, Tables, compared, leaves_its_shard};
 use crate::leader::active::{Active, Answer, Job, Stage};
-use crate::leader::admit::deadlock;
 use crate::leader::commit::{bound_to, keyed};
+use crate::leader::refusals::deadlock;
 use crate::leader::{Context, GroupLeader, RequestId};
 
 impl Active {

@@ -237,7 +237,7 @@ impl Running {
             // The node's thread parks it until it is admitted.
             return Ok(Some(Progress::Rows(Vec::new())));
         };
-        fragment.set_precedence(self.ticket.is_first());
+        fragment.set_precedence(self.ticket.has_slot());
         let step = fragment.step(&*self.storage, budget)?;
         if let Some(run) = fragment.take_run() {
             self.tally.iter_mut().for_each(|tally| tally.written += run.rows);
