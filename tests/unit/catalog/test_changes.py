@@ -443,8 +443,8 @@ def test_a_sequence_is_altered_and_a_restart_gives_it_new_storage() -> None:
     alter = message(
         "alter_sequence", name="s", options=encoded(OPTIONS), restarts=False, if_exists=False
     )
-    [made] = decide(alter, sequence).objects.values()
-    assert made == replace(sequence, version=2, sequence=SequenceOptions.read(OPTIONS))
+    [made] = decide(alter, replace(sequence, sequence=replace(options, cache=5))).objects.values()
+    assert made == replace(sequence, version=2), "only RESTART changes the first value"
     alter = message(
         "alter_sequence", name="s", options=encoded([*OPTIONS, 7]), restarts=True, if_exists=False
     )
