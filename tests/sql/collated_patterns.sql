@@ -59,3 +59,17 @@ SELECT bound_early('é' COLLATE "C"), bound_early('é' COLLATE "en-x-icu")
 DROP FUNCTION by_record, bound_early, beside_name
 
 SELECT code, chr(code) ~ '[[:alpha:]]', chr(code) ~ '[[:print:]]', chr(code) ~ '[^[:graph:]]', chr(code) ~ '[[:punct:]]' FROM unnest('{9,32,33,48,65,160,173,178,769,1635,8205,8232,12288}'::int[]) code
+
+CREATE FUNCTION is_early(text) RETURNS bool LANGUAGE plpgsql AS $$ BEGIN RETURN $1 < 'a'; END $$
+
+CREATE FUNCTION passes(text) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN is_early($1); END'
+
+CREATE TABLE worded (k int, word text COLLATE "en-x-icu")
+
+INSERT INTO worded VALUES (1, 'B')
+
+SELECT passes(word) FROM worded
+
+DO $$ DECLARE w worded.word%TYPE := 'B'; BEGIN ASSERT w > 'a'; END $$
+
+DROP FUNCTION passes, is_early

@@ -12,13 +12,9 @@ INSERT INTO t VALUES (1, 'a'), (2, 'B');
 INSERT INTO sharded VALUES (1), (2);
 CREATE FUNCTION drawn(int) RETURNS SETOF float LANGUAGE sql AS 'SELECT random()';
 CREATE VIEW placed AS SELECT ctid, k FROM t;
-CREATE FUNCTION is_early(text) RETURNS bool LANGUAGE plpgsql AS $$ BEGIN RETURN $1 < 'a'; END $$;
-CREATE FUNCTION passes(text) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN is_early($1); END'
 """
 REFUSED = {
     "SELECT rank(k) WITHIN GROUP (ORDER BY k) FROM t GROUP BY ROLLUP (k)": "hypothetical row",
-    "SELECT passes(word) FROM t": "an argument of function passes",
-    "DO $$ DECLARE w t.word%TYPE := 'B'; BEGIN ASSERT w > 'a'; END $$": "%TYPE",
     "SELECT r FROM (SELECT ROW(word) AS r FROM t) s ORDER BY r": "fields have collations",
     "SELECT r < q FROM (SELECT ROW(word) r, ROW('a'::text) q FROM t) s": "collated fields",
     "SELECT ARRAY[ROW(word)] < ARRAY[ROW(word)] FROM t": "collated fields",

@@ -307,6 +307,9 @@ LAST_STATEMENTS = {
         INSERT INTO top VALUES (1); UPDATE top SET k = 2""",
     "typed table": """CREATE TYPE pair AS (a int, b int); CREATE TABLE pairs OF pair;
         ALTER TYPE pair DROP ATTRIBUTE b CASCADE""",
+    '"first" may use': """CREATE TYPE pair AS (a int, b int);
+        CREATE FUNCTION first(p pair) RETURNS int RETURN (p).a;
+        ALTER TYPE pair RENAME ATTRIBUTE a TO c""",
     "anyarray": "SELECT to_json(histogram_bounds) FROM pg_stats",
     "bytes of type numeric": "SELECT record_image_lt(ROW(1.0), ROW(2.0))",
     "hash of a JSON value": "SELECT hash_array(ARRAY['1'::jsonb])",

@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 _CHECK_POSITION = """DO $$ DECLARE reached bigint; BEGIN
+    IF NOT pg_catalog.has_sequence_privilege({oid}::oid, 'SELECT') THEN RETURN; END IF;
     EXECUTE pg_catalog.format('SELECT last_value FROM %s', {oid}::regclass) INTO reached;
     IF reached < {minimum} THEN
         RAISE 'RESTART value (%) cannot be less than MINVALUE ({minimum})', reached

@@ -440,6 +440,7 @@ fn statements_by_key_are_point_plans_and_others_are_not() {
     for text in [
         "select 1 + 1",
         "select delay from flights where carrier = 'UA' and flight = 7",
+        "select * from flights where carrier = 'UA' and flight = 7 limit 1",
         "select delay from flights where flight = $1 and 'UA' = carrier and delay > 3",
         "select * from carriers where carrier in ('UA', 'AA', $1)",
         "insert into carriers values ('UA', 'United') on conflict do nothing returning name",
@@ -455,7 +456,7 @@ fn statements_by_key_are_point_plans_and_others_are_not() {
         "select count(*) from carriers where carrier = 'UA'",
         "select * from carriers where carrier = name",
         "update carriers set carrier = 'x' where carrier = 'y'",
-        "select * from flights where carrier = 'UA' and flight = 7 limit 1",
+        "select * from flights where carrier = 'UA' and flight = 7 offset 1",
         "select * from flights where carrier = 'UA' and flight = 7.5",
         "update flights set delay = random() where carrier = 'AA' and flight = 1",
     ] {

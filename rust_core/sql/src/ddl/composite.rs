@@ -117,9 +117,34 @@ pub(super) fn rename_attribute(
         return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
     }
 
+    check_unnamed(binder.context.catalog, &rename.subname)?;
     let mut columns = old.columns.clone();
     columns[at].name.clone_from(&rename.newname);
     Ok(change(vec![name], UserTypeAction::SetAttributes([old.columns.clone(), columns])))
+}
+
+/// Refuses to rename an attribute that stored code may select. Such code is a text, which would keep the old name.
+fn check_unnamed(catalog: &CatalogSnapshot, attribute: &str) -> Result<()> {
+    let forms = [attribute.to_owned(), phantom_types::quoted(attribute).clone()]
+        .map(|it| it.to_lowercase());
+    let is_in_word = |it: char| it.is_alphanumeric() || it == '_';
+    let selects = |text: &str| {
+        let text = text.to_lowercase();
+        forms.iter().any(|name| {
+            text.split(&format!(".{name}")).skip(1).any(|rest| !rest.starts_with(is_in_word))
+        })
+    };
+    let routines = catalog
+        .all_routines()
+        .filter(|it| it.standard_body.is_some() && selects(&it.source))
+        .map(|it| &it.name);
+    let domains = catalog
+        .user_types()
+        .filter(|it| it.checks.iter().any(|check| selects(&check.condition)))
+        .map(|it| &it.name);
+    routines.chain(domains).next().map_or(Ok(()), |user| {
+        Err(Error::unsupported(format!("renaming an attribute that \"{user}\" may use")))
+    })
 }
 
 /// ADD, DROP and ALTER ATTRIBUTE. Stored values describe their own fields, so no other object may hold any.

@@ -8,7 +8,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, JoinType};
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{
-    DERIVED, Derived, Expr, ExprKind, JoinTree, Nested, Query, Rows, SetCall, Target,
+    DERIVED, Derived, Expr, ExprKind, JoinTree, Nested, Query, Rows, SetCall, Target, Test,
 };
 use phantom_query::catalog::Collation;
 use phantom_types::catalog::{self, Signature};
@@ -253,7 +253,11 @@ impl Binder<'_> {
                     value: self.list_call(call, call_of.clone(), at)?,
                 })
             });
-            return fields.collect::<Result<_>>().map(crate::bind::expr::composites::named_row);
+            let fields: Vec<Visible> = fields.collect::<Result<_>>()?;
+            // The first column is NULL only once the function has no more rows.
+            let is_exhausted = fields[0].value.clone().is(Test::Null);
+            let has_row = is_exhausted.is(Test::False);
+            return Ok(crate::bind::expr::composites::named_row(fields).only_if(has_row));
         }
         if field.is_none() && names.is_empty() {
             return Err(self.unsupported(call.location, "a row value"));

@@ -149,6 +149,9 @@ impl PgSession {
     pub(super) fn copying_out_outcome(&mut self, mut outgoing: Outgoing, outcome: Outcome) {
         match outcome {
             Outcome::Prepared(query, _) if outgoing.statement.is_none() => {
+                if let Some(error) = self.refusal(&query) {
+                    return self.fail(&error, &outgoing.after);
+                }
                 if let Err(error) = outgoing.write_head(&mut self.out.bytes, &self.settings, &query)
                 {
                     return self.fail(&error, &outgoing.after);
