@@ -73,3 +73,7 @@ SELECT passes(word) FROM worded
 DO $$ DECLARE w worded.word%TYPE := 'B'; BEGIN ASSERT w > 'a'; END $$
 
 DROP FUNCTION passes, is_early
+
+DROP TABLE letters
+
+DROP FUNCTION inlined, pure, staged, declared, capitals
