@@ -25,6 +25,8 @@ EDITS = {
     r"(PRIMARY KEY \(\w+\)) INCLUDE \(\w+\)": r"\1",
     r"generate_series\(1, 1000000\)": "generate_series(0, 1000000, 500) UNION SELECT 1",
     r"(table bigt as .*), 10000\)": r"\1, 100)",
+    # The text of a ctid is each server's own.
+    "tableoid::regclass, ctid,": "tableoid::regclass,",
     # On a busy machine, it would also cancel statements that do not wait.
     "statement_timeout = '10ms'": "statement_timeout = '2s'",
 }
