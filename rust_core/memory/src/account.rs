@@ -5,7 +5,7 @@
 //!   in the queue of heavy statements.
 //! - Queries reserve in increments (`cover`), which keeps the account off the per-row path.
 //! - The last quarter of the query budget is for the oldest statement, with all its fragments. Otherwise many queries growing
-//!   together could all fail before one finishes.
+//!   together could all fail before one finishes. An admitted heavy statement may also finish its current step from it.
 //! - The last sixteenth is for small shares: half of it for queries over few rows, all of it for
 //!   one-off reservations (`resize`). Point statements thus keep running beside large queries.
 //! - Operators that can spill stop well below those limits (`spare`), so that others do not fail.

@@ -91,7 +91,7 @@ impl Kind {
     /// All of them.
     pub const ALL: [Self; 5] = [Self::Gin, Self::Gist, Self::Hash, Self::Brin, Self::Bloom];
 
-    /// Those that a database has.
+    /// The index methods that a database has.
     pub fn all_in(catalog: &CatalogSnapshot) -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().filter(|it| *it != Self::Bloom || catalog.has_schema(BLOOM_MARKER))
     }

@@ -15,11 +15,11 @@ const ENTRIES_MAX: usize = 1_536;
 /// Counts of the executions that are not by key.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct QueryCounts {
-    /// Those that went to a worker.
+    /// The queries that went to a worker.
     pub on_workers: u64,
-    /// Those that ended on the thread of their request.
+    /// The queries that ended on the thread of their request.
     pub short: u64,
-    /// Those of the short ones that needed no planning.
+    /// The short queries that needed no planning.
     pub by_kept_plans: u64,
 }
 
