@@ -46,14 +46,21 @@ def test_only_fetched_rows_are_locked(sessions):
     assert ids(other, FREE) == [1, 2, 3, 4, 5]
 
 
-def test_rows_are_those_of_declare_checked_again(sessions):
+@pytest.mark.parametrize(
+    "change",
+    [
+        "DELETE FROM jobs WHERE id = 4",
+        "UPDATE jobs SET state = 'done' WHERE id = 4; INSERT INTO jobs VALUES (9)",
+    ],
+)
+def test_rows_are_those_of_declare_checked_again(sessions, change):
     own, other = sessions
     with own.cursor(name="c") as cursor:
         cursor.execute("SELECT * FROM jobs WHERE state LIKE %s ORDER BY 1 FOR UPDATE", ["new%"])
         assert cursor.fetchone() == (1, "new")
         other.execute("UPDATE jobs SET state = 'done' WHERE id = 2")
         other.execute("UPDATE jobs SET state = 'newer' WHERE id = 3")
-        other.execute("DELETE FROM jobs WHERE id = 4; INSERT INTO jobs VALUES (9)")
+        other.execute(change)
         assert cursor.fetchmany(2) == [(3, "newer"), (5, "new")]
         own.execute("UPDATE jobs SET state = 'done' WHERE id = 5")
         assert [row[0] for row in cursor] == [6, 7, 8]
@@ -199,3 +206,12 @@ def test_a_cursor_keeps_the_rights_of_the_routine_that_opened_it(sessions, wait)
         own.execute(f"SET LOCAL {change} pg_read_all_data; SELECT opened('c')")
         assert ids(own, "FETCH 2 FROM c") == [1, 2]
         own.execute("CLOSE c")
+
+
+@pytest.mark.parametrize("sessions", ["local", "distributed"], indirect=True)
+def test_a_row_whose_key_has_changed_is_not_lost(sessions):
+    own, other = sessions
+    own.execute("DECLARE c CURSOR FOR TABLE parts FOR UPDATE")
+    other.execute("UPDATE parts SET name = 'c' WHERE (job, name) = (2, 'a')")
+    with pytest.raises(psycopg.errors.SerializationFailure, match="primary key"):
+        own.execute("FETCH ALL FROM c")

@@ -2,7 +2,7 @@
 
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of
-from kit.waiting import connections, result
+from kit.waiting import blocked, connections, result
 
 LOCKED_UPDATE = "LOCK t; UPDATE t SET v = v + 10"
 WRITE_BACK = "UPDATE t SET v = 101 WHERE k = 1; COMMIT"
@@ -62,7 +62,8 @@ def test_transactions_that_could_have_taken_turns_commit(sessions):
     own, other = sessions
     for change, rest in (
         (LOCKED_UPDATE, "SELECT v FROM t; COMMIT"),
-        (LOCKED_UPDATE, "INSERT INTO log VALUES (1); COMMIT"),
+        ("TRUNCATE t", "INSERT INTO log VALUES (1); COMMIT"),
+        ("INSERT INTO t VALUES (1, 100)", WRITE_BACK),
         ("LOCK t", WRITE_BACK),
         ("SAVEPOINT s; LOCK t; ROLLBACK TO s; UPDATE t SET v = 0", WRITE_BACK),
         ("CREATE INDEX ON t (v); COMMENT ON TABLE t IS 'new'; UPDATE t SET v = 0", WRITE_BACK),
@@ -75,3 +76,58 @@ def test_transactions_that_could_have_taken_turns_commit(sessions):
         own.execute("BEGIN; SELECT v FROM t")
         other.execute(f"BEGIN; {change}; COMMIT")
         assert outcome(own, rest) == "COMMIT", change
+
+
+@pytest.mark.parametrize("end", ["COMMIT", "PREPARE TRANSACTION 'outdated'"])
+def test_an_outdated_value_is_written_nowhere(sessions, end):
+    own, other = sessions
+    updates = [f"UPDATE t SET v = 101 WHERE k = {k}" for k in range(2, 6)]
+    for write in *updates, "INSERT INTO log VALUES (100)", "UPDATE t SET v = 101":
+        own.execute("BEGIN; SELECT max(v) FROM t")
+        other.execute(f"BEGIN; {LOCKED_UPDATE} WHERE k = 1; COMMIT")
+        assert outcome(own, f"{write}; {end}") == "40001", write
+
+
+@pytest.mark.parametrize("change", ["LOCK t", "TRUNCATE t"])
+def test_rows_that_were_never_seen_are_not_truncated(sessions, change):
+    own, other = sessions
+    own.execute("BEGIN; SELECT count(*) FROM t")
+    other.execute(f"BEGIN; {change}; INSERT INTO t VALUES (9, 9); COMMIT")
+    assert outcome(own, "TRUNCATE t; COMMIT") == "40001"
+
+
+@pytest.mark.parametrize(("end", "wanted"), [("COMMIT", "40001"), ("ROLLBACK", "COMMIT")])
+def test_a_commit_waits_for_the_holder_and_then_frees_the_table(sessions, end, wanted):
+    own, other = sessions
+    other.execute(f"BEGIN; {LOCKED_UPDATE}; SELECT FROM log")
+    own.execute("BEGIN; SELECT max(v) FROM t; INSERT INTO log VALUES (100)")
+    commit = blocked(own, "COMMIT", observer=other)
+    other.execute(end)
+    assert commit() == wanted
+    other.execute("BEGIN; SET LOCAL lock_timeout = '10s'; LOCK t, log; COMMIT")
+
+
+def test_a_group_that_was_only_read_frees_its_table(sessions):
+    own, other = sessions
+    assert outcome(own, f"BEGIN; SELECT FROM log; {WRITE_BACK}") == "COMMIT"
+    other.execute("BEGIN; SET LOCAL lock_timeout = '10s'; LOCK log; COMMIT")
+
+
+def test_an_exchanged_partition_is_not_overwritten(sessions):
+    own, other = sessions
+    own.execute("""
+        CREATE TABLE p (v int) PARTITION BY LIST (v); CREATE TABLE p1 PARTITION OF p DEFAULT;
+        INSERT INTO p VALUES (100); CREATE TABLE p2 AS SELECT 110 v""")
+    own.execute("BEGIN; SELECT v FROM p")
+    other.execute("ALTER TABLE p DETACH PARTITION p1; ALTER TABLE p ATTACH PARTITION p2 DEFAULT")
+    assert outcome(own, "UPDATE p SET v = 101; COMMIT") == "40001"
+
+
+def test_values_from_before_and_after_a_restart_are_not_stored_together(sessions):
+    own, other = sessions
+    insert = "INSERT INTO t VALUES (nextval('s'))"
+    own.execute("CREATE SEQUENCE s START 100")
+    own.execute(f"BEGIN; {insert}")
+    other.execute("ALTER SEQUENCE s RESTART 200")
+    assert outcome(own, f"{insert}; COMMIT") == "40001"
+    assert outcome(own, f"BEGIN; {insert}; {insert}; COMMIT") == "COMMIT"

@@ -44,6 +44,8 @@ UPDATE typed SET a = b
 
 UPDATE typed SET b = a
 
+UPDATE typed SET a = a
+
 SELECT b::small FROM typed
 
 RESET ROLE

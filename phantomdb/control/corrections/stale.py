@@ -21,7 +21,7 @@ _STEMMING = r"""
 #: `substring` takes no pattern if its second argument is a number.
 _CORRECTED = rf"""
     {_STEMMING}
-    | \bregexp_(match|matches|replace)\b
+    | \bregexp_\w+ | (?<!~)~\* | \(\?[a-z]*i
     | \bsubstring\b(?!"?\s*\(\s*[$\w]+(\s*,|\s+from)\s*\d+\s*([,)]|for\b))
     | \[:(alpha|graph|print|punct):\]
     | \bkeyvalue\b

@@ -39,6 +39,11 @@ pub fn upper(text: &str) -> String {
     text.chars().map(|c| simple(c, c.to_uppercase())).collect()
 }
 
+/// The lower and the upper case of a character.
+pub fn cases_of(c: char) -> [char; 2] {
+    [simple(c, c.to_lowercase()), simple(c, c.to_uppercase())]
+}
+
 /// The simple case mapping of `c`, given its full mapping. If that has several characters, `c` is
 /// unchanged, except for one Turkish letter and the Greek letters with iota.
 fn simple(c: char, mut mapped: impl Iterator<Item = char>) -> char {

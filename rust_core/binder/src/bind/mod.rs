@@ -189,6 +189,9 @@ fn prepare_query(
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
     let mut binder = Binder::new(text, parameter_types, Context { eval: &eval, ..context })?;
     binder.routines.cursor = locks;
+    if locks.is_some() {
+        binder.routines.reader = crate::statement::internal_requests::RowReader::Cursor;
+    }
     binder.dependencies.is_single_use = locks.is_some() || has_keys;
     binder.routines.is_named_cursor = has_keys;
     binder.literals.kept = kept;

@@ -46,6 +46,8 @@ pub struct Session {
     pub transaction: Option<Box<Transaction>>,
     /// Part of the open transaction, even of one that has no other state.
     pub unlocked: super::transaction::UnlockedUses,
+    /// While it commits a transaction that holds tables in other groups too: its id and its participants.
+    pub committing: Option<Box<(phantom_replication::entry::TxnId, Vec<GroupId>)>>,
     /// The rows that the next step of its bulk load writes.
     pub parsed_round: Option<Box<Round>>,
     /// The newest commit timestamp that the session has seen.
@@ -390,6 +392,7 @@ impl Session {
             slot_positions: None,
             has_message_warning: false,
             unlocked: super::transaction::UnlockedUses::default(),
+            committing: None,
             superuser_cache: None,
             has_changed_prefixes: false,
             pending_login: None,

@@ -217,6 +217,8 @@ pub struct LockingCursor {
     pub listing: Arc<Prepared>,
     /// The query with its locks, for some keys. It reads an array for each key column.
     pub locking: Arc<Prepared>,
+    /// The query for those of these keys that still exist. `None` with SKIP LOCKED, which may skip any changed row.
+    pub existing: Option<Arc<Prepared>>,
     /// The request that binds `locking` again.
     pub binding: Arc<routine::Binding>,
     /// The slot of the first array. The others follow.

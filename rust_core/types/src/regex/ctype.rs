@@ -3,6 +3,12 @@
 //! The executor knows no collations. So the binder appends a mark to each pattern whose collation has other classes
 //! than `C.UTF-8`. The mark is a comment, which earlier releases ignore.
 
+use std::ops::RangeInclusive;
+use std::sync::LazyLock;
+
+use phantom_base::Set;
+use phantom_text::characters::cases_of;
+
 /// A set of character classes, with its case mapping.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Ctype {
@@ -32,6 +38,24 @@ impl Ctype {
     pub fn split(pattern: &str) -> (&str, Self) {
         let marked = |it: Self| Some((pattern.strip_suffix(it.mark())?, it));
         marked(Self::Ascii).or_else(|| marked(Self::Icu)).unwrap_or((pattern, Self::Libc))
+    }
+
+    /// The lower and the upper case of a letter that has another case.
+    pub(super) fn cases(self, c: char) -> Option<[char; 2]> {
+        Some(cases_of(c)).filter(|it| *it != [c; 2] && (self != Self::Ascii || c.is_ascii()))
+    }
+
+    /// The cases of a range's letters that lie outside it.
+    pub(super) fn cases_outside(self, range: RangeInclusive<char>) -> impl Iterator<Item = char> {
+        // Only the first two planes have letters with cases.
+        static LETTERS: LazyLock<Set<char>> = LazyLock::new(|| {
+            ('A'..'\u{20000}').filter(|it| Ctype::Libc.cases(*it).is_some()).collect()
+        });
+        LETTERS
+            .range(range.clone())
+            .filter_map(move |it| self.cases(*it))
+            .flatten()
+            .filter(move |it| !range.contains(it))
     }
 
     /// The members of `\d`, `\s` or `\w`, and whether the class is negated.

@@ -113,9 +113,6 @@ pub(crate) fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
         is_in_around: false,
         ctype,
     };
-    if flags.ignores_case && ctype != Ctype::Ascii {
-        writer.out.push_str("(?i)");
-    }
     // A literal has neither groups nor preferences, so it needs no tree.
     let mut tree = Node::empty();
     if flags.is_literal {
@@ -176,14 +173,12 @@ struct Writer<'a> {
 const DEPTH_MAX: usize = 200;
 
 impl Writer<'_> {
-    /// Whether the translation must list both cases, because the library would fold more than ASCII.
-    fn lists_cases(&self) -> bool {
-        self.flags.ignores_case && self.ctype == Ctype::Ascii
-    }
-
+    /// Writes a character. It lists the cases itself, because the library would also match `s` with `ſ`, or `σ` with `ς`.
     fn literal(&mut self, c: char) {
-        if self.lists_cases() && c.is_ascii_alphabetic() {
-            self.out.extend(['[', c.to_ascii_lowercase(), c.to_ascii_uppercase(), ']']);
+        if self.flags.ignores_case
+            && let Some([lower, upper]) = self.ctype.cases(c)
+        {
+            self.out.extend(['[', lower, upper, ']']);
         } else {
             self.escaped(c);
         }
@@ -194,8 +189,8 @@ impl Writer<'_> {
         self.escaped(from);
         self.out.push('-');
         self.escaped(to);
-        if self.lists_cases() {
-            (from..=to.min('z')).filter(char::is_ascii_alphabetic).for_each(|it| self.literal(it));
+        if self.flags.ignores_case {
+            self.out.extend(self.ctype.cases_outside(from..=to));
         }
     }
 
@@ -581,9 +576,7 @@ impl Writer<'_> {
                         _ => Err(invalid("invalid collating element")),
                     };
                 }
-                let is_any_letter = self.flags.ignores_case
-                    && self.ctype != Ctype::Libc
-                    && matches!(&*name, "lower" | "upper");
+                let is_any_letter = self.flags.ignores_case && matches!(&*name, "lower" | "upper");
                 let class = self.ctype.class(if is_any_letter { "alpha" } else { &name });
                 self.out.push_str(class.ok_or_else(|| invalid("invalid character class"))?);
                 Ok(None)

@@ -9,6 +9,7 @@ use phantom_types::{TypeId, kept_calls};
 
 use super::{domain_rules, row_scope};
 use crate::bind::Binder;
+use crate::bind::expr::domains::domain_of;
 use crate::bind::stored::constants::bind_stored;
 use crate::schema::StepKind;
 
@@ -84,7 +85,10 @@ pub(in crate::bind) fn require_calls_of_write(
     for (attnum, domain) in
         (1..).zip(&table.columns).filter_map(|(attnum, it)| Some((attnum, it.domain?)))
     {
-        if !matches!(command, Command::Update { assignments } if assignments.iter().all(|(it, _)| *it != attnum))
+        // A value that has the domain already is not checked again.
+        let is_converted =
+            |(at, value): &(u16, Expr)| *at == attnum && domain_of(binder, value) != Some(domain);
+        if !matches!(command, Command::Update { assignments } if !assignments.iter().any(is_converted))
         {
             require_calls_of_domain(binder, domain);
         }

@@ -223,6 +223,7 @@ impl Sessions {
         {
             let deadline = running.deadline;
             session.running = None;
+            session.release_read_tables(services);
             session.transaction.iter().for_each(|it| it.publish_snapshot());
             let how = match &end {
                 Outcome::Done { rows, .. } | Outcome::Loaded { rows, .. } => Ok(*rows),

@@ -1,20 +1,24 @@
 //! COMMIT: finds the groups that must take part, and commits with one entry or across groups.
 
+use phantom_query::catalog::Table;
+use phantom_txn::catalog::key_number;
+
 use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Result, Set, Timestamp};
 use phantom_mvcc::COVERED;
-use phantom_mvcc::key::set_of_group;
+use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_replication::entry::BoundTable;
 use phantom_txn::commit::Commit;
 use phantom_txn::gateway::{self, Gateway, Input, Owner, Start};
 use phantom_txn::leader::lost_registration;
+use phantom_txn::leader::mark_key;
 use phantom_txn::leader::work::{Held, Level, Prepare, ShardWork, Work};
-use phantom_txn::leader::{TableMark, UnlockedReads};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
+use super::unlocked::is_replaced;
 use crate::session::catalogs::SessionCatalogs;
 use crate::session::decisions::WRITES;
 use crate::session::decisions::change::Change;
@@ -63,62 +67,54 @@ impl Transaction {
     /// The request that ends the transaction in a group.
     fn last_request(&self, session: &Session, group: GroupId, work: Work) -> Start {
         let mut part = self.state.last_part(group);
-        if !self.unlocked_reads.is_empty() {
-            let written = self.modified_in(group).collect();
-            part.unlocked_reads = Some(Arc::new(UnlockedReads {
-                read: self.unlocked_reads.clone(),
-                written,
-                set: set_of_group(group),
-            }));
-        }
+        part.unlocked_reads = self.read_checks.get(&group).cloned();
         Start { part: Some(part), ..session.request(group, work) }
-    }
-
-    /// The OIDs of the tables that its own statements may have written in a group.
-    fn modified_in(&self, group: GroupId) -> impl Iterator<Item = u32> {
-        self.tables
-            .iter()
-            .filter(move |(of, it)| *of == group && self.modified.contains(&it.oid))
-            .map(|(_, it)| it.oid)
     }
 
     /// Adds the marks by which overlapping readers notice its exclusive locks. Older releases neither write nor check marks.
     pub(super) fn add_marks(&mut self, committed: &CatalogSnapshot, features: u64) {
-        if ReleaseLevel::of(features) < ReleaseLevel(1) {
-            return self.unlocked_reads.clear();
-        }
-
-        // A change of columns or checks locks its table too.
-        let mut locked = std::mem::take(&mut self.exclusive);
-        if let Some(own) = self.catalog.as_ref().filter(|_| self.changes_catalog) {
-            let versions =
-                |oid: &u32| committed.table_by_oid(*oid).zip(own.catalog.table_by_oid(*oid));
-            let altered = self
-                .modified
-                .iter()
-                .filter_map(versions)
-                .filter(|(old, new)| old.columns != new.columns || old.checks != new.checks);
-            locked.extend(altered.map(|(old, _)| old.oid));
-        }
-        if locked.is_empty() {
+        if ReleaseLevel::of(features) < ReleaseLevel(1) || !self.has_written() {
             return;
         }
-
-        let groups: Set<GroupId> = self.tables.iter().map(|(group, _)| *group).collect();
-        for group in groups {
-            let set = set_of_group(group);
-            let mut keys: Set<_> =
-                self.modified_in(group).map(|it| TableMark::Written.key(set, it)).collect();
-            let Some(written) =
-                self.state.groups.get_mut(&group).filter(|it| it.has_rows() && !keys.is_empty())
-            else {
-                continue;
-            };
-            keys.extend(locked.iter().map(|it| TableMark::Locked.key(set, *it)));
-            for key in keys {
-                Arc::make_mut(&mut written.overlay).write(key, Some(Arc::default()), COVERED);
+        let mut locked = std::mem::take(&mut self.exclusive);
+        locked.extend(self.altered_relations(committed));
+        for table in locked.iter().filter_map(|it| committed.table_by_oid(*it)) {
+            for set in table.sets().chain([table.colocation]) {
+                if let Some(written) = self.state.groups.get_mut(&group_of_set(set)) {
+                    Arc::make_mut(&mut written.overlay).write(
+                        mark_key(set, table.oid),
+                        Some(Arc::default()),
+                        COVERED,
+                    );
+                }
             }
         }
+    }
+
+    /// The OIDs of the sequences that it alters and, if it also writes rows, of the tables that its schema changes lock
+    /// exclusively in PostgreSQL.
+    fn altered_relations(&self, committed: &CatalogSnapshot) -> Vec<u32> {
+        let Some((own, rows)) = self.catalog.as_ref().zip(self.catalog_rows()) else {
+            return Vec::new();
+        };
+        let is_altered = |old: &&Arc<Table>| {
+            let new = own.catalog.table_by_oid(old.oid);
+            if old.sequence.is_some() {
+                return new.is_some_and(|it| {
+                    it.sequence != old.sequence
+                        || it.storage_id != old.storage_id && it.home() == old.home()
+                });
+            }
+            !self.modified.is_empty()
+                && (is_replaced(old, &own.catalog)
+                    || new.is_some_and(|it| it.columns != old.columns || it.checks != old.checks))
+        };
+        let descriptors = rows
+            .iter()
+            .filter_map(|(key, _)| RelationId::parse(key))
+            .filter(|(of, _)| *of == RelationId::TABLES);
+        let changed = descriptors.filter_map(|(_, key)| committed.table_by_oid(key_number(key)?));
+        changed.filter(is_altered).map(|it| it.oid).collect()
     }
 
     /// A Prepare request for each participant; `None` if one of them has not registered the transaction.
@@ -159,13 +155,58 @@ fn check_published_writes(catalogs: &mut SessionCatalogs, session: &mut Session)
         .try_for_each(|it| own.check_published_writes(it))
 }
 
+/// A group that must check the transaction's plain reads before the commit, because no request of the commit can.
+/// A Prepare request cannot wait for a table lock, so it only covers the tables that the transaction holds.
+pub(super) fn group_to_check(
+    sessions: &mut Sessions,
+    services: &TxnServices<'_>,
+    id: SessionId,
+    is_held: bool,
+) -> Result<Option<GroupId>> {
+    let session = &mut sessions.live[id];
+    let held = session.held();
+    let own = session
+        .transaction
+        .as_ref()
+        .is_some_and(|it| it.changes_catalog)
+        .then(|| sessions.catalogs.of(session));
+    let Some(transaction) = &mut session.transaction else { return Ok(None) };
+    if session.unlocked.is_empty() && transaction.read_checks.is_empty()
+        || transaction.has_written_only(RelationId::is_outcome)
+        || ReleaseLevel::of(services.leaders.common_features()) < ReleaseLevel(1)
+    {
+        return Ok(None);
+    }
+
+    let participants = transaction.participants(services.gateway, held);
+    let uses = std::mem::take(&mut session.unlocked);
+    transaction.read_checks.append(&mut uses.into_checks(
+        &participants,
+        &sessions.catalog.snapshot(),
+        own.as_deref(),
+    )?);
+    let mut early =
+        transaction.read_checks.iter().filter(|(group, _)| is_held || participants != [**group]);
+    let holds = |group: GroupId, oid: u32| {
+        transaction.tables.iter().any(|(of, it)| *of == group && it.oid == oid)
+    };
+    Ok(early
+        .find(|(group, it)| !it.read.iter().all(|(oid, _)| holds(**group, *oid)))
+        .map(|(group, _)| *group))
+}
+
 impl Sessions {
     /// Commits a session's transaction. A transaction that has written and locked nothing just
     /// ends.
     pub(in crate::session) fn commit(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let done = Outcome::Done { rows: 0, notices: Vec::new() };
+        self.live[id].paused.clear(services, id);
+        match group_to_check(self, services, id, false) {
+            Ok(None) => {}
+            Ok(Some(group)) => return self.flush(services, id, group, AfterFlush::Commit),
+            Err(error) => return self.resume(id, Outcome::Failed(error)),
+        }
         let session = &mut self.live[id];
-        session.paused.clear(services, id);
         if let Some(transaction) = &session.transaction
             && let Some(group) = transaction.group_to_flush(services.gateway, session.held())
             && transaction.participants(services.gateway, session.held()).len() > 1
@@ -187,7 +228,7 @@ impl Sessions {
         // Find the participants, and end the transaction in all other groups.
         let (txn, held) = (transaction.id(), session.held());
         let participants = transaction.participants(services.gateway, held);
-        services.send(Input::EndExcept(txn, participants.clone()));
+        session.end_outside(services, &transaction, &participants);
         if participants.is_empty() {
             return self.resume(id, done);
         }

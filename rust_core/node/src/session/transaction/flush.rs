@@ -6,7 +6,7 @@
 //! A flush belongs to the innermost savepoint that has writes. A rollback to that savepoint brings the rows back.
 //!
 //! A very large row is also flushed before a commit across groups. Its intent passes through the log once and in pieces,
-//! while a prepared part would be logged whole, and again when it is resolved.
+//! while a prepared part would be logged whole, and again when it is resolved. A flush also carries the check of plain reads (`unlocked`).
 
 use phantom_base::GroupId;
 use phantom_base::sync::Arc;
@@ -90,7 +90,9 @@ impl Sessions {
     ) {
         let session = &mut self.live[id];
         let transaction = session.transaction(services);
-        let part = transaction.state.part(group);
+        let mut part = transaction.state.part(group);
+        part.unlocked_reads = transaction.read_checks.remove(&group);
+        transaction.checked_groups.extend(part.unlocked_reads.is_some().then_some(group));
 
         // The transaction holds the tables whose schemas it has changed, so their versions need no check.
         let is_unchanged = |table: &BoundTable| {

@@ -161,9 +161,8 @@ impl Session {
 
     /// Removes the session's transaction, and resets its view to the applied catalog.
     fn take_transaction(&mut self, applied: &Catalog) -> Option<Box<Transaction>> {
-        let unlocked = std::mem::take(&mut self.unlocked);
-        let mut transaction = self.transaction.take()?;
-        transaction.unlocked_reads = unlocked.read_tables();
+        self.unlocked = UnlockedUses::default();
+        let transaction = self.transaction.take()?;
         if transaction.changes_catalog {
             let database = self.pg.settings().other_database();
             self.pg.see(CatalogView::of(Arc::new(applied.in_database(database))));
@@ -171,9 +170,30 @@ impl Session {
         Some(transaction)
     }
 
+    /// Ends a committing transaction in the groups that take no part. Those that hold tables for it wait for the outcome.
+    fn end_outside(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        transaction: &Transaction,
+        participants: &[GroupId],
+    ) {
+        let txn = transaction.id();
+        services.send(Input::EndExcept(txn, [participants, &transaction.checked_groups].concat()));
+        self.committing = (!transaction.checked_groups.is_empty())
+            .then(|| Box::new((txn, participants.to_vec())));
+    }
+
+    /// Releases the tables that `end_outside` has kept.
+    pub(super) fn release_read_tables(&mut self, services: &mut TxnServices<'_>) {
+        if let Some((txn, participants)) = self.committing.take().map(|it| *it) {
+            services.send(Input::EndExcept(txn, participants));
+        }
+    }
+
     /// Rolls back the session's transaction, and releases its locks at the leaders.
     pub(super) fn roll_back(&mut self, services: &mut TxnServices<'_>, applied: &Catalog) {
         self.paused.clear(services, self.id);
+        self.release_read_tables(services);
         if let Some(transaction) = self.take_transaction(applied) {
             services.send(Input::End(transaction.id()));
         }

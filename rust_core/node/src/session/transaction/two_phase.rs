@@ -94,6 +94,16 @@ pub fn begin(
         return sessions.flush(services, id, group, AfterFlush::Prepare(state.name));
     }
 
+    if verb == TwoPhaseVerb::Prepare {
+        match super::commit::group_to_check(sessions, services, id, true) {
+            Ok(None) => {}
+            Ok(Some(group)) => {
+                return sessions.flush(services, id, group, AfterFlush::Prepare(state.name));
+            }
+            Err(error) => return sessions.resume(id, Outcome::Failed(error)),
+        }
+    }
+
     let procedure = Procedure::TwoPhase(Box::new(state));
     let running = Running { procedure, ..Running::new(None, Arc::from([]), true) };
     sessions.run_next(services, id, running);
@@ -188,7 +198,7 @@ fn hold(
         session.take_transaction(&sessions.catalog).expect("a transaction is open");
     transaction.add_marks(&sessions.catalog.snapshot(), services.leaders.common_features());
     let txn = transaction.id();
-    services.send(Input::EndExcept(txn, participants.to_vec()));
+    session.end_outside(services, &transaction, participants);
     if participants.is_empty() {
         return on_held(sessions, services, id, None);
     }

@@ -1,20 +1,27 @@
 //! The relations that a transaction has used without a lock, where PostgreSQL would hold one until its end.
 //!
-//! Their descriptors show a later TRUNCATE or conversion, so the session refuses the next write.
-//! Leaders detect the other changes under an exclusive lock at the commit (`UnlockedReads`).
+//! A transaction that writes must not combine their states from before and after an exclusive change. Descriptors show
+//! a change such as TRUNCATE. Leaders detect the others at the commit (`UnlockedReads`).
 
 use phantom_base::sync::Arc;
-use phantom_base::{Map, Result, Timestamp};
+use phantom_base::{Error, GroupId, Map, Result, Timestamp};
+use phantom_mvcc::key::{group_of_set, set_of_group};
 use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
 use phantom_sql::statement::Planned;
-use phantom_txn::leader::changed_since_use;
+use phantom_txn::leader::{UnlockedReads, changed_since_use};
+use phantom_types::is_temporary;
+
+/// The reads that each group must check.
+pub type ReadChecks = Map<GroupId, Arc<UnlockedReads>>;
 
 /// The first use of each such relation, by OID.
 #[derive(Default)]
 pub struct UnlockedUses {
     uses: Map<u32, FirstUse>,
-    /// The version of the catalog at the first statement.
-    catalog_version: Option<u64>,
+    /// The committed catalog at the first of them.
+    first_catalog: Option<Arc<CatalogSnapshot>>,
+    /// Set once a query has read a later state. The transaction can then commit no writes.
+    conflict: Option<Error>,
 }
 
 struct FirstUse {
@@ -22,52 +29,76 @@ struct FirstUse {
     relation: Arc<Table>,
     at: Timestamp,
     statement: u64,
+    /// Whether it is a sequence from which a later statement has drawn too.
+    is_drawn_again: bool,
+}
+
+/// Whether a schema change has given a relation other rows, or has taken it from its name or its parent.
+pub(super) fn is_replaced(former: &Table, catalog: &CatalogSnapshot) -> bool {
+    let parent = |it: &Table| it.partition.as_ref().map(|of| of.parent);
+    catalog.table_by_oid(former.oid).is_none_or(|now| {
+        now.has_replaced_contents(former)
+            || (&now.schema, &now.name) != (&former.schema, &former.name)
+            || parent(now) != parent(former)
+            || now.inheritance.parents != former.inheritance.parents
+    })
 }
 
 impl UnlockedUses {
     /// Checks and records a query that begins `at` a time. `catalog` is the committed one.
     ///
     /// # Errors
-    /// `40001` if it writes a relation whose contents were replaced since their first use.
+    /// `40001` if it writes, and the transaction would combine states from before and after a schema change.
     pub fn add(
         &mut self,
         planned: &Planned,
-        catalog: &CatalogSnapshot,
+        catalog: &Arc<CatalogSnapshot>,
         statement: u64,
         at: Timestamp,
     ) -> Result<()> {
-        if *self.catalog_version.get_or_insert(catalog.version()) != catalog.version() {
-            let written =
-                planned.tables.iter().filter(|it| planned.may_change(it)).map(|it| it.oid);
-            let mut changed = written.filter_map(|it| catalog.table_by_oid(it));
-            if let Some(now) = changed.find(|it| self.is_replaced(it)) {
-                return Err(changed_since_use(&format!("{} \"{}\"", now.kind(), now.name)));
-            }
+        if let Some(table) = self.newer_table(planned, catalog) {
+            self.conflict =
+                Some(changed_since_use(&format!("{} \"{}\"", table.kind(), table.name)));
+        }
+        if let Some(error) = self.conflict.as_ref().filter(|_| planned.query.is_write()) {
+            return Err(error.clone());
         }
 
-        let read = planned
-            .tables
-            .iter()
-            .filter(|it| !planned.takes_locks() && it.colocation != NO_COLOCATION);
-        for relation in read.map(|it| it.oid).filter_map(|it| catalog.table_by_oid(it)) {
-            self.uses.entry(relation.oid).or_insert_with(|| FirstUse {
+        let read = planned.tables.iter().filter(|it| {
+            !planned.takes_locks()
+                && it.colocation != NO_COLOCATION
+                && it.sequence.is_none()
+                && !it.is_materialized()
+        });
+        let drawn = planned.sequences.iter().filter(|(_, calls)| *calls > 0).map(|(oid, _)| *oid);
+        let used = read.map(|it| it.oid).chain(drawn).filter_map(|it| catalog.table_by_oid(it));
+        for relation in used.filter(|it| !is_temporary(&it.schema)) {
+            self.first_catalog.get_or_insert_with(|| Arc::clone(catalog));
+            let first = self.uses.entry(relation.oid).or_insert_with(|| FirstUse {
                 relation: Arc::clone(relation),
                 at,
                 statement,
+                is_drawn_again: false,
             });
+            first.is_drawn_again |= relation.sequence.is_some() && first.statement != statement;
         }
         Ok(())
     }
 
-    /// Whether a relation has other contents than at its first use, or has taken the name of a used one.
-    fn is_replaced(&self, now: &Table) -> bool {
-        match self.uses.get(&now.oid) {
-            Some(first) => now.has_replaced_contents(&first.relation),
-            None => self
-                .uses
-                .values()
-                .any(|it| it.relation.name == now.name && it.relation.schema == now.schema),
-        }
+    /// If a table has been replaced since it was read: a table of the query that may be a result of that change.
+    fn newer_table<'p>(
+        &self,
+        planned: &'p Planned,
+        catalog: &CatalogSnapshot,
+    ) -> Option<&'p Arc<Table>> {
+        let first = self.first_catalog.as_ref().filter(|it| it.version() != catalog.version())?;
+        let mut committed =
+            planned.tables.iter().filter(|it| catalog.table_by_oid(it.oid).is_some());
+        let newer = committed.find(|it| {
+            first.table_by_oid(it.oid).is_none_or(|former| is_replaced(former, catalog))
+        })?;
+        let mut read = self.uses.values().filter(|it| it.relation.sequence.is_none());
+        read.any(|it| is_replaced(&it.relation, catalog)).then_some(newer)
     }
 
     /// Forgets a statement that starts again.
@@ -75,9 +106,50 @@ impl UnlockedUses {
         self.uses.retain(|_, first| first.statement != statement);
     }
 
-    /// The value of `UnlockedReads::read`.
-    pub(super) fn read_tables(&self) -> Vec<(u32, u64)> {
-        let tables = self.uses.values().filter(|it| it.relation.sequence.is_none());
-        tables.map(|it| (it.relation.oid, it.at.0)).collect()
+    /// Assigns each use to a group of its relation, if possible to a participant of the commit.
+    ///
+    /// # Errors
+    /// `40001` if a query has read a later state, or the transaction itself has replaced one. `own` is its catalog.
+    pub(super) fn into_checks(
+        self,
+        participants: &[GroupId],
+        committed: &CatalogSnapshot,
+        own: Option<&CatalogSnapshot>,
+    ) -> Result<ReadChecks> {
+        self.conflict.map_or(Ok(()), Err)?;
+        let mut checks = ReadChecks::new();
+        for (oid, first) in self.uses {
+            if first.relation.sequence.is_some() && !first.is_drawn_again {
+                continue;
+            }
+            let now = committed.table_by_oid(oid);
+            if now.zip(own).is_some_and(|(now, own)| is_replaced(now, own))
+                && is_replaced(&first.relation, committed)
+            {
+                return Err(changed_since_use(&format!(
+                    "{} \"{}\"",
+                    first.relation.kind(),
+                    first.relation.name
+                )));
+            }
+
+            // The shards of a dropped table may be gone.
+            let of_descriptor = group_of_set(first.relation.colocation);
+            let groups = || {
+                now.into_iter().flat_map(|it| it.sets()).map(group_of_set).chain([of_descriptor])
+            };
+            let group = groups().find(|it| participants.contains(it) || checks.contains_key(it));
+            let group = group.or_else(|| groups().next()).unwrap_or(of_descriptor);
+            let reads = checks.entry(group).or_insert_with(|| {
+                Arc::new(UnlockedReads { read: Vec::new(), set: set_of_group(group) })
+            });
+            Arc::make_mut(reads).read.push((oid, first.at.0));
+        }
+        Ok(checks)
+    }
+
+    /// Whether no use is recorded.
+    pub(super) fn is_empty(&self) -> bool {
+        self.uses.is_empty()
     }
 }

@@ -45,8 +45,10 @@ pub struct Transaction {
     pub(super) modified: phantom_base::Set<u32>,
     /// The OIDs of the tables of its LOCK TABLE statements in ACCESS EXCLUSIVE mode.
     pub exclusive: Vec<u32>,
-    /// At its end, the value of `UnlockedReads::read`.
-    pub(super) unlocked_reads: Vec<(u32, u64)>,
+    /// At its end, the plain reads that no request has checked yet.
+    pub(super) read_checks: super::unlocked::ReadChecks,
+    /// The groups that have checked the others, and hold their tables for it.
+    pub(super) checked_groups: Vec<GroupId>,
     /// The transaction-level advisory locks.
     pub locks: OwnLocks,
     /// The session-level ones of its running statements.
@@ -139,7 +141,8 @@ impl Transaction {
             modified: phantom_base::Set::new(),
             locks: OwnLocks::default(),
             exclusive: Vec::new(),
-            unlocked_reads: Vec::new(),
+            read_checks: Map::new(),
+            checked_groups: Vec::new(),
             repeated_locks: RepeatedLocks::default(),
             changes_catalog: false,
             uses_temporary: false,

@@ -1,74 +1,57 @@
-//! Detects the updates that would be lost because plain reads take no table lock.
+//! Orders a writer's plain reads, which take no table lock, against the holders of exclusive locks.
 //!
-//! In PostgreSQL, ACCESS EXCLUSIVE keeps a table's readers from overlapping with its holder. Here they overlap, and
-//! the reader's commit fails instead if both have written the same table.
+//! In PostgreSQL, ACCESS EXCLUSIVE keeps a table's readers from overlapping with its holder. Here a transaction locks the
+//! tables that it has read only for its commit, and fails if a holder has committed writes since those reads.
 //!
-//! The holder's commit writes *marks* in each group where it has rows: one for each table that it has locked, and one
-//! for each that it has written. A mark is an empty row beside the idempotency keys, and expires with them.
+//! That holder leaves a *mark* in each group of the table: an empty row beside the idempotency keys, which expires with them.
 
+use super::schema::schema_key_in;
 use phantom_base::{Error, Result, Timestamp, sqlstate};
 use phantom_lsm::Cached;
+use phantom_mvcc::Mode;
 use phantom_mvcc::View;
 use phantom_mvcc::key::RelationId;
 
-/// The fact about a table that a mark records.
-#[derive(Clone, Copy)]
-pub enum TableMark {
-    /// A writer has held it in ACCESS EXCLUSIVE mode.
-    Locked,
-    /// The holder of such a lock has written it.
-    Written,
+/// The whole key of a table's mark. No encoded idempotency key begins with these bytes.
+pub fn mark_key(set: u32, table: u32) -> Vec<u8> {
+    RelationId::outcomes(set).key(&[&[0xFF, 0], &table.to_be_bytes()[..]].concat())
 }
 
-impl TableMark {
-    /// The mark's whole key. No encoded idempotency key begins with this byte.
-    pub fn key(self, set: u32, table: u32) -> Vec<u8> {
-        RelationId::outcomes(set).key(&[&[0xFF, self as u8], &table.to_be_bytes()[..]].concat())
-    }
-}
-
-/// The plain reads of a committing transaction, and the tables that it may have written with their results.
+/// The plain reads of a committing transaction that one group checks.
 #[derive(Clone, Debug, PartialEq, Eq, minicbor::Encode, minicbor::Decode)]
 pub struct UnlockedReads {
     /// The OID of each table, with a timestamp from before its first read.
     #[n(0)]
     pub read: Vec<(u32, u64)>,
-    /// The OIDs of the written tables.
-    #[n(1)]
-    pub written: Vec<u32>,
     /// The set whose marks apply.
-    #[n(2)]
+    #[n(1)]
     pub set: u32,
 }
 
 impl UnlockedReads {
-    /// The keys of the marks that may conflict.
-    pub(in crate::leader) fn keys(&self) -> Vec<Vec<u8>> {
-        let read = self.read.iter().map(|(table, _)| TableMark::Locked.key(self.set, *table));
-        read.chain(self.written.iter().map(|table| TableMark::Written.key(self.set, *table)))
-            .collect()
+    /// The locks of ACCESS SHARE on the tables.
+    pub(in crate::leader) fn locks(&self) -> impl Iterator<Item = (Vec<u8>, Mode)> {
+        self.read.iter().map(|(table, _)| (schema_key_in(self.set, *table), Mode::KeyShare))
     }
 
-    /// Whether cached rows alone show that no table was locked since it was read.
+    /// The keys of the marks that may conflict.
+    pub(in crate::leader) fn keys(&self) -> Vec<Vec<u8>> {
+        self.read.iter().map(|(table, _)| mark_key(self.set, *table)).collect()
+    }
+
+    /// Whether cached rows alone show that no table was marked since it was read.
     pub(in crate::leader) fn pass_cached(&self, newest: &View) -> bool {
         self.read.iter().all(|(table, since)| {
-            matches!(newest.get_cached(&TableMark::Locked.key(self.set, *table)),
-       Ok(Cached::Hit(mark)) if mark.as_ref().is_none_or(|it| it.version().0 <= *since))
+            matches!(newest.get_cached(&mark_key(self.set, *table)),
+                Ok(Cached::Hit(mark)) if mark.as_ref().is_none_or(|it| it.version().0 <= *since))
         })
     }
 
     /// Compares the reads with the marks. Blocks on the disk.
     pub(in crate::leader) fn check(&self, newest: &View) -> Result<()> {
-        let time = |mark: TableMark, table: u32| -> Result<Timestamp> {
-            Ok(newest.get(&mark.key(self.set, table))?.map_or(Timestamp::MIN, |it| it.version()))
-        };
-        let mut written = Timestamp::MIN;
-        for table in &self.written {
-            written = written.max(time(TableMark::Written, *table)?);
-        }
         for (table, since) in &self.read {
-            if written.min(time(TableMark::Locked, *table)?).0 > *since {
-                return Err(changed_since_use("a table"));
+            if newest.get(&mark_key(self.set, *table))?.is_some_and(|it| it.version().0 > *since) {
+                return Err(changed_since_use("a table or sequence"));
             }
         }
         Ok(())

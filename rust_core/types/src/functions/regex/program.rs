@@ -92,10 +92,7 @@ impl Program {
     /// `2201B` if the pattern is too large.
     pub fn new(written: &Written) -> Result<Self> {
         let ignores_case = written.flags.ignores_case;
-        let mut compiler = Compiler {
-            ignores_case: ignores_case && written.ctype != Ctype::Ascii,
-            ..Compiler::default()
-        };
+        let mut compiler = Compiler::default();
         let root = compiler.part(&written.tree)?;
         let mut arounds = Vec::new();
         for &Around { ref operand, is_behind, is_negated } in &written.arounds {
@@ -123,7 +120,6 @@ impl Program {
 
 #[derive(Default)]
 struct Compiler<'a> {
-    ignores_case: bool,
     instructions: Vec<Instruction>,
     classes: Vec<Class>,
     /// The characters and constraints that were parsed already, by their text.
@@ -287,7 +283,7 @@ impl<'a> Compiler<'a> {
         if let Some(known) = self.leaves.get(text) {
             return Ok(*known);
         }
-        let parsed = ParserBuilder::new().case_insensitive(self.ignores_case).build().parse(text);
+        let parsed = ParserBuilder::new().build().parse(text);
         let instruction = match parsed.map_err(|_| too_complex())?.kind() {
             HirKind::Look(look) => Instruction::Constraint(constraint(*look)),
             characters => {

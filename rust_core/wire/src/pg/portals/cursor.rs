@@ -74,10 +74,11 @@ fn scrolls_by_default(statement: &Prepared) -> bool {
     !planned.takes_locks() && (is_scan || !query.sort.is_empty())
 }
 
-/// If a locking query may have more rows than an Execute takes: the statement to bind as a cursor instead.
+/// If a query that locks or calls `nextval` may have more rows than an Execute takes: the statement to bind as a cursor instead.
 pub(in crate::pg) fn as_locking_cursor(statement: &Prepared, rows_max: u32) -> Option<Prepared> {
     let planned = statement.main_query().filter(|it| {
-        rows_max > 0 && it.takes_locks() && !matches!(statement.body, Body::Declare(_))
+        let draws = !it.query.from.is_empty() && it.sequences.iter().any(|(_, calls)| *calls > 0);
+        rows_max > 0 && (it.takes_locks() || draws) && !matches!(statement.body, Body::Declare(_))
     })?;
     let fits = |count: &Expr| matches!(count.kind, ExprKind::Const(Datum::Int8(it)) if it <= rows_max.into());
     let takes_all = planned.query.limit.as_ref().is_some_and(fits) && !planned.query.with_ties

@@ -1,0 +1,2 @@
+# A letter of a pattern matches its own lower and upper case, and no other letter that folds to them.
+SELECT p, string_agg(t, '' ORDER BY t) FROM regexp_split_to_table(U&'sS\017FkK\212A\03C3\03C2\03A3\00B5\03BC\039C\01C4\01C5\01C6iI\0130\0131', '') t, unnest(ARRAY['s', 'K', '[a-z]', '[^s]', '(?=s).', '[[:lower:]]', U&'\017F', U&'\03C3', U&'\03C2', U&'\00B5', U&'\01C5', U&'\0130', U&'[\03B1-\03C9]']) p WHERE t ~* p GROUP BY p ORDER BY p
