@@ -113,6 +113,52 @@ def test_a_kept_plan_that_meets_a_common_value_reads_few_keys(both, quiet_node, 
         assert counts["keys_read"] <= 100
 
 
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT count(*) FROM (SELECT FROM post WHERE author = $1 ORDER BY day LIMIT 5) s",
+        "SELECT EXISTS (SELECT FROM post WHERE author = $1 AND day < 20)",
+        "SELECT name FROM author WHERE number = $1 UNION SELECT name FROM topic WHERE id = $1",
+        "SELECT (SELECT max(day) FROM post WHERE author = a) FROM (SELECT $1::int a OFFSET 0) s",
+    ],
+)
+def test_subqueries_keep_their_plans(both, quiet_node, sql):
+    both.warm_up(sql, 1)
+    with counting(quiet_node) as counts:
+        for value in range(1, RUNS + 1):
+            both.compare(sql, value)
+    assert counts["kept_plan_queries"] >= RUNS
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT id + $1 FROM post WHERE author = $1 ORDER BY title LIMIT $1 OFFSET 1",
+        "SELECT id FROM post WHERE author = $1 ORDER BY title LIMIT 3 OFFSET 1",
+        "SELECT topic % 3, sum(id) FROM post WHERE author = $1 GROUP BY 1 HAVING count(*) > 6",
+        "SELECT count(*), min(title) FROM post WHERE author = $1 LIMIT 1",
+        "SELECT count(DISTINCT topic / 500) FROM post WHERE author = $1",
+        "SELECT id, to_char(to_timestamp(0), 'HH24') FROM post WHERE author = $1",
+    ],
+)
+def test_reused_operators_forget_their_last_execution(both, sql):
+    for value in 1, 2, 0, 3:
+        both.execute(f"SET TIME ZONE {value}")
+        both.warm_up(sql, value)
+    both.execute("RESET TIME ZONE")
+
+
+def test_a_warm_deferred_check_needs_no_worker(both, quiet_node):
+    both.execute("CREATE TABLE vote (id int PRIMARY KEY, post int REFERENCES post INITIALLY DEFERRED)")
+    for first in 1, 1 + RUNS:
+        with counting(quiet_node) as counts:
+            for value in range(first, first + RUNS):
+                both.execute("BEGIN")
+                both.compare("INSERT INTO vote VALUES ($1::int, $1) RETURNING id", value)
+                both.execute("COMMIT")
+    assert counts["worker_queries"] <= BACKGROUND
+
+
 def test_a_kept_plan_follows_writes_and_schema_changes(both):
     sql = STATEMENTS["five rows from three tables"]
     for change in [

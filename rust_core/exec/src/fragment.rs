@@ -142,6 +142,51 @@ pub struct Fragment {
     /// The measurements, under EXPLAIN ANALYZE.
     analyzed: Option<Box<Analyzed>>,
     has_ended: bool,
+    /// Whether its programs hold memory for computed constants.
+    has_constants: bool,
+}
+
+/// The rewound operators of a read by a kept plan, with their compiled expressions and buffers.
+pub(crate) struct IdleFragment {
+    root: Box<dyn Operator>,
+    visible: Option<Vec<usize>>,
+    locked: LockedRows,
+    earlier: EarlierWrites,
+}
+
+impl IdleFragment {
+    /// `None` if the operators of this finished fragment cannot run again.
+    pub fn of(fragment: Fragment) -> Option<Self> {
+        let Fragment {
+            root: Root::Read(mut root),
+            visible,
+            locked,
+            earlier,
+            has_constants: false,
+            ..
+        } = fragment
+        else {
+            return None;
+        };
+        root.rewind()?;
+        Some(Self { root, visible, locked, earlier })
+    }
+
+    /// Begins another execution of the same statement.
+    pub fn start(self, input: FragmentInput, reads_max: u32) -> Fragment {
+        let Self { mut root, visible, locked, earlier } = self;
+        root.rewind().expect("idle operators can be rewound").bind(&input.parameters, reads_max);
+        Fragment {
+            visible,
+            ..Fragment::of(
+                Root::Read(root),
+                input.eval,
+                Memory::new(&input.memory),
+                locked,
+                earlier,
+            )
+        }
+    }
 }
 
 impl Fragment {
@@ -225,25 +270,42 @@ impl Fragment {
         }
         // The constants of its programs live as long as it does.
         memory.resize(&mut Reservation::new("Constants"), eval.meter.held())?;
-        let (sending, locking) = (Reservation::new("The result"), Reservation::new("LockRows"));
         Ok(Self {
+            system,
+            visible,
+            session: inputs.session,
+            analyzed,
+            has_constants: eval.meter.held() > 0,
+            ..Self::of(root, eval, memory, inputs.locked, inputs.earlier)
+        })
+    }
+
+    fn of(
+        root: Root,
+        eval: EvalContext,
+        memory: Memory,
+        locked: LockedRows,
+        earlier: EarlierWrites,
+    ) -> Self {
+        Self {
             root,
             eval,
-            system,
+            system: SystemRows::default(),
             memory,
-            visible,
+            visible: None,
             pending: None,
-            sending,
-            locked: inputs.locked,
-            session: inputs.session,
-            earlier: inputs.earlier,
-            locking,
+            sending: Reservation::new("The result"),
+            locked,
+            session: None,
+            earlier,
+            locking: Reservation::new("LockRows"),
             finished: None,
             returned: 0,
             rows_read: 0,
-            analyzed,
+            analyzed: None,
             has_ended: false,
-        })
+            has_constants: false,
+        }
     }
 
     /// Runs until rows are ready, the budget is spent, or the query ends. It must not be called

@@ -133,6 +133,11 @@ impl Memory {
 }
 
 impl Reservation {
+    /// Empties it, after its account has been dropped.
+    pub fn forget(&mut self) {
+        self.held = 0;
+    }
+
     /// An empty reservation. `operator` is the name for error messages.
     pub fn new(operator: &'static str) -> Self {
         Self { operator, held: 0 }

@@ -7,6 +7,7 @@ use phantom_types::{Batch, Datum, EvalContext};
 
 use crate::errors::concurrent_update;
 use crate::memory::Memory;
+use crate::op::Loops;
 use crate::run::SortedRun;
 use crate::storage::{RowWrite, SinceView, Storage, StoredRow};
 
@@ -139,6 +140,12 @@ pub(crate) trait Operator: Send {
     /// # Errors
     /// Errors from expressions and storage; `53200` if it exceeds its memory.
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress>;
+
+    /// Drops its rows and its progress, so that it can run again under a new memory account. Returns the loops
+    /// below it, or `None` if it cannot.
+    fn rewind(&mut self) -> Option<&mut Loops> {
+        None
+    }
 
     /// How many rows its own conditions have left out.
     fn removed(&self) -> u64 {

@@ -7,14 +7,16 @@ use std::sync::OnceLock;
 
 use phantom_agg::{AGGREGATES, Function};
 use phantom_base::panics::contain;
-use phantom_base::sync::{Arc, AtomicU32, Ordering, RwLock};
+use phantom_base::sync::{Arc, AtomicU32, Mutex, Ordering, RwLock};
 use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{Aggregate, Command, Query};
+use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_query::statistics::Known;
 use phantom_types::{Batch, Datum, Meter, QueryMemory};
 
-use crate::build::kept::KeptUse;
+use crate::build::kept::{KeptPlans, KeptUse};
+use crate::fragment::IdleFragment;
 use crate::fragment::{Finished, Fragment, FragmentInput, Step, StepBudget};
 use crate::plan::kept::KeptPlan;
 use crate::storage::{RowWrite, Storage};
@@ -31,19 +33,29 @@ const MEMORY_BYTES: usize = 2 << 20;
 const RESULT_BYTES_MAX: usize = 128 << 10;
 /// A kept plan may read twice as many rows as plans for known values have, and so many more.
 const SPARE_READS: u32 = 32;
+/// The limit on the idle fragments of a statement. Each thread that runs it at the same time needs one.
+const IDLE_MAX: usize = 4;
 
 /// The history of a statement's executions on this node, and its kept plan.
 pub struct ShortRuns {
     is_eligible: bool,
+    /// The parameters that its operators compile as constants; `None` if each execution needs new operators.
+    compiled_parameters: Option<Vec<usize>>,
     attempts: Credit,
     kept_uses: Credit,
     /// The most rows that a short execution has read by a plan for its own values.
     rows_read: AtomicU32,
     /// The kept plan, with the version of the catalog whose statistics it rests on.
-    kept: RwLock<(u64, PlanSlot)>,
+    kept: RwLock<(u64, Arc<Reused>)>,
 }
 
-type PlanSlot = Arc<OnceLock<Option<Arc<KeptPlan>>>>;
+/// The parts of executions that later ones reuse.
+#[derive(Default)]
+struct Reused {
+    plans: Arc<KeptPlans>,
+    /// Each has the values of `ShortRuns::compiled_parameters` that it was built for.
+    idle: Mutex<Vec<(Vec<Datum>, IdleFragment)>>,
+}
 
 /// The whole result of an attempt.
 pub struct ShortResult {
@@ -103,10 +115,11 @@ impl ShortRuns {
             && query.scanned().len() <= SCANS_MAX;
         Self {
             is_eligible,
+            compiled_parameters: is_eligible.then(|| compiled_parameters(query)).flatten(),
             attempts: Credit::after(2),
             kept_uses: Credit::after(0),
             rows_read: AtomicU32::new(0),
-            kept: RwLock::new((0, PlanSlot::default())),
+            kept: RwLock::new((0, Arc::default())),
         }
     }
 
@@ -140,16 +153,15 @@ impl ShortRuns {
         input.memory = QueryMemory::alone(MEMORY_BYTES.min(input.memory.bytes));
         input.eval.meter = Meter::brief();
         let slot = self.kept_uses.is_enough().then(|| self.plan_slot(catalog_version));
-        let has_plan = || slot.as_ref().is_some_and(|it| matches!(it.get(), Some(Some(_))));
+        let has_plan = || slot.as_ref().is_some_and(|it| it.plans.has_any());
         let has_reused_plan = has_plan();
         if !has_reused_plan || input.query.is_nested() {
             input.known = known();
         }
 
-        let reads_max = 2 * self.rows_read.load(Ordering::Relaxed) + SPARE_READS;
-        let run = || match slot.clone() {
-            Some(plan) => run_whole(Fragment::kept(input, KeptUse { plan, reads_max })?, storage),
-            None => run_whole(Fragment::new(input)?, storage),
+        let run = || match &slot {
+            Some(reused) => self.run_kept(reused, input, storage),
+            None => run_whole(&mut Fragment::new(input)?, storage),
         };
         let result = contain("executor", run);
 
@@ -159,24 +171,57 @@ impl ShortRuns {
         self.kept_uses.note(!has_plan_failed);
         if has_plan_failed && !self.kept_uses.is_enough() {
             // The tables may have grown since it was made.
-            self.kept.write().1 = PlanSlot::default();
+            self.kept.write().1 = Arc::default();
         }
         result.ok()?.map(|it| ShortResult { has_reused_plan, ..it })
     }
 
-    fn plan_slot(&self, catalog_version: u64) -> PlanSlot {
+    fn run_kept(
+        &self,
+        reused: &Reused,
+        input: FragmentInput,
+        storage: &dyn Storage,
+    ) -> Result<Option<ShortResult>> {
+        let reads_max = 2 * self.rows_read.load(Ordering::Relaxed) + SPARE_READS;
+        let constants: Option<Vec<Datum>> = self
+            .compiled_parameters
+            .as_ref()
+            .and_then(|all| all.iter().map(|at| input.parameters.get(*at).cloned()).collect());
+        let idle = constants
+            .as_ref()
+            .and_then(|wanted| reused.idle.lock().pop().filter(|(own, _)| own == wanted));
+        let mut fragment = if let Some((_, idle)) = idle {
+            idle.start(input, reads_max)
+        } else {
+            let reads_left = Arc::new(AtomicU32::new(reads_max));
+            Fragment::kept(input, KeptUse { plans: Arc::clone(&reused.plans), reads_left })?
+        };
+
+        let result = run_whole(&mut fragment, storage)?;
+        if let Some(constants) = constants.filter(|_| result.is_some())
+            && let Some(fragment) = IdleFragment::of(fragment)
+        {
+            let mut idle = reused.idle.lock();
+            if idle.len() < IDLE_MAX {
+                idle.push((constants, fragment));
+            }
+        }
+        Ok(result)
+    }
+
+    fn plan_slot(&self, catalog_version: u64) -> Arc<Reused> {
         let (version, slot) = self.kept.read().clone();
         if version == catalog_version {
             return slot;
         }
-        let slot = PlanSlot::default();
+        let slot = Arc::default();
         *self.kept.write() = (catalog_version, Arc::clone(&slot));
         slot
     }
 }
 
 /// `None` if the fragment is not short.
-fn run_whole(mut fragment: Fragment, storage: &dyn Storage) -> Result<Option<ShortResult>> {
+fn run_whole(fragment: &mut Fragment, storage: &dyn Storage) -> Result<Option<ShortResult>> {
     let mut batches = Vec::new();
     for _ in 0..STEPS_MAX {
         match fragment.step(storage, STEP)? {
@@ -214,4 +259,26 @@ fn is_metered(query: &Query) -> bool {
         && !query.grouping.iter().flat_map(|it| &it.aggregates).any(takes_squares);
     query.for_each_query(&mut |inside| is_all = is_all && is_metered(inside));
     is_all
+}
+
+/// See `ShortRuns::compiled_parameters`. Compiling also evaluates stable calls such as `now()`, which do not last.
+fn compiled_parameters(query: &Query) -> Option<Vec<usize>> {
+    if query.is_write() || query.is_nested() {
+        return None;
+    }
+    let above = Query { from: Vec::new(), filter: None, ..query.clone() };
+    let mut parameters = Vec::new();
+    let mut is_transient = |it: &Expr| match it.kind {
+        ExprKind::Param(at) => {
+            parameters.push(usize::from(at));
+            // Equal values of other types may differ, as `1.0` and `1.00` do.
+            !it.ty.is_integer()
+        }
+        ExprKind::Steps(_) => !it.is_immutable(),
+        ExprKind::CastByText(_) => !it.reads_columns(),
+        _ => !it.reads_columns() && !it.is_immutable(),
+    };
+    let mut found = false;
+    above.for_each_expr(&mut |it| found |= it.any(&mut is_transient));
+    (!found).then_some(parameters)
 }

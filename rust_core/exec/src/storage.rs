@@ -111,6 +111,11 @@ pub trait Storage: Send + Sync {
         self.scan(table, start, end)
     }
 
+    /// Some rows of a span: at least one, unless it has none.
+    fn scan_some(&self, table: &Table, (start, end): KeySpan<'_>) -> Result<Box<dyn RowSource>> {
+        self.scan(table, start, end)
+    }
+
     /// Searches an `hnsw` index. `None` if the index cannot serve this snapshot, as while it is being built.
     fn nearest(&self, _table: &Table, _search: VectorSearch<'_>) -> Option<Neighbours> {
         None

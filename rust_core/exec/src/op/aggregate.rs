@@ -12,6 +12,7 @@ use phantom_base::Result;
 use phantom_query::bound::SortKey;
 use phantom_types::{BATCH_ROWS, Batch, Column, Nulls, Selection, TypeId, Values};
 
+use super::Loops;
 use super::ordered::OrderedRows;
 use crate::key_table::{KeyTable, repeats, row_key};
 use crate::memory::Reservation;
@@ -287,15 +288,19 @@ impl HashAggregate {
         Ok((Batch::new(left, kept.len()), groups))
     }
 
+    fn drop_groups(&mut self) {
+        self.table = KeyTable::default();
+        self.key_columns.iter_mut().for_each(|column| *column = Column::new(column.ty()));
+        self.aggregates.iter_mut().for_each(|aggregate| aggregate.states.clear());
+        (self.key_bytes, self.groups, self.fed, self.emitted) = (0, 0, 0, 0);
+    }
+
     /// Drops the groups, and makes the next partition the input; false if there is none.
     fn next_partition(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         if let Some(overflow) = self.overflow.take() {
             self.pending.extend(overflow.into_runs(cx.memory)?);
         }
-        self.table = KeyTable::default();
-        self.key_columns.iter_mut().for_each(|column| *column = Column::new(column.ty()));
-        self.aggregates.iter_mut().for_each(|aggregate| aggregate.states.clear());
-        (self.key_bytes, self.groups, self.fed, self.emitted) = (0, 0, 0, 0);
+        self.drop_groups();
         cx.memory.resize(&mut self.held, 0)?;
         let Some((run, level)) = self.pending.pop() else { return Ok(false) };
         (self.input, self.level, self.is_read) = (Box::new(run), level, false);
@@ -372,6 +377,19 @@ impl HashAggregate {
 }
 
 impl Operator for HashAggregate {
+    fn rewind(&mut self) -> Option<&mut Loops> {
+        if self.aggregates.iter().any(|it| it.seen.is_some() || it.ordered.is_some()) {
+            return None;
+        }
+        if std::mem::take(&mut self.is_read) {
+            self.drop_groups();
+            self.groups = usize::from(self.keys.is_empty());
+            self.aggregates.iter_mut().for_each(|it| it.states.grow(self.groups));
+            self.held.forget();
+        }
+        self.input.rewind().filter(|_| self.overflow.is_none())
+    }
+
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         loop {
             match self.aggregate_input(cx)? {

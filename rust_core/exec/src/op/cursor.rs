@@ -177,6 +177,18 @@ impl Cursor {
             (Some(Place::Span(span)), Direction::Mixed { is_backward, group }) => {
                 self.groups = Some(Box::new(Groups::new(span, *is_backward, Arc::clone(group))));
             }
+            (Some(Place::Span(span)), Direction::AnyOne) => {
+                cx.take(SEEK_ROWS);
+                let mut source = cx.storage.scan_some(&self.relation, span.bounds())?;
+                let row = source.next()?.map(|it| Row {
+                    key: it.key.to_vec(),
+                    bytes: it.bytes.to_vec(),
+                    version: it.version,
+                });
+                self.rows += 1;
+                self.skipped += source.skipped();
+                return Ok(row);
+            }
             (Some(Place::Span(span)), direction) => {
                 cx.take(if self.places.len() > 0 { SEEK_ROWS } else { 0 });
                 let (start, end) = span.bounds();

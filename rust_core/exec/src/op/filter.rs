@@ -1,8 +1,9 @@
 //! Filter keeps the rows for which conditions are true; Project computes columns.
 
 use phantom_base::Result;
-use phantom_types::Batch;
+use phantom_types::{Batch, Column};
 
+use super::Loops;
 use crate::operator::{Operator, Progress, StepContext};
 use crate::program::{Program, narrow};
 
@@ -20,6 +21,10 @@ impl Filter {
 }
 
 impl Operator for Filter {
+    fn rewind(&mut self) -> Option<&mut Loops> {
+        self.input.rewind()
+    }
+
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let is_never = |condition: &Program| {
             condition.constant().is_some_and(|value| value.as_bool() != Some(true))
@@ -50,22 +55,36 @@ impl Operator for Filter {
 pub(crate) struct Project {
     input: Box<dyn Operator>,
     exprs: Vec<Program>,
+    /// Whether they are the first columns of the input, in their order.
+    is_prefix: bool,
 }
 
 impl Project {
     /// A column for each program.
     pub fn new(input: Box<dyn Operator>, exprs: Vec<Program>) -> Self {
-        Self { input, exprs }
+        let is_prefix = exprs.iter().enumerate().all(|(at, it)| it.is_column(at));
+        Self { input, exprs, is_prefix }
     }
 }
 
 impl Operator for Project {
+    fn rewind(&mut self) -> Option<&mut Loops> {
+        self.input.rewind()
+    }
+
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
         let batch = match self.input.step(cx)? {
             Progress::Batch(batch) => batch,
             other => return Ok(other),
         };
+        if self.is_prefix
+            && batch.len() == batch.rows()
+            && batch.columns().iter().map(Column::ty).eq(self.exprs.iter().map(Program::ty))
+        {
+            return Ok(Progress::Batch(batch));
+        }
+
         let with_input = cx.eval.meter.held();
         let mut columns = Vec::with_capacity(self.exprs.len());
         for expr in &mut self.exprs {

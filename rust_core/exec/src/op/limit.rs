@@ -4,12 +4,15 @@ use phantom_base::Result;
 use phantom_query::bound::SortKey;
 use phantom_types::{Batch, Column};
 
+use super::Loops;
 use crate::operator::{Operator, Progress, StepContext};
 use crate::row_store::compare_across;
 
 /// The rows after the first `skip`, at most `left` of them.
 pub(crate) struct Limit {
     input: Box<dyn Operator>,
+    offset: u64,
+    count: Option<u64>,
     skip: u64,
     left: Option<u64>,
     /// With WITH TIES, the keys that the input is sorted by.
@@ -26,7 +29,7 @@ impl Limit {
         limit: Option<u64>,
         ties: Vec<SortKey>,
     ) -> Self {
-        Self { input, skip: offset, left: limit, ties, last: None }
+        Self { input, offset, count: limit, skip: offset, left: limit, ties, last: None }
     }
 
     /// The end of the rows to return, given that those from `start` to `end` are within the limit.
@@ -47,6 +50,13 @@ impl Limit {
 }
 
 impl Operator for Limit {
+    fn rewind(&mut self) -> Option<&mut Loops> {
+        self.skip = self.offset;
+        self.left = self.count;
+        self.last = None;
+        self.input.rewind()
+    }
+
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
         loop {

@@ -1,6 +1,6 @@
 //! Runs the loops of a kept plan in one step, row by row.
 
-use phantom_base::sync::Arc;
+use phantom_base::sync::{Arc, AtomicU32, Ordering};
 use phantom_base::{Error, Result};
 use phantom_query::bound::{Expr, IndexFormulas, JoinKind};
 use phantom_query::scalar::{Columns, NoColumns, Scope};
@@ -18,8 +18,8 @@ const FIRST_ROWS: usize = 8;
 
 /// The operator of a `KeptPlan`. It returns at most one batch, and fails beyond its budget.
 pub(crate) struct Loops {
-    /// `None` once it has run.
-    plan: Option<Arc<KeptPlan>>,
+    plan: Arc<KeptPlan>,
+    has_run: bool,
     formulas: Arc<[IndexFormulas]>,
     /// The parameters, followed by the slots.
     values: Vec<Datum>,
@@ -28,7 +28,8 @@ pub(crate) struct Loops {
     found: Batch,
     /// The number of rows after which it stops.
     wanted: usize,
-    reads_left: u32,
+    /// The budget that all loops of the statement share.
+    reads_left: Arc<AtomicU32>,
 }
 
 impl Loops {
@@ -37,7 +38,7 @@ impl Loops {
         parameters: &[Datum],
         formulas: Arc<[IndexFormulas]>,
         wanted: usize,
-        reads_max: u32,
+        reads_left: Arc<AtomicU32>,
     ) -> Self {
         let mut values = Vec::with_capacity(plan.width);
         values.extend_from_slice(parameters);
@@ -45,13 +46,20 @@ impl Loops {
         let types = plan.shape.types();
         Self {
             output: parameters.len()..parameters.len() + types.len(),
-            found: Batch::with_room(types, wanted.min(FIRST_ROWS)),
-            plan: Some(plan),
+            found: Batch::default(),
+            plan,
+            has_run: false,
             formulas,
             values,
             wanted,
-            reads_left: reads_max,
+            reads_left,
         }
+    }
+
+    /// Gives rewound loops the parameters and the budget of their next run.
+    pub fn bind(&mut self, parameters: &[Datum], reads_max: u32) {
+        self.values[..self.output.start].clone_from_slice(parameters);
+        self.reads_left.store(reads_max, Ordering::Relaxed);
     }
 
     fn has_enough(&self) -> bool {
@@ -101,9 +109,9 @@ impl Loops {
     ) -> Result<bool> {
         let StepContext { storage, eval, .. } = *cx;
         while !cursor.is_done() {
-            let left = self.reads_left.checked_sub(1);
-            self.reads_left =
-                left.ok_or_else(|| Error::internal("a kept plan has spent its budget"))?;
+            let left = self.reads_left.load(Ordering::Relaxed).checked_sub(1);
+            let left = left.ok_or_else(|| Error::internal("a kept plan has spent its budget"))?;
+            self.reads_left.store(left, Ordering::Relaxed);
             let mut is_match = None;
             cursor.read(cx, |found| {
                 is_match = Some(if own.only_counts() {
@@ -164,8 +172,18 @@ impl Loops {
 }
 
 impl Operator for Loops {
+    fn rewind(&mut self) -> Option<&mut Loops> {
+        self.has_run = false;
+        self.values.fill(Datum::Null);
+        Some(self)
+    }
+
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let Some(plan) = self.plan.take() else { return Ok(Progress::Done) };
+        if std::mem::replace(&mut self.has_run, true) {
+            return Ok(Progress::Done);
+        }
+        let plan = Arc::clone(&self.plan);
+        self.found = Batch::with_room(plan.shape.types(), self.wanted.min(FIRST_ROWS));
         for own in plan.loops.iter().filter(|it| it.keys.is_index()) {
             if !cx.storage.is_as_new_as(&own.table)? {
                 return Err(Error::internal("a snapshot may lack the index of a kept plan"));

@@ -12,6 +12,7 @@ use phantom_base::Result;
 use phantom_query::bound::SortKey;
 use phantom_types::{BATCH_ROWS, Batch, Column, TypeId};
 
+use super::Loops;
 use crate::memory::Reservation;
 use crate::merge_sort::MergeSort;
 use crate::operator::{Operator, Progress, StepContext};
@@ -157,6 +158,19 @@ impl Sort {
 }
 
 impl Operator for Sort {
+    fn rewind(&mut self) -> Option<&mut Loops> {
+        if self.rows.len() > 0 {
+            self.rows = RowStore::new(&self.rows.types());
+        }
+        self.last = None;
+        self.is_read = false;
+        self.sorting = None;
+        self.order = None;
+        self.emitted = 0;
+        self.held.forget();
+        self.input.rewind().filter(|_| self.runs.is_none())
+    }
+
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         if cx.is_brief {
             return Ok(Progress::Yield);

@@ -37,6 +37,8 @@ use phantom_types::{BATCH_ROWS, TypeId, codec};
 /// The order in which the keys of each span are read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Direction {
+    /// Only one row of each span, whichever is found first.
+    AnyOne,
     /// The cheapest order.
     Any,
     Forward,

@@ -6,6 +6,7 @@ use phantom_base::sync::Arc;
 use phantom_query::bound::{Expr, ExprKind, JoinKind, Query};
 use phantom_query::catalog::{Index, Table};
 use phantom_query::equality::{is_equality, same_keys};
+use phantom_types::TypeId;
 use phantom_types::codec::comparison::KeySupport;
 use phantom_types::{Collator, encode_key_column};
 
@@ -29,6 +30,8 @@ pub(crate) struct Lookup {
     pub parts: Vec<KeyPart>,
     /// Whether they make up a whole unique key.
     pub is_unique: bool,
+    /// Whether any one row of each key is enough.
+    pub needs_one_row: bool,
     /// The cost of one key, with its rows.
     pub key_cost: f64,
 }
@@ -81,7 +84,14 @@ impl Lookup {
                 (Some(_), false) => seeks + rows * GET,
             };
             let relation = index.map_or_else(|| Arc::clone(table), |it| it.relation(table).into());
-            Some(Self { relation, is_index: index.is_some(), parts, is_unique, key_cost })
+            Some(Self {
+                relation,
+                is_index: index.is_some(),
+                parts,
+                is_unique,
+                needs_one_row: false,
+                key_cost,
+            })
         };
 
         // The candidates are the primary key and the ordered indexes.
@@ -89,6 +99,22 @@ impl Lookup {
         let indexes = indexes.map(|index| (Some(index), index.columns().collect()));
         let keys = [(None, table.primary_key.clone())].into_iter().chain(indexes);
         keys.filter_map(by).min_by(|a, b| a.key_cost.total_cmp(&b.key_cost))
+    }
+
+    /// Adapts it to a join that only asks whether a row has the `fed` values, if each row that it finds is such a row.
+    fn stop_at_first_rows(&mut self, table: &Table, fed: &[u16]) {
+        let is_exact = |(position, attnum): (usize, &u16)| {
+            self.parts.iter().any(|it| matches!(it, KeyPart::Fed(at, None) if *at == position))
+                && table.column(*attnum).is_some_and(|it| {
+                    it.ty.is_integer()
+                        || matches!(it.ty, TypeId::TEXT | TypeId::VARCHAR | TypeId::UUID)
+                })
+        };
+        if !self.is_unique && fed.iter().enumerate().all(is_exact) {
+            self.needs_one_row = true;
+            // A common key ends at the first shard, and an absent one at the last.
+            self.key_cost = self.key_cost.min(seeks(table, fed).sqrt() * SEEK + GET);
+        }
     }
 }
 
@@ -150,6 +176,11 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
                 return;
             }
 
+            let tests_existence = join.is_turned
+                && matches!(join.kind, JoinKind::Semi | JoinKind::Anti)
+                && join.residual.is_empty()
+                && matches!(&join.left, Plan::Scan(it) if it.conditions.is_empty() && it.late.is_empty());
+
             // Group the keys that are plain columns by their table.
             let mut by_relation = Map::<u16, (Vec<usize>, Vec<u16>)>::new();
             for (at, (key, _)) in join.keys.iter().enumerate() {
@@ -177,7 +208,13 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
                     continue;
                 }
                 let Some(scan) = scan_in(&mut join.left, relation) else { continue };
-                let (lookup, cost) = (Lookup::best(scan, &columns, with), scan.access.cost);
+                let cost = scan.access.cost;
+                let mut lookup = Lookup::best(scan, &columns, with);
+                if let Some(lookup) =
+                    lookup.as_mut().filter(|_| tests_existence && columns.len() == join.keys.len())
+                {
+                    lookup.stop_at_first_rows(&with.tables[usize::from(relation)], &columns);
+                }
                 let feed =
                     Arc::new(KeyFeed::new(positions, columns, lookup, cost, join.built_rows));
                 scan.feeds.push(Arc::clone(&feed));

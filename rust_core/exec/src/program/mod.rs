@@ -183,6 +183,11 @@ impl Program {
         }
     }
 
+    /// Whether it only returns the column at this position.
+    pub fn is_column(&self, at: usize) -> bool {
+        self.instructions.is_empty() && matches!(self.result, Operand::Column(it) if it == at)
+    }
+
     /// The type of its value.
     pub fn ty(&self) -> TypeId {
         self.ty

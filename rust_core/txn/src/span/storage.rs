@@ -190,19 +190,13 @@ impl ShardedStorage {
             return open(sets.first());
         }
         self.require(table, sets.clone())?;
-        let (mut heads, mut skipped) = (BinaryHeap::with_capacity(sets.len()), 0);
+        let mut all = Merge::default();
         // All are opened before the first is read, so that remote shards answer side by side.
         let sets = sets.filter(|set| table.reads_set(*set));
         for source in sets.map(open).collect::<Result<Vec<_>>>()? {
-            let (key, bytes, version) = (Vec::new(), Vec::new(), Timestamp::MIN);
-            let mut head = Box::new(Head { source, is_backward, key, bytes, version });
-            if head.advance()? {
-                heads.push(head);
-            } else {
-                skipped += head.source.skipped();
-            }
+            all.add(source, is_backward)?;
         }
-        Ok(Box::new(Merge { heads, has_begun: false, skipped }))
+        Ok(Box::new(all))
     }
 }
 
@@ -349,6 +343,21 @@ impl Storage for ShardedStorage {
         self.merge(table, (start, end), false)
     }
 
+    fn scan_some(&self, table: &Table, (start, end): KeySpan<'_>) -> Result<Box<dyn RowSource>> {
+        // Remote shards answer side by side, so asking them in turn would take longer.
+        if self.fetcher.is_some() || self.misses.is_some() {
+            return self.scan(table, start, end);
+        }
+        let mut found = Merge::default();
+        for set in table.sets_of_span(start, end).filter(|set| table.reads_set(*set)) {
+            found.add(self.of_set(table, set)?.scan(table, start, end)?, false)?;
+            if !found.heads.is_empty() {
+                break;
+            }
+        }
+        Ok(Box::new(found))
+    }
+
     fn scan_back(
         &self,
         table: &Table,
@@ -400,12 +409,31 @@ impl PartialEq for Head {
 impl Eq for Head {}
 
 /// The rows of several shards in key order.
+#[derive(Default)]
 struct Merge {
     heads: BinaryHeap<Box<Head>>,
     /// Whether the first head's row has been returned.
     has_begun: bool,
     /// The keys that finished scans have stepped over.
     skipped: u64,
+}
+
+impl Merge {
+    fn add(&mut self, source: Box<dyn RowSource>, is_backward: bool) -> Result<()> {
+        let mut head = Box::new(Head {
+            source,
+            is_backward,
+            key: Vec::new(),
+            bytes: Vec::new(),
+            version: Timestamp::MIN,
+        });
+        if head.advance()? {
+            self.heads.push(head);
+        } else {
+            self.skipped += head.source.skipped();
+        }
+        Ok(())
+    }
 }
 
 impl RowSource for Merge {

@@ -34,7 +34,7 @@ fn path_of(feed: &KeyFeed, lookup: &Lookup, keys: Vec<Vec<u8>>) -> Path {
         relation: Arc::clone(&lookup.relation),
         is_index: lookup.is_index,
         places: keys.into_iter().map(place).collect(),
-        direction: Direction::Any,
+        direction: if lookup.needs_one_row { Direction::AnyOne } else { Direction::Any },
         search: None,
     });
     // The entries have been paid for by then, so the limit is generous.

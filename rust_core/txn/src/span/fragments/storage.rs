@@ -167,6 +167,10 @@ impl Storage for TaskStorage {
         self.open((table, (start, end)), is_ordered, |of, (start, end)| of.scan(table, start, end))
     }
 
+    fn scan_some(&self, table: &Table, span: KeySpan<'_>) -> Result<Box<dyn RowSource>> {
+        self.open((table, span), true, |of, span| of.scan_some(table, span))
+    }
+
     fn scan_back(
         &self,
         table: &Table,
