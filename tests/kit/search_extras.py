@@ -26,6 +26,7 @@ _FIELDS = {
     "title": {"type": "text", "analyzer": "german"},
     "at": {"type": "date_nanos"},
     "load": {"type": "half_float"},
+    "share": {"type": "float"},
     "sizes": {"type": "long"},
     "offers": {"type": "nested", "properties": _OFFER | {"parts": _PARTS}},
 }
@@ -35,6 +36,7 @@ _COLUMNS = {
     "title": ("Die Häuser", "das Haus", "Haeuser und Straßen", "Strasse", None),
     "at": (f"{NOON}.123456789Z", f"{NOON}.123456701Z", "1704110400999.5", "2024-01-02", None),
     "load": (0.1, [0.5, 2049], -65504, "1e-7", None),
+    "share": (0.1, 0.1, 0.5, 0.7, None),
     "sizes": ([1, 2], [-1, -2], [9, 0, 1], [4, 1, 7, 100], None),
     "offers": (
         [{"price": 5, "shop": "a", "place": [1, 1], "parts": [{"weight": 1.5}, {"weight": 8}]}],
@@ -97,6 +99,7 @@ _SORTS = [
     {"_geo_distance": {"offers.place": [0, 0], "nested": OFFERS, "mode": "avg"}},
     {"sizes": {"nested": OFFERS}},
     {"at": {"missing": 5}},
+    {"load": {"missing": 0.1}},
     "offers.price",
 ]
 _HITS = {"aggs": {"top": {"top_hits": {"_source": False}}}}
@@ -106,6 +109,17 @@ _AGGREGATIONS = [
     {"date_histogram": {"field": "at", "calendar_interval": "day", "missing": NOON}} | _HITS,
     {"date_range": {"field": "at", "ranges": [{"to": f"{NOON}.999Z"}, {"from": NOON}]}} | _HITS,
     {"range": {"field": "load", "ranges": [{"to": 0.1}, {"from": 0.1}]}},
+    *(
+        {kind: {"field": "load", "missing": 0.7, **options}} | _HITS
+        for kind, options in (
+            ("terms", {}),
+            ("terms", {"exclude": [0.7, 0.1]}),
+            ("histogram", {"interval": 0.7, "min_doc_count": 1}),
+            ("range", {"ranges": [{"to": 0.7}, {"from": 0.7}]}),
+        )
+    ),
+    *({"terms": {"field": "share", "missing": 0.1, **it}} for it in ({}, {"include": [0.1, 0.5]})),
+    {"range": {"field": "share", "missing": 0.1, "ranges": [{"to": 0.1}, {"from": 0.1}]}},
     {"composite": {"sources": [{"at": {"terms": {"field": "at"}}}]}},
 ]
 _FORMATS = ("strict_date_optional_time_nanos", "epoch_millis", "epoch_second", "HH:mm:ss.SSSSSS")

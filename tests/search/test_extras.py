@@ -7,6 +7,7 @@ from kit.search_extras import IN_SHOP, NOON, OFFERS, create
 from phantomdb.server.search.indexes.mapping import Definition
 
 NANOS = "strict_date_optional_time_nanos"
+REPEATED = OFFERS | {"filter": {"nested": OFFERS | {"query": IN_SHOP["filter"]}}}
 
 
 @pytest.fixture(scope="module")
@@ -63,6 +64,7 @@ def _shingles(**options):
         ("date_nanos", "_search", {"query": {"function_score": {"exp": {"at": {"scale": "1d"}}}}}),
         ("max_children", "_search", {"sort": {"sizes": {"nested": OFFERS | {"max_children": 1}}}}),
         ("outside", "_search", {"sort": {"sizes": {"nested": OFFERS | {"nested": OFFERS}}}}),
+        ("repeats", "_search", {"sort": {"offers.price": {"nested": REPEATED}}}),
         ("nested", "_search", {"sort": {"_score": {"nested": OFFERS}}}),
         ("avg", "_search", {"sort": {"_id": {"mode": "avg"}}}),
         ("unique", "_analyze", {"text": "a", "filter": ["unique", "shingle"]}),
@@ -135,6 +137,47 @@ def test_an_unmapped_date_nanos_sorts_in_nanoseconds(search_node, extras):
     sort = {"at": {"unmapped_type": "date_nanos", "missing": f"{NOON}.12345675Z"}}
     reply = ok(search_node, "POST", f"/{extras},{name}/_search", {"sort": [sort, "_id"]})
     assert ids(reply) == ["1", "4", "other", "0", "2", "3"]
+
+
+def test_a_missing_value_of_an_aggregation_is_not_rounded(search_node, extras):
+    aggs = {it: {"max": {"field": it, "missing": 3000.1}} for it in ("load", "share")}
+    found = ok(search_node, "POST", f"/{extras}/_search", {"aggs": aggs})["aggregations"]
+    assert found == {"load": {"value": 3000.1}, "share": {"value": 3000.1}}
+
+
+def _replacing(pattern, replacement="-"):
+    return {"type": "pattern_replace", "pattern": pattern, "replacement": replacement}
+
+
+@pytest.mark.parametrize("kind", ["filter", "char_filter"])
+def test_a_replacement_that_would_skip_an_empty_match_is_refused(search_node, kind):
+    for pattern in ("b*", "(.*)$", r"b|\B", r"(?m)^\n?", "(?x)b? # comment"):
+        chain = {"tokenizer": "keyword", kind: ["own"]}
+        analysis = {kind: {"own": _replacing(pattern)}, "analyzer": {"own": chain}}
+        for request in (
+            ("POST", "/_analyze", {"text": "ab", kind: [_replacing(pattern)]}),
+            ("PUT", f"/{new_name()}", {"settings": {"analysis": analysis}}),
+        ):
+            status, reason = refusal(search_node, *request)
+            assert (status, "empty match" in reason) == (400, True), (pattern, reason)
+
+    # An index of an earlier release still opens, and takes new fields.
+    settings = {f"analysis.char_filter.own.{key}": it for key, it in _replacing("b*").items()}
+    settings["analysis.normalizer.own.char_filter"] = "own"
+    mappings = {"properties": {"it": {"type": "keyword", "normalizer": "own"}}}
+    assert "it" in Definition.empty(settings).with_mappings(mappings).fields
+
+
+@pytest.mark.parametrize("kind", ["filter", "char_filter"])
+def test_other_empty_matches_are_replaced(server, kind):
+    for pattern, replacement, expected in (
+        ("b*", "", "a"),
+        ("(b*)", "$1$1", "abb"),
+        ("^(.*)$", "<$1>", "<ab>"),
+        ("^|$", "-", "-ab-"),
+    ):
+        body = {"text": "ab", "tokenizer": "keyword", kind: [_replacing(pattern, replacement)]}
+        assert ok(server, "POST", "/_analyze", body)["tokens"][0]["token"] == expected
 
 
 def test_terms_are_rewritten_unless_a_stemmer_must_spare_them(server):

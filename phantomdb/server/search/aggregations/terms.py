@@ -247,13 +247,17 @@ class Terms(Ordered):
         if not self._lists:
             return buckets
         if self._sets is None:
-            field = self.field
             self._sets = {
-                name: {field.convert(it, self.now_ms) if field else it for it in given}
+                name: set(map(self._listed_key, given))
                 for name, given in self._lists.items()
             }
         keys = buckets.keys() & self._sets["include"] if "include" in self._sets else buckets.keys()
         return {key: buckets[key] for key in keys - self._sets.get("exclude", set())}
+
+    def _listed_key(self, given: object) -> object:
+        if self.field is None or self.field.is_real:
+            return self.read_key(given)
+        return self.field.convert(given, self.now_ms)
 
     def _is_proven(self, buckets: dict[Any, Bucket], chosen: list[Any], cutoffs: int) -> bool:
         """Whether the chosen counts are complete, and no other term can reach the least of them."""

@@ -7,6 +7,7 @@ from functools import cached_property, lru_cache
 from phantomdb.core import search as core
 from phantomdb.server.search import values
 from phantomdb.server.search.analysis import parts
+from phantomdb.server.search.analysis.empty_matches import check_replacements
 from phantomdb.server.search.analysis.light_stemmers import GERMAN_SPELLING, LIGHT
 from phantomdb.server.search.analysis.options import Options
 from phantomdb.server.search.analysis.parts import LOWERCASE
@@ -194,6 +195,13 @@ class Analysis:
             analyzer.tokens("", 0)
         return specs
 
+    def check_new(self) -> None:
+        """Raise a 400 for a definition that only an existing index may have."""
+        for name in self._defined["analyzer"]:
+            check_replacements(self.analyzer(name).spec)
+        for name in self._defined["normalizer"]:
+            check_replacements(self.normalizer(name).spec)
+
     def analyzer(self, name: str) -> Analyzer:
         """Return an analyzer, or raise a 400."""
         if name == "default" and not self.defines(name):
@@ -231,6 +239,7 @@ class Analysis:
     def composed(self, given: Json) -> Analyzer:
         """Return the analyzer of a `tokenizer`, `filter` and `char_filter` in a request."""
         spec = self._chain(Options("analyzer", given), given.get("tokenizer", _KEYWORD))
+        check_replacements(spec)
         return Analyzer(spec, spec)
 
     def _chain(self, options: Options, tokenizer: object) -> Json:

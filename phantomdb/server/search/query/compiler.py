@@ -80,18 +80,21 @@ class Compiler(Leaves):
         super().__init__(index, definition, now_ms)
         #: The nested object whose documents the current query matches.
         self.path = ""
+        self._is_in_sort = False
         self.inner_hits: list[InnerHits] = []
         #: The `k` of a `knn` query that has none: enough for the requested page.
         self.nearest_count = 10
 
     @contextmanager
-    def within(self, path: str) -> Iterator[None]:
+    def within(self, path: str, *, is_sort: bool = False) -> Iterator[None]:
         """Compile for the documents of a nested object."""
-        outer, self.path = self.path, path
+        outer = self.path, self._is_in_sort
+        self.path = path
+        self._is_in_sort |= is_sort
         try:
             yield
         finally:
-            self.path = outer
+            self.path, self._is_in_sort = outer
 
     def compile(self, query: object) -> Json:
         """Return the core's form of a query; raises a 400."""
@@ -283,6 +286,12 @@ class Compiler(Leaves):
         path = values.text(values.required(options, "path", "nested"), "path")
         modes = ("avg", "sum", "max", "min", "none")
         mode = values.choice(options.get("score_mode", "avg"), "score_mode", modes)
+        # OpenSearch would apply such a filter to each object's neighbour.
+        if self._is_in_sort and path == self.path:
+            raise unsupported(
+                f"a [nested] query that repeats the path [{path}] in the filter of a sort",
+                "use its inner query as the filter",
+            )
         with self.within(path):
             query = self.compile(values.required(options, "query", "nested"))
         if (level := self.definition.levels.get(path)) is None:

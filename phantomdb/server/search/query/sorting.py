@@ -181,7 +181,7 @@ class SortKey:
 def _nested_level(path: str, query: object, compiler: Compiler) -> tuple[int, Json | None]:
     if (level := compiler.definition.levels.get(path)) is None:
         raise misfit(f"failed to find nested object under path [{path}]", "query_shard_exception")
-    with compiler.within(path):
+    with compiler.within(path, is_sort=True):
         return level, None if query is None else compiler.compile(query)
 
 
