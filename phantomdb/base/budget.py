@@ -7,8 +7,7 @@ handler can tell request code, which it may interrupt, from other code.
 This module knows no event loop; the caller supplies the clock.
 """
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from contextvars import ContextVar, Token
 
 #: The time of a request that names no timeout.
@@ -95,7 +94,8 @@ class Budget:
 
     def charge_reply(self, size_bytes: int) -> None:
         """Account for a reply that is encoded after the charged memory has been freed."""
-        self.charge(max(0, self.reply_bytes + size_bytes - self.charged_bytes))
+        if (uncharged_bytes := self.reply_bytes + size_bytes - self.charged_bytes) > 0:
+            self.charge(uncharged_bytes)
         self.reply_bytes += size_bytes
 
     def release(self, size_bytes: int) -> None:
@@ -156,15 +156,18 @@ class Spending:
         _current.reset(self._token)
 
 
-@contextmanager
-def ungrouped_overruns() -> Iterator[None]:
+class _Ungrouping:
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
+        if isinstance(error, ExceptionGroup) and error.split(OverBudget)[1] is None:
+            first: Exception = error
+            while isinstance(first, ExceptionGroup):
+                first = first.exceptions[0]
+            raise first from None
+
+
+def ungrouped_overruns() -> _Ungrouping:
     """Raise a plain `OverBudget` if that is all that a nursery's tasks have raised."""
-    try:
-        yield
-    except ExceptionGroup as group:
-        if group.split(OverBudget)[1] is not None:
-            raise
-        first: Exception = group
-        while isinstance(first, ExceptionGroup):
-            first = first.exceptions[0]
-        raise first from None
+    return _Ungrouping()

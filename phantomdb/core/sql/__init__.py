@@ -23,7 +23,7 @@ _OPEN, _CALL, _CLOSE = range(3)
 _NATIVE = frozenset({bytes, str, type(None)})
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Result:
     """The result of a statement; `count` is the number of rows returned or written.
 
@@ -81,7 +81,7 @@ class SqlSession:
         session; a commit in flight may still take effect.
         """
         encoded = [
-            (text, [it if type(it) in _NATIVE else _encode(it) for it in parameters])
+            (text, _encode_all(parameters))
             for text, parameters in statements
         ]
         answer = await self._ask([_CALL, self._handle, encoded])
@@ -101,6 +101,13 @@ class SqlSession:
             raise
         finally:
             self._is_busy = False
+
+
+def _encode_all(parameters: Sequence[Parameter]) -> list[Parameter]:
+    return [
+        f"{it}" if type(it) is int else it if type(it) in _NATIVE else _encode(it)
+        for it in parameters
+    ]
 
 
 def _encode(value: Parameter) -> bytes | str | None:

@@ -16,6 +16,7 @@ from phantomdb.core.pacing import SLICE
 
 RESP2, RESP3 = 2, 3
 OK = "OK"
+_STATUSES = {OK: b"+OK\r\n", "QUEUED": b"+QUEUED\r\n"}
 #: A piece of an encoded reply ends with the element that takes it beyond this size.
 _PIECE_BYTES = 1 << 20
 #: From this many short strings on, one join is faster than a format call for each.
@@ -148,11 +149,11 @@ def encode(reply: Reply, protocol: int) -> bytes:
 
 
 def encode_scalar(reply: Reply) -> bytes | None:
-    """Encode a string, an integer or OK, which most replies are, and nothing else."""
+    """Encode a string, an integer, OK or QUEUED, which most replies are, and nothing else."""
     if type(reply) is bytes:
         return b"$%d\r\n%b\r\n" % (len(reply), reply)
-    if reply is OK:
-        return b"+OK\r\n"
+    if type(reply) is str:
+        return _STATUSES.get(reply)
     return b":%d\r\n" % reply if type(reply) is int else None
 
 

@@ -30,5 +30,5 @@ async def size_of(reply: Reply) -> int:
 async def charged(reply: Reply) -> Reply:
     """Charge a reply to the running request, and return it. Raises `OverBudget`."""
     if (budget := current()) is not None:
-        budget.charge_reply(await size_of(reply))
+        budget.charge_reply(_NUMBER_BYTES if type(reply) is int else await size_of(reply))
     return reply

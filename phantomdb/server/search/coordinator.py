@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from http import HTTPStatus
+from typing import cast
 
 import trio
 
@@ -36,6 +37,8 @@ _CALL_BYTES = 4 << 10
 _COUNTING_SHARE = 0.5
 #: A group and a table's OID. A pin whose indexes share no group has only the group.
 ShardId = tuple[int, ...]
+#: Takes all fields. The constructor of a named tuple runs in Python, and is three times as slow.
+_new_hit = cast("Callable[[tuple[object, ...]], Hit]", partial(tuple.__new__, Hit))
 
 
 class Outdated(Exception):
@@ -61,7 +64,7 @@ class Pin:
         return {"id": self.id, "action": action, "keep_ms": self.keep_ms}
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Result:
     """The body of a reply, the hits of its page, and the node that answered for each shard."""
 
@@ -268,6 +271,7 @@ class Coordinator:
         pin: Pin | None,
     ) -> Result:
         shards = self._check(calls, search, pin)
+        has_failures = shards["failed"] > 0
         round_.pacer = Pacer()
         replies = [(it.index, it.reply) for it in calls if it.reply is not None]
         hits = await _first_hits(search, compiled, round_, calls, search.skip + search.size)
@@ -276,7 +280,7 @@ class Coordinator:
         shown = await _show(search, hits, indexes, compiled, round_.pacer) if hits else []
         body = {
             "took": 0,
-            "timed_out": any(it.has_timed_out for it in calls),
+            "timed_out": has_failures and any(it.has_timed_out for it in calls),
             "_shards": shards,
             "hits": _totals(search, replies) | {"hits": shown},
         }
@@ -288,7 +292,7 @@ class Coordinator:
         nodes: dict[ShardId, int] = {
             (it.group, it.table): it.node for it in calls if it.reply is not None
         }
-        has_misfits = any(isinstance(it.error, Misfit) for it in calls)
+        has_misfits = has_failures and any(isinstance(it.error, Misfit) for it in calls)
         return Result(body, hits, nodes, round_.follow_ups, has_misfits)
 
     async def close_pin(self, name: str, opened: Sequence[ShardCall]) -> int:
@@ -367,13 +371,19 @@ async def _first_hits(
     key_count = len(search.order.keys)
     for call in calls if search.size else ():
         absent = compiled[call.index].absent if call.reply else {}
-        for at, hit in enumerate(call.reply.hits if call.reply else ()):
-            key, score, given, version, seq_no, source, inner = hit
-            keys = given[: key_count - len(absent)]
+        given = call.reply.hits if call.reply else []
+        sent = key_count - len(absent)
+        for start in range(0, len(given), HITS_AT_ONCE):
+            some = given[start : start + HITS_AT_ONCE]
+            own = [
+                _new_hit((call.index, key, score, keys[:sent], version, seq_no, text, inner, None))
+                for key, score, keys, version, seq_no, text, inner in some
+            ]
             for position, value in absent.items():
-                keys.insert(position, value)
-            hits.append(Hit(call.index, key, score, keys, version, seq_no, source, inner))
-            if at % HITS_AT_ONCE == HITS_AT_ONCE - 1:
+                for hit in own:
+                    hit.keys.insert(position, value)
+            hits += own
+            if len(own) == HITS_AT_ONCE:
                 await round_.pacer.pause()
         if len(hits) > max(count, HITS_AT_ONCE):
             await search.order.sort(hits, round_.pacer)
@@ -401,6 +411,8 @@ async def _show(
     pacer: Pacer,
 ) -> list[Json]:
     shown = await search.show(hits, {it.name: it.definition for it in indexes}, pacer)
+    if not any(it.details for it in compiled.values()):
+        return shown
     for hit, members in zip(hits, shown, strict=True):
         if details := compiled[hit.index_name].details:
             members.update(await details.of(hit, pacer, has_plain_total=search.has_plain_total))
@@ -408,12 +420,19 @@ async def _show(
 
 
 def _totals(search: Search, replies: Sequence[tuple[str, ShardReply]]) -> Json:
-    total, most = sum(reply.total for _, reply in replies), search.total_max
+    total = 0
+    best = None
+    for _, reply in replies:
+        total += reply.total
+        if reply.max_score is not None and (best is None or reply.max_score > best):
+            best = reply.max_score
+
+    most = search.total_max
     shown: Json = {}
     if search.has_plain_total:
         shown["total"] = -1 if most is None else total
     elif most is not None:
         shown["total"] = {"value": min(total, most), "relation": "eq" if total <= most else "gte"}
     has_scores = search.size > 0 and (search.tracks_scores or not search.order.is_shown)
-    scores = (reply.max_score for _, reply in replies if has_scores)
-    return shown | {"max_score": max((it for it in scores if it is not None), default=None)}
+    shown["max_score"] = best if has_scores else None
+    return shown

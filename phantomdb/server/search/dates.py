@@ -32,6 +32,8 @@ UNIT_MS = {
     "year": 367 * DAY_MS,
 }
 _MATH_UNITS = {unit[0]: unit for unit in UNIT_MS} | {"m": "minute", "M": "month", "H": "hour"}
+#: The units that are not counted from the epoch in steps of one length.
+LONG_UNITS = ("week", "month", "quarter", "year")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MS = timedelta(milliseconds=1)
 _TEXT_MAX = 200
@@ -73,7 +75,7 @@ def floor(ms: int, unit: str | int, zone: tzinfo) -> int:
     """
     local = _local(ms, zone)
     offset = local.utcoffset() or timedelta()
-    if unit in ("week", "month", "quarter", "year"):
+    if unit in LONG_UNITS:
         start = local.replace(hour=0, minute=0, second=0, microsecond=0, fold=0)
         if unit == "week":
             start -= timedelta(days=start.weekday())

@@ -27,6 +27,7 @@ _MODULES = (
     *(places, nearby, values),
 )
 COMMANDS = {name: it for module in _MODULES for name, it in module.TABLE.commands.items()}
+_ONE_WORD = {name: it for name, it in COMMANDS.items() if b"|" not in name}
 
 #: Commands that treat each of their keys alike, so that bound and other keys can be mixed.
 _FOR_EACH_KEY = ("mget", "mset", "exists", "touch", "del", "unlink")
@@ -41,9 +42,9 @@ def out_of_memory() -> ReplyError:
 
 def command_of(words: Args) -> Command[Keyspace] | None:
     """Return the command on keys that some words start with."""
-    if b"|" in words[0]:
-        return None
-    return COMMANDS.get(words[0].lower()) or COMMANDS.get(b"|".join(words[:2]).lower())
+    if command := _ONE_WORD.get(words[0].lower()):
+        return command
+    return None if b"|" in words[0] else COMMANDS.get(b"|".join(words[:2]).lower())
 
 
 async def execute(db: Keyspace, command: Command[Keyspace], words: Args, named: Args) -> Reply:
@@ -64,15 +65,15 @@ async def execute(db: Keyspace, command: Command[Keyspace], words: Args, named: 
 async def _on_keys(db: Keyspace, command: Command[Keyspace], named: Args, args: Args) -> Reply:
     store = db.store
     bindings = store.bindings
-    followed = (
-        [it for it in named if bindings.is_followed(db.number, it)] if bindings.followed else []
-    )
+    followed = _followed(db, named) if bindings.followed else ()
     if followed and command.writes and command.group not in _ON_STRINGS:
         raise ReplyError("ERR a key that follows a table can only hold a string")
     if len(named) != 1 or named[0] not in db.entries:
         await db.load(named)
     if not command.writes or command.name == "getex":
-        hits = [db.entries[key].exists for key in named].count(True)
+        hits = 0
+        for key in named:
+            hits += db.entries[key].exists
         store.counts.hits += hits
         store.counts.misses += len(named) - hits
         for key in followed:
@@ -92,6 +93,10 @@ async def _on_keys(db: Keyspace, command: Command[Keyspace], named: Args, args: 
     if store.touch is not None:
         store.touch([db[key].id for key in named if db[key].exists])
     return reply
+
+
+def _followed(db: Keyspace, named: Args) -> Args:
+    return [it for it in named if db.store.bindings.is_followed(db.number, it)]
 
 
 async def _with_rows(db: Keyspace, command: Command[Keyspace], words: Args) -> Reply:

@@ -27,7 +27,7 @@ async def _value(db: Keyspace, key: bytes, name: bytes) -> bytes | None:
     return await db.items(key, Kind.HASH).get(field_of(name))
 
 
-@TABLE.add("hset", -4, GROW, command="hset")
+@TABLE.add("hset", -4, GROW)
 @TABLE.add("hmset", -4, GROW, command="hmset")
 async def _hset(db: Keyspace, args: Args, *, command: str = "hset", event: str = "hset") -> Reply:
     key, names, values = args[0], args[1::2], args[2::2]
@@ -35,7 +35,9 @@ async def _hset(db: Keyspace, args: Args, *, command: str = "hset", event: str =
         raise wrong_arity(command)
     items = db.items(key, Kind.HASH)
     if len(names) <= SLICE and sum(map(len, args)) <= KEY_BYTES_MAX:  # No limit can apply.
-        await items.get_many(fields := list(map(field_of, names)))
+        fields = list(map(field_of, names))
+        if not items.is_inline:
+            await items.get_many(fields)
         added = sum(map(items.put, fields, values))
         db.notify(event, key)
         return added if command == "hset" else OK

@@ -68,7 +68,7 @@ async def _type(db: Keyspace, args: Args) -> Reply:
 @TABLE.add("expireat", -3, WRITE, command="expireat")
 @TABLE.add("pexpireat", -3, WRITE, command="pexpireat")
 async def _expire(db: Keyspace, args: Args, *, command: str) -> Reply:
-    options = _expire_options(args[2:])
+    options = _expire_options(args[2:]) if args[2:] else set()
     given_ms = integer(args[1]) * (1 if command.startswith("p") else 1_000)
     clock = db.store.clock
     is_plain = not options and not command.endswith("at") and 0 < given_ms < INT_MAX // 2

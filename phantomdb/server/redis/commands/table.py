@@ -68,6 +68,8 @@ class Command(Generic[_C]):
         """Return the keys among the words. A count that is invalid names none."""
         if self.find_keys:
             return self.find_keys(words)
+        if self.positions is ONE_KEY and not self.counted_at:
+            return words[1:2]
         first, last, step = self.positions
         keys = words[first : last + 1 or None : step] if first else []
         if self.counted_at:
@@ -112,7 +114,7 @@ class Table(Generic[_C]):
                 WRITE in flags.split(),
                 positions or self._positions,
                 counted_at,
-                partial(run, **options),  # type: ignore[arg-type]
+                partial(run, **options) if options else run,  # type: ignore[arg-type]
                 find_keys,
             )
             return run

@@ -84,7 +84,8 @@ class ScriptRun:
             return reply
         if isinstance(reply, ReplyError):
             raise reply
-        self._ahead.note(reply)
+        if reply:
+            self._ahead.note(reply)
         return to_lua(reply, self._protocol)
 
     def compute(self, library: bytes, name: bytes, arguments: list[Value]) -> list[Value]:

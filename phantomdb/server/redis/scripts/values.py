@@ -2,7 +2,7 @@
 
 import json
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from itertools import count, takewhile
 
 from phantomdb.server.redis.limits import INT_MAX, INT_MIN, SCRIPT_VALUES_MAX, ScriptOverrun
@@ -45,19 +45,19 @@ def to_lua(reply: Reply, protocol: int) -> Value:
     """Convert a command's reply for a script that has chosen `protocol`."""
     is_resp3 = protocol == RESP3
     match reply:
-        case bytes() | int():
-            return reply
         case None | NullArray():
             return None if is_resp3 else False
+        case [*_]:
+            _check_length(len(reply))
+            return [it if type(it) is bytes else to_lua(it, protocol) for it in reply]
+        case bytes() | int():
+            return reply
         case str():
             return {b"ok": reply.encode("latin-1")}
         case float():
             return {b"double": float(reply)} if is_resp3 else double_text(reply)
         case ReplyError():
             return {b"err": reply.text}
-        case Sequence():
-            _check_length(len(reply))
-            return [it if type(it) is bytes else to_lua(it, protocol) for it in reply]
         case Members(members) if is_resp3:
             return {b"set": {it: True for it in members if isinstance(it, bytes)}}
         case Members(members):
@@ -103,7 +103,7 @@ def word(value: Value) -> bytes:
     """Convert an argument of a command."""
     if isinstance(value, bytes):
         return value
-    if isinstance(value, int | float) and not isinstance(value, bool):
+    if type(value) is int or type(value) is float:
         return double_text(value)
     raise ReplyError("ERR Lua redis lib command arguments must be strings or integers")
 

@@ -7,7 +7,7 @@ CBOR, so one read by key finds it. A larger one moves to the table `items`, and 
 Changes are kept in memory until `Items.flush`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import chain
 
 import cbor2
@@ -38,7 +38,9 @@ _PAGE_BYTES = 4 << 20
 _RUN_BYTES = 32 << 20
 #: The most that a field adds to its name: a letter and a score.
 _FIELD_HEAD_BYTES = 9
-_KINDS = tuple(Kind)
+#: By number. Calling an enum is slow, and so is looking up one of its members.
+KINDS = tuple(Kind)
+_NONE, _STRING = Kind.NONE, Kind.STRING
 
 #: An entry's key and then its row, in a form that is quick to pickle.
 EntryState = tuple[bytes, bytes, int, bytes, int | None, int, int | None, int, int, int]
@@ -50,7 +52,7 @@ class Entry:
     def __init__(self, key: bytes, row_id: bytes) -> None:
         self.key = key
         self.id = row_id
-        self.kind = Kind.NONE
+        self.kind = _NONE
         #: A string, the items of a small collection, or the root of a large sorted set's `Ranks`.
         self.value = b""
         #: Milliseconds by the cluster's clock.
@@ -96,7 +98,7 @@ class Entry:
 
     def restore(self, state: EntryState) -> None:
         """Replace the entry's content."""
-        self.kind = _KINDS[state[2]]
+        self.kind = KINDS[state[2]]
         self.value, self.expires, self.version, self.generation = state[3:7]
         self.count, self.items_bytes, self.head = state[7:]
         self.items = self.follows = None
@@ -104,17 +106,17 @@ class Entry:
     @property
     def exists(self) -> bool:
         """Whether the key has a value."""
-        return self.kind != 0  # Looking up `Kind.NONE` would take most of the time.
+        return self.kind is not _NONE
 
     @property
     def size_bytes(self) -> int:
         """What the key counts towards `maxmemory`."""
-        content = len(self.value) if self.kind is Kind.STRING else self.items_bytes
+        content = len(self.value) if self.kind is _STRING else self.items_bytes
         return ROW_BYTES + len(self.id) + content
 
     def reset(self, kind: Kind = Kind.NONE, value: bytes = b"", expires: int | None = None) -> None:
         """Replace the value; by default, delete the key."""
-        self.is_changed |= self.exists or kind is not Kind.NONE
+        self.is_changed |= self.exists or kind is not _NONE
         self.kind, self.value, self.expires = kind, value, expires
         self.generation = self.items = self.follows = self.ttl_ms = None
         self.count = self.items_bytes = self.head = 0
@@ -135,16 +137,16 @@ class Items:
     """The items of one collection."""
 
     def __init__(
-        self, entry: Entry, transaction: Transaction, number: int, fresh: int, *, is_upgraded: bool
+        self, entry: Entry, transaction: Transaction, number: int, draw: Callable[[], int], *, is_upgraded: bool
     ) -> None:
-        """`number` is the database, and `fresh` the generation to use if the items move.
+        """`number` is the database, and `draw` returns a generation if the items move.
 
         Unless `is_upgraded`, the collection gets no long fields or ranks that it does not have.
         """
         self.entry = entry
         self._transaction = transaction
         self._number = number
-        self._fresh = fresh
+        self._draw = draw
         self._is_upgraded = is_upgraded
         #: `None` for a small collection.
         self.rows: ItemRows | None = None
@@ -187,8 +189,8 @@ class Items:
     async def get_many(self, fields: Sequence[bytes]) -> list[bytes | None]:
         """Return the values of fields."""
         known = self._known
-        if self.rows is not None:
-            async for some in Slices(self.unread(fields), self._page_size()):
+        if self.rows is not None and (unread := self.unread(fields)):
+            async for some in Slices(unread, self._page_size()):
                 found = await self.rows.get(some)
                 self._charge_read(sum(map(len, chain.from_iterable(found))), len(found))
                 known.update(found)
@@ -202,11 +204,15 @@ class Items:
     def put(self, field: bytes, value: bytes) -> bool:
         """Set a field, which must have been read or be new. Return whether it is new."""
         old, entry = self._known.get(field), self.entry
-        growth_bytes = len(value) + (len(field) if old is None else -len(old))
-        charge(growth_bytes + ELEMENT_BYTES if old is None else max(0, growth_bytes))
-        entry.count += old is None
-        entry.items_bytes += growth_bytes
-        self.written_bytes += len(field) + len(value)
+        size_bytes = len(field) + len(value)
+        if old is None:
+            charge(size_bytes + ELEMENT_BYTES)
+            entry.count += 1
+            entry.items_bytes += size_bytes
+        elif growth_bytes := len(value) - len(old):
+            charge(max(0, growth_bytes))
+            entry.items_bytes += growth_bytes
+        self.written_bytes += size_bytes
         self._known[field] = value
         self._mark(field, existed=old is not None)
         return old is None
@@ -264,7 +270,10 @@ class Items:
     async def values_at(self, positions: range) -> list[bytes]:
         """Return the values of a list, whose fields are consecutive numbers of eight bytes."""
         await self._flush_if_large()
-        if self.rows is None or self._transaction.writes or self.entry.items_bytes > _RUN_BYTES:
+        if self.rows is None:
+            held = [self._known.get(it.to_bytes(8)) for it in positions]
+            return [it for it in held if it is not None]
+        if self._transaction.writes or self.entry.items_bytes > _RUN_BYTES:
             found = await self.scan(positions.start.to_bytes(8), positions.stop.to_bytes(8))
             return [value for _, value in found]
         _check_size(len(positions), 0)
@@ -297,8 +306,8 @@ class Items:
             self._known = dict(await source.all())
             return
         self._uncharged_bytes = original.items_bytes + ELEMENT_BYTES * original.count
-        entry.generation, entry.value = self._fresh, original.value
-        await self._open_rows(self._fresh).copy_from(source.rows)
+        entry.generation, entry.value = self._draw(), original.value
+        await self._open_rows(entry.generation).copy_from(source.rows)
 
     async def flush(self) -> None:
         """Store the changes: in the entry's value, or by queued statements."""
@@ -307,8 +316,8 @@ class Items:
             if self._fits_inline():
                 entry.value = cbor2.dumps(known) if known else b""
                 return
-            entry.value, entry.generation = b"", self._fresh
-            rows, self._changed = self._open_rows(self._fresh), dict.fromkeys(known, False)
+            entry.value, entry.generation = b"", self._draw()
+            rows, self._changed = self._open_rows(entry.generation), dict.fromkeys(known, False)
         changed, self._changed = self._changed, {}
         if not changed:
             return
@@ -332,7 +341,7 @@ class Items:
         rows = ItemRows(self._transaction, self._number, (entry.id, generation), entry.version)
         rows.prefix_bytes = 0 if entry.kind is Kind.LIST else entry.head
         self.rows = rows
-        self._ranks = Ranks(rows, entry.value, self._fresh) if entry.kind is Kind.ZSET else None
+        self._ranks = Ranks(rows, entry.value, self._draw()) if entry.kind is Kind.ZSET else None
         return rows
 
     def _has_long(self, fields: dict[bytes, bool]) -> bool:

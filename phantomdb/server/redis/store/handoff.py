@@ -4,6 +4,8 @@ That happens after each command, script or EXEC, so a blocked client comes befor
 command. The client is *claimed* until the transaction ends, and gets its reply only if it commits.
 """
 
+from functools import cached_property
+
 import trio
 
 from phantomdb.base.budget import Budget, OverBudget, Spending
@@ -33,7 +35,10 @@ class Handoff:
         self._unserved: dict[Key, set[Waiter]] = {}
         #: By database and role, whether this transaction may act for the role.
         self._rights: dict[tuple[int, str], bool] = {}
-        self._budget = Budget(trio.current_time)
+
+    @cached_property
+    def _budget(self) -> Budget:
+        return Budget(trio.current_time)
 
     async def serve(self) -> None:
         """Serve the clients of the keys that were filled since the last call. May `Restart`."""
@@ -62,6 +67,8 @@ class Handoff:
 
     async def announce(self) -> None:
         """Wake the remaining clients on all nodes, after the commit."""
+        if not self._filled:
+            return
         async for some in Slices(self._filled.items(), _ANNOUNCED_AT_ONCE):
             for key, is_stream in some:
                 if is_stream or self._databases[key[0]][key[1]].exists:

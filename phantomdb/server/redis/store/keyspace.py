@@ -6,7 +6,7 @@ missing row. Commands then change entries in memory, and the changes are written
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from functools import cache, partial
+from functools import cache, cached_property, partial
 from itertools import chain
 from typing import Protocol, TypeAlias, cast
 
@@ -20,7 +20,7 @@ from phantomdb.server.redis.limits import ELEMENT_BYTES, KEY_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.store.bindings import Bindings
 from phantomdb.server.redis.store.clock import ExpiryClock
-from phantomdb.server.redis.store.entry import Entry, EntryState, Items
+from phantomdb.server.redis.store.entry import KINDS, Entry, EntryState, Items
 from phantomdb.server.redis.store.tables import (
     HASH_BYTES,
     LIVE,
@@ -49,6 +49,8 @@ _READ = f"id, {', '.join(_STORED)}, phantom.clock()"
 _OVERWRITE = ", ".join(f"{column} = excluded.{column}" for column in _STORED)
 #: How long the commands of one transaction, which may need no I/O, run without a pause.
 _SLICE_S = 0.02
+#: The kinds for whose first element a client may wait.
+_AWAITED = (Kind.LIST, Kind.ZSET)
 
 
 def wrong_type() -> ReplyError:
@@ -222,7 +224,6 @@ class Keyspace:
         self.absent: set[bytes] = set()
         #: The keys that a writer has found expired. Its commit replaces or deletes their rows.
         self._expired: list[bytes] = []
-        self._pacer: Pacer | None = None
 
     @property
     def now_ms(self) -> int:
@@ -234,12 +235,10 @@ class Keyspace:
         """Record the time of a read, if that is the first."""
         self._now_ms = self._now_ms or now_ms
 
-    @property
+    @cached_property
     def pacer(self) -> Pacer:
         """Lets other tasks run between commands. Its first slice starts with the first command."""
-        if self._pacer is None:
-            self._pacer = Pacer(_SLICE_S)
-        return self._pacer
+        return Pacer(_SLICE_S)
 
     def __getitem__(self, key: bytes) -> Entry:
         return self.entries[key]
@@ -296,16 +295,15 @@ class Keyspace:
     def items(self, key: bytes, kind: Kind) -> Items:
         """Return a collection, which is empty for a missing key. Raises WRONGTYPE for another."""
         entry = self.entries[key]
-        if entry.exists and entry.kind is not kind:
+        if entry.kind is not kind and entry.exists:
             raise wrong_type()
         entry.kind = kind
         if entry.items is None:
-            fresh = self.store.draw() if self.transaction.writes else 0
             is_upgraded = self.store.is_upgraded()
             entry.items = Items(
-                entry, self.transaction, self.number, fresh, is_upgraded=is_upgraded
+                entry, self.transaction, self.number, self.store.draw, is_upgraded=is_upgraded
             )
-        if not entry.count and self.transaction.writes and kind in (Kind.LIST, Kind.ZSET):
+        if not entry.count and self.transaction.writes and kind in _AWAITED:
             self.databases.filled.setdefault((self.number, key), False)
         self._opened.append(entry.items)
         return entry.items
@@ -357,10 +355,11 @@ class Keyspace:
 
     async def end_command(self) -> None:
         """Delete the collections that a command has left empty."""
-        for key in sorted(self.absent) if self.absent else ():
-            if self.entries[key].kind is Kind.STRING or self.entries[key].count:
-                self.notify("new", key)  # It was created without an event of its own.
-        self.absent.clear()
+        if self.absent:
+            for key in sorted(self.absent):
+                if self.entries[key].kind is Kind.STRING or self.entries[key].count:
+                    self.notify("new", key)  # It was created without an event of its own.
+            self.absent.clear()
         opened, self._opened = self._opened, []
         for items in opened:
             entry = items.entry
@@ -401,7 +400,9 @@ class Keyspace:
         async for entries in Slices(self.entries.values()):
             changed = [it for it in entries if it.is_changed and (it.exists or not is_final)]
             for chunk in in_bounded_chunks(changed, lambda it: len(it.value)):
-                values = [value for entry in chunk for value in await self._row(entry, version)]
+                values: list[Parameter] = []
+                for entry in chunk:
+                    values += await self._row(entry, version)
                 await write(
                     f"INSERT INTO {self.table} VALUES {values_list(len(chunk), 9)} "
                     f"ON CONFLICT (id) DO UPDATE SET {_OVERWRITE}",
@@ -464,7 +465,7 @@ class Keyspace:
         if expires is not None and expires <= max(now_ms, self._now_ms):
             self._expired.append(entry.key)
             return
-        entry.kind, entry.value, entry.expires = Kind(kind), value or b"", expires
+        entry.kind, entry.value, entry.expires = KINDS[kind], value or b"", expires
         entry.version, entry.generation = version, generation
         entry.count, entry.items_bytes, entry.head = count or 0, size_bytes or 0, head or 0
         if kind == Kind.FOLLOWER:

@@ -11,6 +11,7 @@ An unknown outcome is never repeated: INCR would count twice.
 
 import logging
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from typing import NamedTuple
 
 import trio
@@ -68,6 +69,11 @@ class _Route(NamedTuple):
     place: tuple[int, int] | Key | Request
 
 
+@lru_cache(256)
+def _shared_route(role: str, access: Access, has_scripts: bool, shard: tuple[int, int]) -> _Route:  # noqa: FBT001
+    return _Route(role, access, has_scripts, is_shared=True, place=shard)
+
+
 class _JobStopped(Exception):
     """A job has exceeded a limit, so its transaction must roll back."""
 
@@ -115,12 +121,17 @@ class Runner:
                 access = job.access
         may_share = len(keys) == 1 or (access is Access.WRITE and 0 < len(keys) <= _SHARED_KEYS_MAX)
         shard = self._shard_of(keys) if may_share else None
-        place = shard or (first.keys[0] if first.keys else request)
-        return _Route(role, access, has_scripts, shard is not None, place)
+        if shard:
+            return _shared_route(role, access, has_scripts, shard)
+        place = first.keys[0] if first.keys else request
+        return _Route(role, access, has_scripts, is_shared=False, place=place)
 
     def _shard_of(self, keys: list[Key]) -> tuple[int, int] | None:
         """Return the database and the shard of keys, if they have only one and none is a row."""
         store, found = self._store, None
+        if not (store.bindings.bound or store.tables.has_shards):
+            numbers = dict(keys)
+            return (keys[0][0], 0) if len(numbers) == 1 else None
         for number, key in dict.fromkeys(keys):
             if store.bindings.is_bound(number, key):
                 return None
@@ -298,12 +309,13 @@ class Runner:
 def _report_overrun(jobs: Sequence[Job]) -> int:
     """Set the reply of the first job that has exceeded a limit, and return `Request.finished`."""
     for at, job in enumerate(jobs):
+        if job.overrun is None:
+            continue
         if isinstance(job.overrun, ScriptOverrun):
             job.reply = ReplyError(f"ERR {job.overrun.message}; its writes were rolled back")
             return at + 1
-        if job.overrun is not None:
-            job.reply = from_budget(job.overrun)
-            return max(at, 1)
+        job.reply = from_budget(job.overrun)
+        return max(at, 1)
     return len(jobs)
 
 

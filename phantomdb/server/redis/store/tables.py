@@ -102,6 +102,8 @@ class Tables:
         self._creating = trio.Lock()
         #: The least hash of each shard but the first, by table, as of the last look.
         self._bounds: dict[str, list[int]] = {}
+        #: Whether a table had several shards then.
+        self.has_shards = False
 
     def forget(self) -> None:
         """Look again at the next use, because a table may have been dropped."""
@@ -144,6 +146,7 @@ class Tables:
         for table, least in text_rows(await self._pool.query(_SHARD_STARTS)):
             starts.setdefault(table, []).append(int(least))
         self._bounds = {table: sorted(own)[1:] for table, own in starts.items()}
+        self.has_shards = any(self._bounds.values())
 
     def shard_of(self, number: int, key: bytes) -> int:
         """Return the position of the shard of a key's rows. Only speed depends on this."""

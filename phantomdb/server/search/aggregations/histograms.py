@@ -4,6 +4,7 @@ import math
 import re
 from abc import abstractmethod
 from collections.abc import Iterator, Sequence
+from datetime import timezone
 from typing import Any
 
 from phantomdb.server.search import dates, values
@@ -251,6 +252,9 @@ class DateHistogram(Intervals):
 
     def starts(self, first: int, last: int) -> Iterator[int]:
         """Yield the keys from `first` to `last`."""
+        if isinstance(self.zone, timezone) and self._unit not in dates.LONG_UNITS:
+            yield from range(first, last + 1, int(self.length()))
+            return
         while first <= last:
             yield first
             first = dates.following(first - self._shift_ms, self._unit, self.zone) + self._shift_ms

@@ -78,6 +78,8 @@ def key_of(document_id: str, routing: str | None, shard_count: int) -> str:
 
 def id_of(key: str) -> str:
     """Return the id of the document with a key."""
+    if _SEPARATOR not in key:
+        return key
     document_id, _, number = key.rpartition(_SEPARATOR)
     return document_id if document_id and number.isdigit() else key
 

@@ -58,6 +58,7 @@ class Page:
         """Return hits as a reply has them. `definitions` are by the name of the index."""
         order, shown = self.order, []
         has_scores = self.tracks_scores or any(key.name == "_score" for key in order.keys)
+        is_whole = self.source.is_whole
         columns: dict[str, dict[str, fetching.Column]] = {}
         for at, hit in enumerate(hits):
             name = hit.index_name
@@ -78,7 +79,7 @@ class Page:
             if self.shows_seq_no:
                 own |= {"_seq_no": hit.seq_no, "_primary_term": 1}
             if hit.source is not None and self.source.is_wanted:
-                own["_source"] = await self.source.apply(hit.source)
+                own["_source"] = values.raw(hit.source) if is_whole else await self.source.apply(hit.source)
             if hit.source is not None and self.fetch.wanted:
                 if name not in columns:
                     columns[name] = self.fetch.columns(definition)
@@ -89,7 +90,7 @@ class Page:
             if order.is_shown:
                 own["sort"] = order.show(hit, definition.fields)
             shown.append(own)
-            if at % HITS_AT_ONCE == HITS_AT_ONCE - 1 or not self.source.is_whole:
+            if at % HITS_AT_ONCE == HITS_AT_ONCE - 1 or not is_whole:
                 await pacer.pause()
         return shown
 

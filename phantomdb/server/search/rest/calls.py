@@ -38,6 +38,7 @@ _PARSED_MAX = 64
 #: Parameters of every route, and of the routes that take patterns of indexes.
 COMMON = ("pretty", "human", "error_trace", "filter_path")
 OF_PATTERNS = ("ignore_unavailable", "allow_no_indices", "expand_wildcards")
+_OF_SELECTION = frozenset((*OF_PATTERNS, "routing"))
 _STATES = ("open", "closed", "hidden", "none", "all")
 #: Parameters about waiting for Elasticsearch's master or replicas. A majority is always awaited.
 OF_WAITING = ("timeout", "master_timeout", "cluster_manager_timeout", "wait_for_active_shards")
@@ -117,6 +118,11 @@ class Call:
         default_states: str = "open",
     ) -> list[Index]:
         """Return the indexes that `patterns` selects. A search may use the cached view."""
+        # The usual search names one index, to which no option applies.
+        named = self.services.catalog.indexes.get(self.index if text is None else text)
+        if named and is_search and _OF_SELECTION.isdisjoint(self.parameters):
+            return [named]
+
         patterns = self.patterns(text)
         if not is_search:
             await self.services.catalog.refresh()

@@ -284,8 +284,11 @@ class QueryExecutor:
 
     def _candidates(self, call: ShardCall) -> list[int]:
         """Return the nodes to ask, in order. If there are none, record why."""
-        shards, now = self._shards, trio.current_time()
+        shards = self._shards
         holders = shards.holders(call.group)
+        if holders == [shards.own]:
+            return holders
+        now = trio.current_time()
         nodes = [node for node in holders if shards.is_reachable(node)]
         if len(nodes) < len(holders):
             lost = [node for node in holders if node not in nodes]
@@ -388,8 +391,8 @@ def _body_of(call: ShardCall, timeout_s: float) -> Json:
 
 def _size_bytes(reply: ShardReply) -> int:
     """Estimate the memory of a parsed reply."""
-    hits_bytes = sum(_HIT_BYTES + len(hit.source or "") for hit in reply.hits)
-    return hits_bytes + _PARSED_FACTOR * len(values.dumps(reply.aggs))
+    hits_bytes = _HIT_BYTES * len(reply.hits) + sum([len(it.source or "") for it in reply.hits])
+    return hits_bytes + (_PARSED_FACTOR * len(values.dumps(reply.aggs)) if reply.aggs else 0)
 
 
 def _shard_error(failure: PhantomError | SearchError) -> SearchError:
