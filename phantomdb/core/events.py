@@ -206,7 +206,7 @@ class FirstMessage:
     message: bytes
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)  # Frozen, it would take three times as long to build.
 class HttpRequest:
     """A request to the admin API, other than a health check. Header names are in lower case.
 
@@ -296,7 +296,7 @@ class Panic:
     message: str
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)  # Frozen, it would take three times as long to build.
 class Ended:
     """The command submitted with `token` has completed; `outcome` is CBOR."""
 

@@ -30,6 +30,11 @@ class _Scheduler:
 _scheduler = _Scheduler()
 
 
+def use_clock(clock: Callable[[], float]) -> None:
+    """Measure the slices of this process by another clock than trio's."""
+    _scheduler.now = clock
+
+
 def do_without_event_loop(clock: Callable[[], float], on_pause: Callable[[], None]) -> None:
     """Make each pause in this process a plain call, so that `run_blocking` can run paced code."""
 

@@ -5,17 +5,34 @@ it arrived at the moment of cancellation.
 """
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field
 
 import trio
 
 from phantomdb.core.events import Reply
 
 
-@dataclass(slots=True, eq=False)
 class _Wait:
-    arrived: trio.Event = field(default_factory=trio.Event)
+    """A reply for one task. Unlike an event, it does not yield if the reply has come."""
+
     reply: Reply | None = None
+    _task: trio.lowlevel.Task | None = None
+
+    async def result(self) -> Reply:
+        if self.reply is None:
+            assert self._task is None, "two tasks wait for one reply"
+            self._task = trio.lowlevel.current_task()
+            await trio.lowlevel.wait_task_rescheduled(self._abort)
+        assert self.reply is not None, "a task was woken without its reply"
+        return self.reply
+
+    def put(self, reply: Reply) -> None:
+        self.reply = reply
+        if self._task is not None:
+            trio.lowlevel.reschedule(self._task)
+
+    def _abort(self, _raise_cancel: object) -> trio.lowlevel.Abort:
+        self._task = None
+        return trio.lowlevel.Abort.SUCCEEDED
 
 
 class Replies:
@@ -26,6 +43,11 @@ class Replies:
         self._unwanted = unwanted
         self._waiting: dict[int, _Wait] = {}
         self._token = first_token
+
+    @property
+    def pending(self) -> int:
+        """The number of replies that are awaited."""
+        return len(self._waiting)
 
     def new_token(self) -> int:
         """Return a number that no command or session of the node has had."""
@@ -38,28 +60,20 @@ class Replies:
         wait = self._waiting[token] = _Wait()
         try:
             submit(token)
-            await wait.arrived.wait()
+            return await wait.result()
         except BaseException:
             if wait.reply is not None:
                 self._unwanted(wait.reply)
             raise
         finally:
             self._waiting.pop(token, None)
-        assert wait.reply is not None, "put() stores the reply before it sets the event"
-        return wait.reply
 
     def request(self, submit: Callable[[int], None]) -> Callable[[], Awaitable[Reply]]:
         """Like `ask` without its cleanup: return a wait that can be cancelled and begun again."""
         token, wait = self.new_token(), _Wait()
         submit(token)
         self._waiting[token] = wait
-
-        async def result() -> Reply:
-            await wait.arrived.wait()
-            assert wait.reply is not None, "put() stores the reply before it sets the event"
-            return wait.reply
-
-        return result
+        return wait.result
 
     def put(self, reply: Reply) -> None:
         """Deliver a reply to its waiting task, or else to `unwanted`."""
@@ -67,5 +81,4 @@ class Replies:
         if wait is None:
             self._unwanted(reply)
         else:
-            wait.reply = reply
-            wait.arrived.set()
+            wait.put(reply)

@@ -13,17 +13,20 @@ import cbor2
 
 #: Commands are sent before the turn's end once they have this many bytes.
 _QUEUED_BYTES_MAX = 256 << 10
-#: The head of a CBOR array whose length has four bytes.
-_ARRAY = struct.Struct(">BI")
+#: The head of a CBOR array or string whose length has four bytes.
+_HEAD = struct.Struct(">BI")
 _ARRAY_OF_32_BITS = 0x9A
-#: The types of a group, and of a table's OID and version.
-_SHARD = struct.Struct("QII")
-#: Nearly every request has the commands `sql` and `reply`, so they are packed without an encoder:
+#: The commands that nearly every request has are packed without an encoder:
 #: an array's head with the name, then a number of eight bytes, and the head of a byte string.
 _SQL, _REPLY = b"\x83\x63sql", b"\x84\x65reply"
 _NUMBER_AND_LENGTH = struct.Struct(">BQBI")
-_U64, _BYTES = 0x1B, 0x5A
-_encode_mode = lru_cache(256)(cbor2.dumps)
+_SEARCH, _RESPOND = b"\x85\x66search", b"\x85\x67respond"
+#: A token, a group, a pair of a table's OID and version, and the head of a request.
+_SHARD = struct.Struct(">BQBQBBIBIBI")
+_NUMBER_AND_STATUS = struct.Struct(">BQBH")
+_U16, _U32, _U64, _BYTES, _PAIR = 0x19, 0x1A, 0x1B, 0x5A, 0x82
+#: For modes and headers, of which few occur.
+_encode_repeated = lru_cache(256)(cbor2.dumps)
 
 
 class FrameSocket(Protocol):
@@ -35,6 +38,14 @@ class FrameSocket(Protocol):
 
     def call(self, *parts: bytes) -> bytes:
         """Send one frame, and block until the answer has come."""
+        ...
+
+    def peek(self, timeout_ms: int) -> bytes:
+        """Block for input, and return it if it is one whole frame. It stays unread."""
+        ...
+
+    def skip(self, frame: bytes) -> None:
+        """Read the frame that `peek` has returned."""
         ...
 
     async def receive(self) -> Sequence[bytes]:
@@ -55,7 +66,7 @@ class CoreConnection:
         """Send the queued commands."""
         if queued := self._queued:
             self._queued, self._queued_bytes = [], 0
-            self.events.send(_ARRAY.pack(_ARRAY_OF_32_BITS, len(queued)), *queued)
+            self.events.send(_HEAD.pack(_ARRAY_OF_32_BITS, len(queued)), *queued)
 
     def _post(self, *command: object) -> None:
         # Encoded now, so that an invalid argument fails its caller and not the whole batch.
@@ -96,9 +107,12 @@ class CoreConnection:
 
     def search(self, token: int, group: int, table: tuple[int, int], request: bytes) -> None:
         """Search a local shard replica."""
-        # These numbers may come from a peer. The core closes the socket for one out of range.
-        _SHARD.pack(group, *table)
-        self._post("search", token, group, table, request)
+        # These numbers may come from a peer. Packing refuses one that is out of range.
+        oid, version = table
+        head = _SHARD.pack(
+            _U64, token, _U64, group, _PAIR, _U32, oid, _U32, version, _BYTES, len(request)
+        )
+        self._queue(_SEARCH + head + request)
 
     def search_indexes(self, token: int) -> None:
         """Request the state of the local search indexes."""
@@ -130,14 +144,15 @@ class CoreConnection:
 
     def respond(self, conn: int, status: int, headers: list[tuple[str, str]], body: bytes) -> None:
         """Answer an HTTP request."""
-        self._post("respond", conn, status, headers, body)
+        head = _NUMBER_AND_STATUS.pack(_U64, conn, _U16, status) + _encode_repeated(tuple(headers))
+        self._queue(b"".join((_RESPOND, head, _HEAD.pack(_BYTES, len(body)), body)))
 
     # `Resp`.
 
     def reply(self, conn: int, data: bytes, mode: tuple[str | None, int, int, bool]) -> None:
         """Answer a batch of Redis commands, and set the connection's mode."""
         head = _NUMBER_AND_LENGTH.pack(_U64, conn, _BYTES, len(data))
-        self._queue(b"".join((_REPLY, head, data, _encode_mode(mode))))
+        self._queue(b"".join((_REPLY, head, data, _encode_repeated(mode))))
 
     def send(self, conn: int, data: bytes) -> None:
         """Send some replies of a batch before its end."""

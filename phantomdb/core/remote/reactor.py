@@ -1,7 +1,9 @@
 """`RemoteReactor`: dispatches the core's events in a serving process."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import cast
 
 import cbor2
@@ -12,7 +14,11 @@ from phantomdb.core.events import Ended, Event, decode_event
 from phantomdb.core.reactor import Reactor
 from phantomdb.core.remote.connection import CoreConnection
 from phantomdb.core.remote.route import TOKENS
-from phantomdb.core.resp import Mode
+from phantomdb.core.resp import Mode, RespCommands
+
+#: For how long a lone batch of Redis commands blocks for a result, and for how many results.
+_BLOCKING_MS = 1
+_BLOCKING_ASKS_MAX = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,13 +57,42 @@ class RemoteReactor(Reactor):
         self.connection = connection
         #: At least as new as every event so far.
         self.catalog_version = 0
+        self._blocking_asks_left = 0
+
+    async def ask(self, submit: Callable[[int], None]) -> object:
+        """Like `Reactor.ask`, but block briefly while one Redis client is all there is to serve.
+
+        That saves two turns of the event loop. Any other event ends the blocking at once.
+        """
+        if not self._blocking_asks_left or self._replies.pending:
+            return await super().ask(submit)
+        self._blocking_asks_left -= 1
+        return await super().ask(partial(self._submit_and_block, submit))
+
+    def _submit_and_block(self, submit: Callable[[int], None], token: int) -> None:
+        submit(token)
+        events = self.connection.events
+        with suppress(EOFError):  # `run` sees that too.
+            self.connection.flush()
+            frame = events.peek(_BLOCKING_MS)
+            match frame and cbor2.loads(frame):
+                case [["ended", ended, outcome, *_]] if ended == token:
+                    events.skip(frame)
+                    self._replies.put(Ended(token, outcome))
+                case _:
+                    self._blocking_asks_left = 0
 
     async def run(self) -> None:
         """Dispatch events until cancelled. Raises `EOFError` once the node has closed the route."""
         while True:
             for frame in await self.connection.events.receive():
-                for raw in cbor2.loads(frame):
+                events = cbor2.loads(frame)
+                is_lone = len(events) == 1 and events[0][0] in ("resp_commands", "shared_commands")
+                self._blocking_asks_left = _BLOCKING_ASKS_MAX if is_lone else 0
+                for raw in events:
                     match raw[0]:
+                        case "resp_commands":
+                            self.on_event(RespCommands(raw[1], raw[2]))
                         case "ended":
                             self._replies.put(Ended(raw[1], raw[2]))
                         case "catalog_version":

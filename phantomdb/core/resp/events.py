@@ -18,7 +18,7 @@ class RespOpened:
     said: str
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)  # Frozen, it would take three times as long to build.
 class RespCommands:
     """Commands to run in order. The connection's next ones come only after `Resp.reply`."""
 

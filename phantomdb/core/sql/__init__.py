@@ -80,10 +80,7 @@ class SqlSession:
         The first failure skips the rest and raises its `PhantomError`. Cancellation closes the
         session; a commit in flight may still take effect.
         """
-        encoded = [
-            (text, _encode_all(parameters))
-            for text, parameters in statements
-        ]
+        encoded = [(text, _encode_all(parameters)) for text, parameters in statements]
         answer = await self._ask([_CALL, self._handle, encoded])
         self.in_transaction, (has_succeeded, outcome) = cast("list[Any]", answer)
         if not has_succeeded:

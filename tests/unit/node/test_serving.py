@@ -5,10 +5,11 @@ import sys
 
 import cbor2
 import pytest
+import trio.testing
 
 from phantomdb.base.budget import Budget, OverBudget, Spending
 from phantomdb.core.events import HttpRequest
-from phantomdb.core.remote import CoreConnection
+from phantomdb.core.remote import CoreConnection, RemoteReactor
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.console.pages import PAGES
 from phantomdb.server.console.service import PAGE_NAMES
@@ -144,12 +145,46 @@ def test_packed_commands_are_cbor(number, data):
         connection = CoreConnection(Frames(ours), Frames(ours))
         connection.sql(number, data)
         connection.reply(number, data, (None, 3, 2, True))
+        connection.search(number, number, (2**32 - 1, 7), data[:9])
+        connection.respond(number, 404, [("a", "b")], data[:9])
         connection.flush()
         [frame] = Frames(theirs).poll()
     assert cbor2.loads(frame) == [
         ["sql", number, data],
         ["reply", number, data, [None, 3, 2, True]],
+        ["search", number, number, [2**32 - 1, 7], data[:9]],
+        ["respond", number, 404, [["a", "b"]], data[:9]],
     ]
+
+
+@pytest.mark.parametrize("others", [0, 1], ids=["alone", "behind another event"])
+@pytest.mark.parametrize("size", [1, 100_000])
+async def test_blocking_for_a_result_loses_no_event_and_lets_other_tasks_run(others, size):
+    ours, theirs = socket.socketpair()
+    core, seen, turns = Frames(theirs), [], []
+    reactor = RemoteReactor(CoreConnection(Frames(ours), Frames(ours)), None, 1)
+    reactor.on_event = seen.append
+
+    def submit(token):
+        ended = ["ended", token, cbor2.dumps([True, "x" * size])]
+        core.send(cbor2.dumps([["search_left", 2]] * others + [ended]))
+
+    async def take_turn():
+        turns.append(asked)
+
+    with ours, theirs, trio.fail_after(10):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(reactor.run)
+            core.send(cbor2.dumps([["resp_commands", 1, [[b"PING"]]]]))
+            await trio.testing.wait_all_tasks_blocked()
+            nursery.start_soon(take_turn)
+            asked = 0
+            while asked < 5:
+                assert await reactor.ask(submit) == "x" * size
+                asked += 1
+            nursery.cancel_scope.cancel()
+    assert len(seen) == 1 + 5 * others
+    assert turns == [3 if (others, size) == (0, 1) else 0]
 
 
 def test_counters_go_on_after_a_restart_and_gauges_do_not():

@@ -12,7 +12,7 @@ import cbor2
 import trio
 
 from phantomdb.base.errors import NotSupported
-from phantomdb.core import messages
+from phantomdb.core import messages, pacing
 from phantomdb.core.events import ControlReceived, SearchRequest
 from phantomdb.core.messages.cache import STREAMS, CacheAnswer, CacheRequest
 from phantomdb.core.messages.search import SearchPart
@@ -49,6 +49,8 @@ logger = logging.getLogger("phantomdb.node.serving.child")
 _SHARED_SEGMENTS = ("_search", "_msearch", "_count", "_mget", "_bulk", "_doc", "_create", "_update")
 #: The main process has the positions of scrolls. A URL may escape the letters of that word.
 _RESERVED_TEXTS = ("scroll", "%6", "%7")
+#: A batch's objects should die before the collector visits them. Full collections stay as frequent.
+_GC_THRESHOLDS = (7_000, 1, 5)
 
 
 class _Flusher(trio.abc.Instrument):
@@ -88,6 +90,8 @@ def serve(events: system.Frames, queries: system.Frames, control: system.Frames)
     timer = StretchTimer(report_progress)
     # Collections then skip the modules' objects.
     gc.freeze()
+    gc.set_threshold(*_GC_THRESHOLDS)
+    pacing.use_clock(system.monotonic_s)
     system.start_timer(TICK_S, timer.tick)
     try:
         trio.run(run, instruments=[timer, _Flusher(connection)])

@@ -3,6 +3,7 @@
 import ctypes
 import os
 import resource
+import select
 import signal
 import socket
 import struct
@@ -101,6 +102,19 @@ class Frames:
                 return frames
         return []
 
+    def peek(self, timeout_ms: int) -> bytes:
+        """Block for input, and return it if it is one whole frame. It stays unread."""
+        readable = select.poll()
+        readable.register(self._socket, select.POLLIN)
+        if self._input or not readable.poll(timeout_ms):
+            return b""
+        data = self._read(socket.MSG_PEEK)
+        return data[_LENGTH.size :] if _is_one_frame(data) else b""
+
+    def skip(self, frame: bytes) -> None:
+        """Read the frame that `peek` has returned."""
+        self._socket.recv(_LENGTH.size + len(frame), socket.MSG_WAITALL)
+
     def _read(self, flags: int) -> bytes:
         try:
             data = self._socket.recv(_READ_BYTES, flags)
@@ -113,8 +127,7 @@ class Frames:
     def _complete(self, read: bytes) -> list[bytes]:
         """Return the frames that new input completes, and keep the rest."""
         # Most reads are exactly one frame, which need not pass through the buffer.
-        size = len(read) - _LENGTH.size
-        if size >= 0 and not self._input and _LENGTH.unpack_from(read)[0] == size:
+        if not self._input and _is_one_frame(read):
             return [read[_LENGTH.size :]]
         self._input += read
         data, frames, at = self._input, [], 0
@@ -126,6 +139,11 @@ class Frames:
             at = end
         del data[:at]
         return frames
+
+
+def _is_one_frame(data: bytes) -> bool:
+    size = len(data) - _LENGTH.size
+    return size >= 0 and _LENGTH.unpack_from(data)[0] == size
 
 
 def _frame(parts: Sequence[bytes]) -> bytes:
@@ -220,6 +238,10 @@ def start_timer(interval_s: float, tick: Callable[[FrameType | None], None]) -> 
     """Call `tick` with the interrupted frame for each `interval_s` of processor time; 0 stops."""
     signal.signal(signal.SIGPROF, lambda _number, frame: tick(frame))
     signal.setitimer(signal.ITIMER_PROF, interval_s, interval_s)
+
+
+#: The clock of slices, which is read for each command. Reading trio's takes three calls in Python.
+monotonic_s = time.monotonic
 
 
 def cpu_s() -> float:

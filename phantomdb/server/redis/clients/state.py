@@ -134,7 +134,9 @@ class Client:
     @property
     def is_plain(self) -> bool:
         """Whether each command runs at once, untracked, and gets its reply."""
-        return self.queue is None and not (self.channels or self.patterns or self.shard_channels or self.muted or self.tracker)
+        return self.queue is None and not (
+            self.channels or self.patterns or self.shard_channels or self.muted or self.tracker
+        )
 
     @property
     def has_unsent_replies(self) -> bool:

@@ -137,7 +137,13 @@ class Items:
     """The items of one collection."""
 
     def __init__(
-        self, entry: Entry, transaction: Transaction, number: int, draw: Callable[[], int], *, is_upgraded: bool
+        self,
+        entry: Entry,
+        transaction: Transaction,
+        number: int,
+        draw: Callable[[], int],
+        *,
+        is_upgraded: bool,
     ) -> None:
         """`number` is the database, and `draw` returns a generation if the items move.
 

@@ -248,8 +248,7 @@ class Terms(Ordered):
             return buckets
         if self._sets is None:
             self._sets = {
-                name: set(map(self._listed_key, given))
-                for name, given in self._lists.items()
+                name: set(map(self._listed_key, given)) for name, given in self._lists.items()
             }
         keys = buckets.keys() & self._sets["include"] if "include" in self._sets else buckets.keys()
         return {key: buckets[key] for key in keys - self._sets.get("exclude", set())}

@@ -79,7 +79,9 @@ class Page:
             if self.shows_seq_no:
                 own |= {"_seq_no": hit.seq_no, "_primary_term": 1}
             if hit.source is not None and self.source.is_wanted:
-                own["_source"] = values.raw(hit.source) if is_whole else await self.source.apply(hit.source)
+                own["_source"] = (
+                    values.raw(hit.source) if is_whole else await self.source.apply(hit.source)
+                )
             if hit.source is not None and self.fetch.wanted:
                 if name not in columns:
                     columns[name] = self.fetch.columns(definition)

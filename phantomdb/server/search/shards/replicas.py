@@ -7,6 +7,7 @@ Only a serving process takes requests for several shards, whose replies it merge
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import asdict
+from functools import partial
 
 import trio
 
@@ -25,6 +26,9 @@ from phantomdb.server.search.values import Json
 #: The memory of a parsed reply, for each byte of its JSON.
 _PARSED_FACTOR = 4
 _MERGE_S = 3.0
+#: The replies of so many shards are awaited in turn. Early ones are not charged until then.
+_IN_TURN_MAX = 4
+_Wait = Callable[[], Awaitable[bytes]]
 #: The groups of one index that have answered, and their merged reply.
 _Merged = tuple[list[int], ShardReply | None]
 
@@ -57,9 +61,9 @@ class Replicas:
         """
         indexes: list[tuple[Json, dict[int, ShardReply]]] = [(it, {}) for it in call["indexes"]]
 
-        async def search(index: Json, group: int, replies: dict[int, ShardReply]) -> None:
+        async def collect(wait: _Wait, group: int, replies: dict[int, ShardReply]) -> None:
             with suppress(PhantomError):
-                text = await self._search(index | {"group": group})
+                text = await wait()
                 charge(_PARSED_FACTOR * len(text))
                 replies[group] = ShardReply.of(text)
 
@@ -67,10 +71,14 @@ class Replicas:
         budget = Budget(trio.current_time, timeout_s + _MERGE_S)
         merged: list[_Merged] = [([], None)] * len(indexes)
         with suppress(OverBudget), ungrouped_overruns(), Spending(budget):
-            async with trio.open_nursery() as nursery:
-                for index, replies in indexes:
-                    for group in index["groups"]:
-                        nursery.start_soon(search, index, group, replies)
+            shards = [(it | {"group": n}, n, own) for it, own in indexes for n in it["groups"]]
+            if len(shards) <= _IN_TURN_MAX:
+                for started in [(self.start(it), group, own) for it, group, own in shards]:
+                    await collect(*started)
+            else:
+                async with trio.open_nursery() as nursery:
+                    for it, group, own in shards:
+                        nursery.start_soon(collect, partial(self._search, it), group, own)
             pacer = Pacer()
             for at, (index, replies) in enumerate(indexes):
                 if replies:
@@ -82,7 +90,7 @@ class Replicas:
     async def _search(self, call: Json) -> bytes:
         return await self.start(call)()
 
-    def start(self, call: Json) -> Callable[[], Awaitable[bytes]]:
+    def start(self, call: Json) -> _Wait:
         """Begin a call of the topic `search`. The wait for its reply can be begun again."""
         request = call["request"]
         if call["staleness_ms"]:
