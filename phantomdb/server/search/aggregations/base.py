@@ -246,8 +246,8 @@ class OfField(Aggregation):
         compiled = {"field": field.position, **children, **self.for_core(round_)}
         if self.missing is not None:
             missing = field.operand(self.missing, self.now_ms, self.zone, self.dates)
-            if field.is_real:  # It keeps double precision, whatever that of the field.
-                missing = float(self.missing)
+            if field.is_real:
+                missing = self.real(float(self.missing))
             is_whole = not field.is_string and not field.is_real
             compiled["missing"] = int(missing) if is_whole else missing
         return compiled
@@ -295,10 +295,14 @@ class OfField(Aggregation):
         """Add the documents without a value to a query."""
         return either([query, negated(compiler.exists(self.field_name))])
 
+    def real(self, number: float) -> float:
+        """Return a number of the request. It has double precision, whatever that of the field."""
+        return float(number)
+
     def missing_value(self) -> Any:
         """Return `missing` in the field's terms."""
         if self.field and self.field.is_real:
-            return float(values.number(self.missing, "missing"))
+            return self.real(values.number(self.missing, "missing"))
         if self.field:
             return self.field.convert(self.missing, self.now_ms, self.zone, self.dates)
         if self.kind == "date_histogram" and self.missing is not None:

@@ -90,11 +90,14 @@ class Ranges(OfField):
             "ranges": [[it if math.isfinite(it) else None for it in own] for own in spans],
         }
 
-    def _span(self, at: int) -> tuple[float, float]:
+    def real(self, number: float) -> float:
+        """Round the ends as a range query does, and `missing` with them."""
         is_single = self.field is not None and self.field.type == "float"
-        exact = values.single_precision if is_single else float
+        return values.single_precision(number) if is_single else float(number)
+
+    def _span(self, at: int) -> tuple[float, float]:
         low, high, _ = self._ranges()[at]
-        return exact(low), exact(high)
+        return self.real(low), self.real(high)
 
     def query_of(self, key: int, compiler: Compiler) -> Json:
         """Return the query for a bucket's documents."""
