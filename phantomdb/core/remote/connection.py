@@ -21,6 +21,8 @@ _ARRAY_OF_32_BITS = 0x9A
 _SQL, _REPLY = b"\x83\x63sql", b"\x84\x65reply"
 _NUMBER_AND_LENGTH = struct.Struct(">BQBI")
 _SEARCH, _RESPOND = b"\x85\x66search", b"\x85\x67respond"
+_CONTROL = b"\x83\x67control"
+_PEER_AND_LENGTH = struct.Struct(">BIBI")
 #: A token, a group, a pair of a table's OID and version, and the head of a request.
 _SHARD = struct.Struct(">BQBQBBIBIBI")
 _NUMBER_AND_STATUS = struct.Struct(">BQBH")
@@ -136,7 +138,7 @@ class CoreConnection:
 
     def control(self, peer: int, message: bytes) -> None:
         """Send a peer a control message."""
-        self._post("control", peer, message)
+        self._queue(_CONTROL + _PEER_AND_LENGTH.pack(_U32, peer, _BYTES, len(message)) + message)
 
     def bulk(self, peer: int, message: bytes) -> None:
         """Send a peer a large message."""

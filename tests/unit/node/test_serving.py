@@ -146,6 +146,7 @@ def test_packed_commands_are_cbor(number, data):
         connection.sql(number, data)
         connection.reply(number, data, (None, 3, 2, True))
         connection.search(number, number, (2**32 - 1, 7), data[:9])
+        connection.control(3, data[:9])
         connection.respond(number, 404, [("a", "b")], data[:9])
         connection.flush()
         [frame] = Frames(theirs).poll()
@@ -153,6 +154,7 @@ def test_packed_commands_are_cbor(number, data):
         ["sql", number, data],
         ["reply", number, data, [None, 3, 2, True]],
         ["search", number, number, [2**32 - 1, 7], data[:9]],
+        ["control", 3, data[:9]],
         ["respond", number, 404, [["a", "b"]], data[:9]],
     ]
 

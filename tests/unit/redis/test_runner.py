@@ -21,7 +21,7 @@ class Database:
 
     def __init__(self, *failures):
         self.failures, self.commits = list(failures), 0
-        bindings = SimpleNamespace(is_bound=lambda *_: True)
+        bindings = SimpleNamespace(bound={b"": None}, is_bound=lambda *_: True)
         random = SimpleNamespace(random=lambda: 0)
         self.runner = Runner(
             self,

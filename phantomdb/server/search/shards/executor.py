@@ -139,14 +139,11 @@ class QueryExecutor:
             if len(calls) == 1:
                 await self._run_one(calls[0], deadline)
             elif calls:
+                *others, last = self._parts(calls)
                 async with trio.open_nursery() as nursery:
-                    for (node, can_hedge), batch in self._batches(calls).items():
-                        if node and len(batch) > 1:
-                            run = self._race_batch if can_hedge else self._run_batch
-                            nursery.start_soon(run, node, batch, deadline)
-                            continue
-                        for call in batch:
-                            nursery.start_soon(self._run_one, call, deadline)
+                    for part in others:
+                        nursery.start_soon(part, deadline)
+                    await last(deadline)
         for call in calls:
             if call.reply is None:
                 self._explain(call)
@@ -177,6 +174,18 @@ class QueryExecutor:
         )
         reason = f"[{call.index}][{call.shard}]: {'; '.join(failures) or call.error.reason}"
         call.error = SearchError(call.error.status, call.error.kind, reason)
+
+    def _parts(self, calls: Sequence[ShardCall]) -> list[Callable[[float], Awaitable[None]]]:
+        """Return the work that runs concurrently. Each part takes the deadline."""
+        parts: list[Callable[[float], Awaitable[None]]] = []
+        for (node, can_hedge), batch in self._batches(calls).items():
+            if node and len(batch) > 1:
+                parts.append(
+                    partial(self._race_batch if can_hedge else self._run_batch, node, batch)
+                )
+            else:
+                parts += [partial(self._run_one, it) for it in batch]
+        return parts
 
     def _batches(self, calls: Sequence[ShardCall]) -> dict[tuple[int, bool], list[ShardCall]]:
         """Group calls by the node to ask first, and by whether another node has their shard.

@@ -27,6 +27,8 @@ _PART_BYTES = 256 << 10
 TEXT_BYTES_MAX = 48 << 20
 #: The most texts of one peer that are incomplete at once.
 _INCOMPLETE_MAX = 4
+#: The start of a reply with a result.
+_SUCCESS = b"[null,"
 
 Handler = Callable[[Json], Awaitable[Any]]
 
@@ -64,7 +66,10 @@ class Peers:
         return node == self._node.id or node in self._connected()
 
     async def call(self, node: int, topic: str, body: Json) -> Any:
-        """Run a handler on a node, which may be this one. A remote one is not cancelled."""
+        """Run a handler on a node, which may be this one. A remote one is not cancelled.
+
+        The result of a remote `search` stays JSON, which its caller decodes straight to its type.
+        """
         if node == self._node.id:
             result = await self._handle(topic, body)
             return values.loads(result) if isinstance(result, bytes) else result
@@ -77,7 +82,10 @@ class Peers:
             await call.wait()
         if node not in call.answers:
             raise Disconnected("the node disconnected before it answered")
-        sqlstate, result = values.loads(call.answers[node])
+        answer = call.answers[node]
+        if topic == "search" and answer.startswith(_SUCCESS):
+            return answer[len(_SUCCESS) : -1]
+        sqlstate, result = values.loads(answer)
         if sqlstate is not None:
             raise by_sqlstate(sqlstate, result)
         return result
