@@ -231,6 +231,30 @@ def test_duplicates_under_a_deferrable_key_are_found(node, db):
     assert problems(node) == {"constraint once": "has duplicate keys: 1"}
 
 
+def test_conflicts_under_an_exclusion_constraint_are_found(node, db):
+    db.execute(f"{TABLE}; ALTER TABLE t ADD CONSTRAINT once EXCLUDE (abs(n) WITH =) WHERE (k > 0)")
+    db.execute("CREATE TABLE heir () INHERITS (t); INSERT INTO heir VALUES (1, 5)")
+    db.execute("INSERT INTO t VALUES (0, 5), (1, 5), (2, NULL), (3, NULL)")
+    db.execute("CREATE TABLE u (r int4range, EXCLUDE USING gist (r WITH -|-))")
+    assert problems(node) == {}
+    copy(node, "once", [5, 1], [6, 1])
+    remove(node, "once", [5, 1])
+    db.execute("INSERT INTO t VALUES (4, -5)")
+    copy(node, "once", [6, 1], [5, 1])
+    remove(node, "once", [6, 1])
+    assert problems(node) == {"constraint once": "has conflicting pairs of rows, at least: 1"}
+
+
+def test_a_replaced_function_rebuilds_the_indexes_of_partitions(node, db):
+    define = "CREATE OR REPLACE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT {}'"
+    db.execute(define.format("$1"))
+    db.execute(f"{TABLE} PARTITION BY RANGE (k); CREATE TABLE rest PARTITION OF t DEFAULT; {FILL}")
+    db.execute("CREATE INDEX ON t (f(n)) WHERE f(k) < 9")
+    db.execute(define.format("-$1"))
+    assert db.execute("SELECT k FROM t WHERE f(n) = -1020 AND f(k) < 9").fetchall() == [(20,)]
+    assert problems(node) == {}
+
+
 @pytest.mark.parametrize(
     ("parent", "child", "value"),
     [

@@ -8,6 +8,7 @@ from contextlib import nullcontext, suppress
 import pytest
 from kit.databases import fresh_database
 from kit.gauges import metric
+from kit.waiting import blocked, result
 from psycopg import errors
 
 #: A local table, one whose groups each lie in a shard, and one whose groups do not.
@@ -44,6 +45,40 @@ def test_of_racing_sessions_one_gets_each_room(node, column, timing, clause):
         create_stays(db, column, timing)
         list(pool.map(book, range(6)))
         assert [it for (it,) in db.execute("SELECT room FROM stays ORDER BY 1")] == list(range(20))
+
+
+TRIGGER = """
+    CREATE FUNCTION announce() RETURNS trigger LANGUAGE plpgsql
+    AS $$ BEGIN EXECUTE 'SELECT 1'; RETURN NEW; END $$;
+    CREATE TRIGGER announce BEFORE INSERT ON stays FOR EACH ROW EXECUTE FUNCTION announce()"""
+
+
+@pytest.mark.parametrize("form", ["plain", "deferred", "skipping", "triggered"])
+@pytest.mark.parametrize("column", PLACEMENTS)
+def test_a_conflicting_row_waits_for_the_transaction_that_removes_the_other(node, column, form):
+    insert = "INSERT INTO stays VALUES (2, 1, '[2,6)')"
+    insert += " ON CONFLICT DO NOTHING" if form == "skipping" else ""
+    refused = "INSERT 0 0" if form == "skipping" else "23P01"
+    with fresh_database(node.pg.port) as made, made.connect() as db, made.connect() as other:
+        create_stays(db, column, "INITIALLY DEFERRED" if form == "deferred" else "")
+        if form == "triggered":
+            db.execute(TRIGGER)
+        for removal in ("DELETE FROM stays", "UPDATE stays SET nights = '[7,9)'"):
+            for end, wanted in [
+                ("COMMIT", "INSERT 0 1"),
+                ("ROLLBACK", refused),
+                ("INSERT INTO stays VALUES (3, 1, '[5,6)'); COMMIT", refused),
+            ]:
+                db.execute("DELETE FROM stays; INSERT INTO stays VALUES (1, 1, '[1,5)')")
+                db.execute(f"BEGIN; {removal}")
+                outcome = blocked(other, insert, observer=db)
+                db.execute(end)
+                assert outcome() == wanted, (removal, end)
+
+        # A transaction does not wait for itself.
+        back = "UPDATE stays SET nights = NULL; UPDATE stays SET nights = '[5,6)' WHERE id = 3"
+        db.execute(f"BEGIN; {back}; SET CONSTRAINTS ALL IMMEDIATE")
+        assert result(db, insert) == refused
 
 
 def drawn_write(draw):

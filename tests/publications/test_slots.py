@@ -21,6 +21,7 @@ from kit.publications import (
     replication,
     slot,
 )
+from kit.servers import postgres
 from psycopg import errors
 
 from phantomdb.client.admin import Admin
@@ -79,7 +80,7 @@ def test_a_bad_or_absent_command_is_refused_by_name(database):
             ("COMMENT ON PUBLICATION p IS ''", "0A000", "PUBLICATION"),
             (CREATE_SLOT.replace(")", ", true)"), "0A000", "temporary"),
             ("SELECT pg_drop_replication_slot(NULL)", "22023", "null"),
-            ("SELECT pg_logical_slot_get_binary_changes('s', NULL, 1)", "0A000", "binary_changes"),
+            ("SELECT pg_logical_slot_get_binary_changes('s', NULL, 1)", "42704", "not exist"),
             ("SET max_slot_wal_keep_size = 1", "55P02", "cluster"),
         ]:
             with pytest.raises(psycopg.Error, match=words) as refused:
@@ -366,3 +367,52 @@ def test_a_session_is_warned_once_that_messages_have_no_position(db):
     [(severity, message)] = notices
     assert severity == "WARNING"
     assert "pg_logical_emit_message() returns NULL" in message
+
+
+def read_by_sql(db, verb, limits="NULL, NULL", name="s"):
+    """Return the kinds of the messages, and the rows."""
+    arguments = f"'{name}', {limits}, 'proto_version', '1', 'publication_names', 'p'"
+    rows = db.execute(f"SELECT * FROM pg_logical_slot_{verb}_changes({arguments})").fetchall()
+    return "".join(chr(data[0]) for _, _, data in rows), rows
+
+
+def test_sql_reads_and_copies_a_slot_as_in_postgresql(database):
+    with postgres(wal_level="logical") as port:
+        for server in (Database(port, "postgres"), database):
+            with server.connect() as db:
+                publish(db)
+                for key in (1, 2, 3):
+                    db.execute(FILL.format(10 * key, 10 * key + 1))
+                kinds, rows = read_by_sql(db, "peek_binary")
+                assert kinds == "BRIICBIICBIIC"
+                assert len({xid for _, xid, _ in rows}) == 3
+                assert read_by_sql(db, "get_binary", "NULL, 2")[1] == rows[:5]
+
+                db.execute("SELECT pg_copy_logical_replication_slot('s', 'twin')")
+                assert read_by_sql(db, "get_binary", f"'{rows[8][0]}', NULL")[0] == "BRIIC"
+                assert read_by_sql(db, "get_binary")[1][-3:] == rows[-3:]
+                assert read_by_sql(db, "get_binary")[0] == ""
+                assert read_by_sql(db, "get_binary", name="twin")[0] == "BRIICBIIC"
+
+                with pytest.raises(errors.FeatureNotSupported):
+                    read_by_sql(db, "get")
+                with pytest.raises(errors.DuplicateObject):
+                    db.execute("SELECT pg_copy_logical_replication_slot('s', 'twin')")
+                db.execute("SET ROLE pg_monitor")
+                with pytest.raises(errors.InsufficientPrivilege):
+                    read_by_sql(db, "peek_binary")
+
+
+def test_a_refused_read_by_sql_consumes_nothing(database):
+    with database.connect() as db:
+        publish(db)
+        db.execute(FILL.format(0, 0))
+        db.execute("INSERT INTO t SELECT k, repeat('x', 1 << 20) FROM generate_series(1, 33) k")
+        with pytest.raises(errors.ProgramLimitExceeded):
+            read_by_sql(db, "get_binary")
+        call = "FROM pg_logical_slot_get_binary_changes('s', NULL, 1, 'proto_version')"
+        with pytest.raises(errors.InvalidParameterValue):
+            db.execute(f"SELECT {call}")
+        with pytest.raises(errors.FeatureNotSupported):
+            db.execute(f"DO $$ BEGIN PERFORM {call}; END $$")
+        assert read_by_sql(db, "get_binary", "NULL, 1")[0] == "BRIC"

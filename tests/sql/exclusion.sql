@@ -23,6 +23,12 @@ UPDATE stay SET id = id + 100
 
 INSERT INTO stay VALUES (10, 1, '[2,3)'), (11, 3, '[1,9)'), (12, 3, '[2,3)'), (13, 3, '[9,10)') ON CONFLICT DO NOTHING RETURNING id
 
+WITH first AS (INSERT INTO stay VALUES (20, 20, '[1,5)') RETURNING room) INSERT INTO stay SELECT 20 + n, room, int4range(3 * n, 3 * n + 1) FROM first, generate_series(1, 2) n ON CONFLICT DO NOTHING RETURNING id
+
+WITH moved AS (UPDATE stay SET nights = '[10,15)' WHERE id = 20 RETURNING room) INSERT INTO stay SELECT 30 + n, room, int4range(n, n + 1) FROM moved, (VALUES (2), (12)) v (n) ON CONFLICT DO NOTHING RETURNING id
+
+DELETE FROM stay WHERE room = 20
+
 INSERT INTO stay VALUES (14, 1, '[2,3)') ON CONFLICT (id) DO NOTHING
 
 INSERT INTO stay VALUES (14, 1, '[2,3)') ON CONFLICT ON CONSTRAINT stay_nights_room_excl DO NOTHING

@@ -10,6 +10,10 @@ SELECT a.word, b.word, difference(a.word, b.word), levenshtein(a.word, b.word), 
 
 SELECT soundex(''), metaphone('', 0), public.levenshtein('', repeat('a', 300)), levenshtein_less_equal('abc', 'x', -1)
 
+SELECT word, dmetaphone(word), dmetaphone_alt(word) FROM spelled ORDER BY id
+
+SELECT word, dmetaphone(word), dmetaphone_alt(word) FROM unnest(ARRAY['', ' ', NULL, 'Schmidt', 'acht', 'Ochs', 'pier', 'Kier', 'Witzel', 'Rogier', 'Algiers', 'van Chorea', 'von Michael', ' Anna', 'Bach ', 'Jose', 'Raj', 'François', 'Muñoz', 'Straße']) word
+
 SELECT levenshtein('a', repeat('a', 256))
 
 SELECT metaphone('a', 0)

@@ -106,3 +106,7 @@ DROP DOMAIN above_zero
 DROP TABLE measured_copy
 
 DROP DOMAIN above_zero, short_code
+
+CREATE TABLE own_listing AS SELECT relname FROM pg_class WHERE relname IN ('pg_class', 'own_listing')
+
+SELECT l.relname, reloptions FROM own_listing l, pg_class c WHERE c.relname = 'own_listing'

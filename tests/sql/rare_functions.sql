@@ -167,3 +167,7 @@ SELECT * FROM ts_token_type('default')
 SELECT * FROM ts_parse(3722, 'a 1')
 
 SELECT alias, description, token, dictionaries::text, dictionary::text, lexemes FROM ts_debug('english', 'The well-known <b>cats</b> cost 1.5')
+
+SELECT pg_stat_clear_snapshot(), pg_stat_get_backend_pid(-1), pg_notification_queue_usage() < 1
+
+SELECT pg_stat_get_backend_userid(id), pg_stat_get_backend_client_addr(id), pg_stat_get_backend_client_port(id) = inet_client_port(), pg_stat_get_backend_dbid(id) > 0, pg_stat_get_backend_activity(id) ~ 'idset', pg_stat_get_backend_start(id) <= pg_stat_get_backend_activity_start(id), pg_stat_get_backend_wait_event(id) FROM pg_stat_get_backend_idset() id WHERE pg_stat_get_backend_pid(id) = pg_backend_pid()

@@ -34,6 +34,13 @@ QUERIES = {
         SELECT concat_ws(' ', oid, oprname, oprleft, oprright, oprresult, oprcode::oid, oprcom,
             oprnegate)
         FROM pg_operator WHERE oid < 10000 ORDER BY oid""",
+    "estimators": """
+        SELECT concat_ws(' ', oid, oprrest::oid, oprjoin::oid)
+        FROM pg_operator WHERE oid < 10000 AND oprrest <> 0 ORDER BY oid""",
+    "sources": """
+        SELECT concat_ws(' ', oid, CASE prolang WHEN 12 THEN prosrc END) FROM pg_proc
+        WHERE oid < 10000 AND prolang <> 13 AND prokind <> 'a' AND prosrc <> proname
+        ORDER BY oid""",
     "pg_cast": """
         SELECT concat_ws(' ', castsource, casttarget, castcontext, castmethod, castfunc)
         FROM pg_cast WHERE castsource < 10000 AND casttarget < 10000

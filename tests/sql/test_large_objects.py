@@ -99,6 +99,24 @@ def test_sessions_create_the_first_objects_and_write_one_page_side_by_side(datab
     assert run("SELECT lo_get(1)") == [(b"0123456789",)]
 
 
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
+def test_the_first_object_blocks_no_other_creator(databases, level):
+    with databases[1].connect() as first, databases[1].connect() as second:
+        first.execute(f"CREATE TABLE t (); COMMIT; BEGIN ISOLATION LEVEL {level}; TABLE t")
+        first.execute("SET ROLE pg_monitor; SELECT lo_from_bytea(1, 'a')")
+        second.execute("SET lock_timeout = '20s'; SELECT lo_from_bytea(2, 'b')")
+        first.execute("COMMIT")
+        assert result(second, CONTENTS) == [(1, b"a"), (2, b"b")]
+        assert result(first, "SELECT phantom_prepare_large_objects()") == "42501"
+
+
+def test_a_column_of_the_comments_can_be_qualified(databases):
+    column = "pg_catalog.pg_description.description"
+    with databases[1].connect() as db:
+        db.execute("SELECT lo_create(1); COMMENT ON LARGE OBJECT 1 IS 'a'")
+        assert result(db, f"SELECT {column} FROM pg_description WHERE objoid = 1") == [("a",)]
+
+
 def test_a_role_with_an_object_in_another_database_is_not_dropped(databases):
     for database in databases:
         with database.connect() as there, Database(database.port, "postgres").connect() as here:

@@ -8,6 +8,7 @@ from kit.databases import fresh_database
 from kit.frontend import Frontend
 from kit.servers import postgres_programs, postgres_server
 from kit.sqlfile import statements
+from kit.waiting import result
 
 pytestmark = pytest.mark.slow
 
@@ -21,6 +22,11 @@ SCHEMA = """
         EXCLUDE USING gist (nights WITH &&, room WITH =) WHERE (guest > 0));
     CREATE AGGREGATE product(int) (SFUNC = int4mul, STYPE = int, INITCOND = 1);
     CREATE VIEW report AS SELECT JSON_OBJECT('guests': product(id))::text FROM guest;
+    CREATE TABLE note (body text, tags jsonb DEFAULT JSON_ARRAY('new', NULL NULL ON NULL),
+        CHECK (JSON_OBJECT(body: tags ABSENT ON NULL WITH UNIQUE KEYS RETURNING jsonb) <> '{}'),
+        CHECK (JSON(body WITH UNIQUE KEYS)::text <> JSON_ARRAY(tags, body FORMAT JSON)::text));
+    CREATE TABLE memo () INHERITS (note);
+    ALTER TABLE memo ALTER body SET NOT NULL;
     INSERT INTO guest (name) VALUES ('a'), ('b');
     INSERT INTO stay VALUES (1, 1, '[1,3)'), (2, 1, '[3,5)');
     ALTER TABLE guest RENAME name TO surname;
@@ -70,6 +76,7 @@ def copy(programs, source, target):
     run("psql", "-Xq", "-v", "ON_ERROR_STOP=1", target.url, input=dump)
     with target.connect() as db:
         assert db.execute(PROBE).fetchall() == [('{"guests" : 2}', 0, True, True)]
+        assert result(db, "INSERT INTO memo VALUES (NULL)") == "23502"
 
 
 @pytest.mark.parametrize("version", [17, 18])
@@ -92,3 +99,20 @@ def test_a_dump_loads_and_returns_from_a_database_that_reports_17(node, version)
             assert db.info.server_version == 170_000
             assert db.execute("SELECT version()").fetchone()[0].startswith("PostgreSQL 17.")
         copy(programs, ours, returned)
+
+
+@pytest.mark.parametrize(
+    ("element", "code"),
+    [
+        ("CHECK (a > 0) NOT ENFORCED", "0A000"),
+        ("FOREIGN KEY (a) REFERENCES t NOT ENFORCED", "0A000"),
+        ("FOREIGN KEY (a, PERIOD a) REFERENCES t", "0A000"),
+        ("NOT NULL a NO INHERIT", "0A000"),
+        ("NOT NULL b", "42703"),
+    ],
+)
+def test_a_clause_of_a_constraint_is_never_ignored(node, element, code):
+    with fresh_database(node.pg.port) as made, made.connect() as db:
+        assert result(db, f"CREATE TABLE t (a int PRIMARY KEY, {element})") == code
+        db.execute("CREATE TABLE t (a int PRIMARY KEY)")
+        assert result(db, f"ALTER TABLE t ADD {element}") == "0A000"

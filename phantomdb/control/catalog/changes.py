@@ -37,8 +37,10 @@ from phantomdb.control.catalog.descriptors import (
     INDEX_BIT,
     PG_CLASS,
     SERIAL,
+    TABLE_ITSELF,
     Comment,
     Descriptor,
+    Hint,
     Table,
     UserType,
 )
@@ -59,6 +61,7 @@ from phantomdb.control.catalog.keys import FIRST_SET
 from phantomdb.control.catalog.messages import Message, call, parameters_of
 from phantomdb.control.catalog.parameters import with_checked_hints
 from phantomdb.control.catalog.partition_steps import WithSteps, partition_steps
+from phantomdb.control.catalog.publishing import PERSISTENCE
 from phantomdb.control.catalog.routines import changes as routines
 from phantomdb.control.catalog.routines.bodies import SyntaxCheck
 from phantomdb.control.catalog.routines.dependents import (
@@ -182,13 +185,16 @@ class CreateSequence:
     options: SequenceOptions
     if_not_exists: bool
     existing: Table | None
+    persistence: str = ""
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `DuplicateTable`."""
         if self.existing is not None:
             return _decide_duplicate(self.name, if_not_exists=self.if_not_exists)
         [oid] = numbers
-        return Decision({oid: _sequence(oid, self.schema, self.name, self.options)})
+        created = _sequence(oid, self.schema, self.name, self.options)
+        hints = (Hint(TABLE_ITSELF, 0, PERSISTENCE, self.persistence),) if self.persistence else ()
+        return Decision({oid: replace(created, hints=hints)})
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,8 @@ CONVERTED = "CONVERTED"
 UNLOGGED = Hint(TABLE_ITSELF, 0, "UNLOGGED", "")
 #: The name of a sequence's hint after SET LOGGED or SET UNLOGGED.
 PERSISTENCE = "PERSISTENCE"
+#: The name of a table's hint while CREATE TABLE AS fills it from the catalogs.
+UNLISTED = "UNLISTED"
 
 
 def without_publishing_hints(decision: Decision) -> Decision:
@@ -18,8 +20,7 @@ def without_publishing_hints(decision: Decision) -> Decision:
     objects = dict(decision.objects)
     for oid, table in decision.objects.items():
         if isinstance(table, Table):
-            kept = (
-                it for it in table.hints if it.name not in (CONVERTED, UNLOGGED.name, PERSISTENCE)
-            )
+            names = (CONVERTED, UNLOGGED.name, PERSISTENCE, UNLISTED)
+            kept = (it for it in table.hints if it.name not in names)
             objects[oid] = replace(table, hints=tuple(kept))
     return replace(decision, objects=objects)

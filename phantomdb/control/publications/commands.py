@@ -149,9 +149,11 @@ def _start(tokens: _Tokens) -> Start:
     name = tokens.word() if tokens.take("SLOT") else None
     if name is None or not tokens.take("LOGICAL"):
         raise unsupported("physical replication")
-    lsn = parse_lsn(tokens.word())
-    options = tokens.options()
+    return start_with(name, parse_lsn(tokens.word()), tokens.options())
 
+
+def start_with(name: str, lsn: int, options: dict[str, str]) -> Start:
+    """Check the options of `pgoutput`, which it removes from `options`."""
     if (version := options.pop("proto_version", "0")) not in ("1", "2", "3"):
         raise unsupported(f"proto_version={version}", hint="Use 1, 2 or 3.")
     for refused in ("binary", "two_phase"):

@@ -2,7 +2,7 @@
 
 import logging
 import math
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
@@ -151,7 +151,7 @@ class Connection:
         slot = replace(await self.holder.acquire(command.slot), sender=client)
         try:
             self.holder.check_readable(slot)
-            await self._check_publications(command.publications)
+            await self.holder.check_publications(command.publications)
             journal = self.holder.journal
             end_lsn = (await journal.read()).end_lsn
             # Some clients add 1 to the last position that they have received.
@@ -169,12 +169,6 @@ class Connection:
                 await self.holder.release(slot.name)
         await self._save(self._sender)
         return Reply(backend.COPY_BOTH, is_streaming=True)
-
-    async def _check_publications(self, names: Collection[str]) -> None:
-        with await self._node.connect(database=self.holder.database_name) as db:
-            found = await db.execute("SELECT pubname FROM pg_catalog.pg_publication")
-        if missing := set(names) - {name for [name] in found.rows}:
-            raise UndefinedObject(f'publication "{min(missing)}" does not exist')
 
     async def _continue(self, wanted: ReplicationWanted) -> Reply:
         sender = self._sender
@@ -203,7 +197,7 @@ class Connection:
             (await self.holder.slots.named(sender.slot.name)).check_not_lost()
             raise
         if sender.selector.may_lack_publication:
-            await self._check_publications(sender.publications)
+            await self.holder.check_publications(sender.publications)
             sender.selector.may_lack_publication = False
         return Reply(output, is_streaming=True)
 

@@ -1,6 +1,6 @@
 """The slots and the exported snapshot that one connection or one call of a function holds."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
@@ -71,6 +71,22 @@ class Holder:
                     await self.release(name)
         return slot
 
+    async def copy(self, source_name: str, name: str) -> Slot:
+        """Create a slot at the position of another, which may be in use."""
+        source = await self.slots.named(source_name)
+        self.check_readable(source)
+        new = Slot(name, self.node.hlc(), self.node.cluster, self.database, self.database_name)
+        new = replace(new, holder=self.identifier).at_position_of(source)
+        await self.slots.add(new)
+        self.held[name] = new
+
+        # Until the copy was stored, the journal could be trimmed as far as the source advanced.
+        later = await self.slots.named(source_name)
+        self.check_readable(later)
+        return await self.change(
+            new, lambda it: replace(it.at_position_of(later), is_temporary=False)
+        )
+
     async def acquire(self, name: str, patience_s: float = RELEASE_S) -> Slot:
         """Hold a slot. Raises `InUse` if another connection keeps it."""
 
@@ -97,6 +113,13 @@ class Holder:
             raise Refused(f'replication slot "{slot.name}" was not created in this database')
         if not slot.confirmed_lsn:
             raise Refused(f'the creation of replication slot "{slot.name}" has not finished')
+
+    async def check_publications(self, names: Collection[str]) -> None:
+        """Raise `UndefinedObject` unless its database has these publications."""
+        with await self.node.connect(database=self.database_name) as db:
+            found = await db.execute("SELECT pubname FROM pg_catalog.pg_publication")
+        if missing := set(names) - {name for [name] in found.rows}:
+            raise UndefinedObject(f'publication "{min(missing)}" does not exist')
 
     async def change(self, slot: Slot, change: Callable[[Slot], Slot] = lambda it: it) -> Slot:
         """Change a held slot, which also renews its lease."""

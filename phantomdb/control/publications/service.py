@@ -4,6 +4,7 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from itertools import count
 
 import trio
@@ -12,7 +13,7 @@ from phantomdb.base.errors import NoLeader, NotSupported, PhantomError, Refused,
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.decisions import unsupported
 from phantomdb.control.catalog.roles.changes import Denied
-from phantomdb.control.publications import views
+from phantomdb.control.publications import reading, views
 from phantomdb.control.publications.commands import check_plugin
 from phantomdb.control.publications.connections import Connection
 from phantomdb.control.publications.holder import Holder
@@ -58,7 +59,12 @@ class SlotService:
         #: The handlers, by the names in `rust_core/statements/src/statement/cluster_calls.rs`.
         self.handlers: dict[str, Callable[[CallWanted], Awaitable[Result]]] = {
             "pg_create_logical_replication_slot": self._create,
+            "pg_copy_logical_replication_slot": self._copy,
             "pg_drop_replication_slot": self._drop,
+            "pg_logical_slot_get_binary_changes": partial(self._read, consumes=True),
+            "pg_logical_slot_get_changes": self._read_text,
+            "pg_logical_slot_peek_binary_changes": partial(self._read, consumes=False),
+            "pg_logical_slot_peek_changes": self._read_text,
             "pg_replication_slot_advance": self._advance,
         }
 
@@ -188,7 +194,7 @@ class SlotService:
     @asynccontextmanager
     async def _calling(self, call: CallWanted, *required: str) -> AsyncIterator[Holder]:
         holder = await self._holder(call.database, call.role, None)
-        for name in ("slot_name", *required):
+        for name in required:
             if name not in call.arguments:
                 raise UsageError(f"{name} of {call.function}() must not be null")
         try:
@@ -197,24 +203,42 @@ class SlotService:
             await holder.close()
 
     async def _create(self, call: CallWanted) -> Result:
-        async with self._calling(call, "plugin") as holder:
-            check_plugin(call.arguments["plugin"])
-            if call.arguments.get("twophase") == "t":
-                raise unsupported("two-phase decoding")
-            if call.arguments.get("temporary") == "t":
-                hint = "Use CREATE_REPLICATION_SLOT on a replication connection."
-                raise unsupported("a temporary slot from SQL", hint=hint)
+        async with self._calling(call, "slot_name", "plugin") as holder:
+            _check_new_slot(call)
             name = call.arguments["slot_name"]
             slot = await holder.create(name, is_temporary=False, has_snapshot=False)
         return Result([[name, format_lsn(slot.confirmed_lsn)]])
 
+    async def _copy(self, call: CallWanted) -> Result:
+        names = ("src_slot_name", "dst_slot_name")
+        async with self._calling(call, *names) as holder:
+            _check_new_slot(call)
+            slot = await holder.copy(*(call.arguments[it] for it in names))
+        return Result([[slot.name, format_lsn(slot.confirmed_lsn)]])
+
+    async def _read(self, call: CallWanted, *, consumes: bool) -> Result:
+        async with self._calling(call, "slot_name") as holder:
+            head = await self.journal.catch_up(CATCH_UP_S)
+            slot = await holder.acquire(call.arguments["slot_name"])
+            holder.check_readable(slot)
+            rows, end_lsn = await reading.read(holder, slot, head, call.arguments)
+            if consumes:
+                await holder.confirm(slot, end_lsn)
+        return Result(rows)
+
+    async def _read_text(self, call: CallWanted) -> Result:
+        async with self._calling(call, "slot_name"):
+            await self.slots.named(call.arguments["slot_name"])
+        hint = f"Call {call.function.replace('_changes', '_binary_changes')}()."
+        raise unsupported("reading the binary output of pgoutput as text", hint=hint)
+
     async def _drop(self, call: CallWanted) -> Result:
-        async with self._calling(call) as holder:
+        async with self._calling(call, "slot_name") as holder:
             await holder.drop(call.arguments["slot_name"])
         return Result()
 
     async def _advance(self, call: CallWanted) -> Result:
-        async with self._calling(call, "upto_lsn") as holder:
+        async with self._calling(call, "slot_name", "upto_lsn") as holder:
             head = await self.journal.catch_up(CATCH_UP_S)
             slot = await holder.acquire(call.arguments["slot_name"])
             holder.check_readable(slot)
@@ -226,3 +250,12 @@ class SlotService:
                 )
             await holder.confirm(slot, lsn)
         return Result([[slot.name, format_lsn(lsn)]])
+
+
+def _check_new_slot(call: CallWanted) -> None:
+    check_plugin(call.arguments.get("plugin", "pgoutput"))
+    if call.arguments.get("twophase") == "t":
+        raise unsupported("two-phase decoding")
+    if call.arguments.get("temporary") == "t":
+        hint = "Use CREATE_REPLICATION_SLOT on a replication connection."
+        raise unsupported("a temporary slot from SQL", hint=hint)

@@ -67,6 +67,15 @@ class Slot:
         """Whether a connection holds it at a timestamp."""
         return self.holder is not None and seconds(now, self.version) < LEASE_S
 
+    def at_position_of(self, other: "Slot") -> "Slot":
+        """Return it with the position of another slot."""
+        return replace(
+            self,
+            confirmed_lsn=other.confirmed_lsn,
+            restart_chunk=other.restart_chunk,
+            restart_lsn=other.restart_lsn,
+        )
+
     def check_not_lost(self) -> None:
         """Raise `Refused` if changes that it has not confirmed are gone."""
         if self.loss:

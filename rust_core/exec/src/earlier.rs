@@ -62,6 +62,8 @@ struct State {
     changed_keys: KeyTable,
     changes: Vec<ChangedRow>,
     change_bytes: usize,
+    /// The keys of the rows that were written to each table with an EXCLUDE constraint, in order.
+    arrivals: Map<u32, Vec<Vec<u8>>>,
 }
 
 fn row_name(table: u32, key: &[u8]) -> Vec<u8> {
@@ -89,6 +91,16 @@ impl EarlierWrites {
         Some(self.shared.as_ref()?.lock().writes.get(&table.oid)?.get(key)?.row.is_some())
     }
 
+    /// The key and the bytes of the next row that was written to a table with an EXCLUDE constraint, and that
+    /// storage lacks. `position` counts the writes that the caller has passed.
+    pub fn next_arrival(&self, table: &Table, position: &mut usize) -> Option<(Vec<u8>, Vec<u8>)> {
+        let state = self.shared.as_ref()?.lock();
+        state.arrivals.get(&table.oid)?.get(*position..)?.iter().find_map(|key| {
+            *position += 1;
+            Some((key.clone(), state.writes.get(&table.oid)?.get(key)?.row.clone()?))
+        })
+    }
+
     /// Whether the statement has written a key, even if the write has been taken since.
     pub fn has_changed(&self, table: &Table, key: &[u8]) -> bool {
         if self.is_incremental {
@@ -102,6 +114,10 @@ impl EarlierWrites {
     pub fn add(&self, mut write: RowWrite) {
         let mut state = self.state().lock();
         state.write_bytes += write.size_bytes();
+        if write.row.is_some() && write.table.indexes.iter().any(|it| it.exclusion.is_some()) {
+            state.change_bytes += size_of::<Vec<u8>>() + write.key.len();
+            state.arrivals.entry(write.table.oid).or_default().push(write.key.clone());
+        }
         let of_table = state.writes.entry(write.table.oid).or_default();
         write.seen = of_table.get(&write.key).map_or(write.seen, |first| first.seen);
         if let Some(first) = of_table.insert(write.key.clone(), write)

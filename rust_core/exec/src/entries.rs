@@ -450,16 +450,22 @@ impl EntryWrites {
             *row = None;
             return Ok(());
         }
-        if !entry.is_contended {
-            self.set(at, entry.key, None, Seen::Covered);
+        // The removal of an EXCLUDE constraint's entry takes a lock, for which a conflicting row waits.
+        let kept = self.indexes.get(at);
+        if !entry.is_contended && kept.index.exclusion.is_none() {
+            self.cover(entry);
             return Ok(());
         }
-        let kept = self.indexes.get(at);
         let Some(stored) = storage.get(&kept.relation, &entry.key)? else {
             return Err(lacks_entry(&kept.index, storage.is_as_new_as(table)?));
         };
         self.set(at, entry.key, None, Seen::Version(stored.version));
         Ok(())
+    }
+
+    /// Deletes an entry without reading it.
+    pub fn cover(&mut self, entry: Entry) {
+        self.set(entry.index, entry.key, None, Seen::Covered);
     }
 
     /// Writes a row's entry. The caller has checked that its key is free.

@@ -67,7 +67,8 @@ fn a_plan_is_printed_as_json() {
     let wanted = r#"[
   {
     "Plan": {
-      "Node Type": "Update",
+      "Node Type": "ModifyTable",
+      "Operation": "Update",
       "Relation Name": "flights",
       "Alias": "flights",
       "Plans": [

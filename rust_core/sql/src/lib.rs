@@ -14,7 +14,7 @@ pub mod operator_classes;
 mod tests;
 
 pub use bind::{prepare, split};
-pub use ddl::bind_ddl;
+pub use ddl::{bind_ddl, conflict_query_of};
 pub use phantom_binder::bind;
 pub use phantom_parser as parse;
 pub use phantom_statements::{copy, needs, routine, schema, settings, statement};

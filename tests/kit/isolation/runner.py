@@ -116,6 +116,10 @@ class Runner:
         for name in {it.session for it in steps.values() if "pg_advisory_lock" in it.sql}:
             self._query(self._sessions[name], "SELECT pg_advisory_unlock_all()")
 
+        for name, script in self._spec.sessions.items():
+            if any("CREATE TEMP" in sql for sql in script.setup):
+                self._query(self._sessions[name], "DISCARD TEMP")
+
         # If the teardown leaves something behind, the next setup fails.
         for sql in self._spec.control.teardown:
             self._control.query(sql)

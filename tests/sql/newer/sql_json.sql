@@ -100,3 +100,15 @@ INSERT INTO shown VALUES ('{"a": 0}', '{}')
 SELECT replace(pg_get_indexdef('shown_key'::regclass, 1, false), '::jsonpath', '')
 
 SELECT count(*) FROM (SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'shown'::regclass UNION SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 'shown'::regclass) t (text) WHERE text ~ 'JSON'
+
+CREATE TABLE built (a int, b text, c jsonb, o jsonb DEFAULT JSON_OBJECT('k': 1, 'n': NULL ABSENT ON NULL), CHECK (JSON_OBJECT('a': a, b: c WITH UNIQUE KEYS RETURNING jsonb) <> '{"a": 1, "x": 2}'), CHECK (JSON_ARRAY(a, b, '[1]' FORMAT JSON NULL ON NULL)::text <> '[null, "y", [1]]'), CHECK (JSON(c::text WITH UNIQUE KEYS)::text <> JSON_ARRAY()::text))
+
+INSERT INTO built VALUES (1, 'x', '2')
+
+INSERT INTO built VALUES (1, 'a', '2')
+
+INSERT INTO built VALUES (NULL, 'y', '2')
+
+INSERT INTO built VALUES (2, 'y', '[]')
+
+INSERT INTO built VALUES (2, 'y', '2') RETURNING *

@@ -15,7 +15,7 @@ from phantomdb.control.catalog.parameters import (
     of_index,
     of_relation,
 )
-from phantomdb.control.catalog.publishing import CONVERTED, PERSISTENCE
+from phantomdb.control.catalog.publishing import CONVERTED, PERSISTENCE, UNLISTED
 
 #: The hint of CLUSTER ON, which at most one index has.
 CLUSTER = "CLUSTER"
@@ -50,7 +50,7 @@ def set_parameters(
 
     for name, value in parameters if resets else checked(parameters, known).items():
         # RESET takes any name, but must not remove a hint that is no parameter.
-        if name in known:
+        if name in known or name == UNLISTED:
             table = set_hint(table, on, name, None if resets else value)[0]
     return table, None
 

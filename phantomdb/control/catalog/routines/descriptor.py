@@ -20,6 +20,8 @@ RECORD, VOID, TRIGGER = 2249, 2278, 2279
 
 #: Matches a quoted string, a routine or type that is named by its OID, or a quoted name.
 _NAMED = re.compile(r"""'[^']*'|(pg_proc|pg_type)\."(\d+)"|"[^"]*\"""")
+#: Matches a relation in a stored expression.
+_RELATION = re.compile(r"'(\d+)'::regclass")
 #: Matches a quoted string or name, or the comment that lists the objects of a standard body.
 _BOUND_NAMES = re.compile(r"""'[^']*'|"[^"]*"|/\* names ([^*]*)\*/""")
 
@@ -138,8 +140,9 @@ class Routine:
 
     @property
     def named_objects(self) -> frozenset[int]:
-        """The OIDs of the objects that a standard body names, other than by calling them."""
-        return frozenset(int(oid) for oid, _, _ in self.bound_names())
+        """The OIDs of the relations in its defaults, and of the objects in `bound_names`."""
+        oids = [oid for it in self.parameters for oid in _RELATION.findall(it.default or "")]
+        return frozenset(map(int, oids + [oid for oid, _, _ in self.bound_names()]))
 
     @property
     def used_columns(self) -> frozenset[tuple[int, int]]:

@@ -20,6 +20,7 @@ from phantomdb.base.world import Address
 from phantomdb.control.catalog.decisions import SUCCESS, WARNING
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import AUDIT, SHARD_ID_FACTOR
+from phantomdb.control.catalog.large_objects import prepare_tables
 from phantomdb.control.cluster.activity.citus import CitusActivity
 from phantomdb.control.cluster.activity.statements import Statements
 from phantomdb.control.cluster.availability.configuration import check_parameters
@@ -89,6 +90,7 @@ class ClusterFunctions:
             "pg_reload_conf": self._reload,
             "pg_stat_statements": self._list_statements,
             "pg_stat_statements_reset": self._reset_statements,
+            "phantom_prepare_large_objects": self._prepare_large_objects,
             "ALTER SYSTEM": self._alter_system,
         }
 
@@ -268,6 +270,10 @@ class ClusterFunctions:
         warnings = await self._operations.drain(name, call.role, removes=removes)
         await self._operations.wait_for_drain(node, removes=removes)
         return Result(notices=[Notice(WARNING, warning) for warning in warnings])
+
+    async def _prepare_large_objects(self, call: CallWanted) -> Result:
+        await prepare_tables(self._node, call.database)
+        return Result()
 
     async def _reload(self, _call: CallWanted) -> Result:
         await self._survey.configured.read()

@@ -33,6 +33,8 @@ class Constraint:
     versions: tuple[int, ...] = field(compare=False)
     #: Why the query cannot be used, if so.
     obstacle: str = ""
+    #: Whether `query` returns the text of another, which has a row if there is any violation.
+    is_indirect: bool = False
 
 
 def schema_of(table: Table) -> tuple[str, int | None]:
@@ -44,10 +46,11 @@ def schema_of(table: Table) -> tuple[str, int | None]:
 async def constraints_of(
     snapshot: Snapshot, table: Table, only: int | None = None
 ) -> list[Constraint]:
-    """Return the valid foreign keys and the deferrable unique keys. `only` selects one OID."""
+    """Return the valid foreign keys, deferrable keys and exclusions. `only` selects one OID."""
     indexes = () if table.partitioning else table.indexes
     deferrable = (it for it in indexes if it.deferrable and not it.exclusion)
     found = [_unique_key(table, it) for it in deferrable if only in (None, it.oid)]
+    found += [_exclusion(table, it) for it in indexes if it.exclusion and only in (None, it.oid)]
 
     # One join at the partitioned table covers all partitions, and reads the referenced table once.
     keys = [it for it in _valid_keys(table) if only in (None, it.oid)]
@@ -131,4 +134,19 @@ def _unique_key(table: Table, index: Index) -> Constraint:
         counted="duplicate keys",
         hint=f"List the keys with: SELECT {columns} {repeated}",
         versions=(table.version,),
+    )
+
+
+def _exclusion(table: Table, index: Index) -> Constraint:
+    """The core has the query, with which it also validates a new constraint."""
+    query = f"SELECT phantom.conflict_query({index.oid})"
+    return Constraint(
+        index.oid,
+        is_foreign_key=False,
+        object=f"constraint {index.name}",
+        query=query,
+        counted="conflicting pairs of rows, at least",
+        hint=f"Show one in psql with: {query} \\gexec",
+        versions=(table.version,),
+        is_indirect=True,
     )

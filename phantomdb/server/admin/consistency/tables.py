@@ -172,7 +172,7 @@ class _TableCheck:
 
         await self._catch_up()
         try:
-            count = await retried(partial(self._count, database, constraint.query))
+            count = await retried(partial(self._count, database, constraint))
         except PhantomError:
             await require_same(is_clean=False)
             raise
@@ -191,11 +191,15 @@ class _TableCheck:
             found = await constraints_of(snapshot, table, only=oid)
             return (await _database_name(snapshot, table), found[0]) if found else None
 
-    async def _count(self, database: str, query: str) -> int:
+    async def _count(self, database: str, constraint: Constraint) -> int:
         with await self._node.connect("", STATEMENT_S, database=database) as db:
             await db.execute_many([(f"SET {it}", ()) for it in _SETTINGS])
-            [[count]] = (await db.execute(query)).rows
-        return int(count)
+            [[value]] = (await db.execute(constraint.query)).rows
+            if not constraint.is_indirect:
+                return int(value)
+            if value is None:
+                raise _Disturbed
+            return len((await db.execute(value)).rows)
 
 
 async def _database_name(snapshot: Snapshot, table: Table) -> str:

@@ -170,6 +170,8 @@ fn explaining(prepared: Prepared, body: Body, ty: TypeId) -> Prepared {
         ty,
         typmod: NO_TYPMOD,
         domain: None,
+        row_type: None,
+        described: None,
     };
     Prepared {
         body,

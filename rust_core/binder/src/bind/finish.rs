@@ -24,13 +24,14 @@ impl Binder<'_> {
     /// Completes a statement. Also returns its range table.
     pub(super) fn finish(
         mut self,
-        (body, columns): BoundStatement,
+        (body, mut columns): BoundStatement,
     ) -> Result<(Prepared, Map<u16, Range>)> {
         let context = self.context;
         if let Bound::Query(query) = &body {
             self.check_parameters(query)?;
         }
         let parameters = self.finish_parameters()?;
+        super::described::describe(context.catalog, &mut columns);
         let (mut plan_error, mut needs) = (None, Vec::new());
         let mut cursor_tables = Vec::new();
         let body = match body {
@@ -88,6 +89,7 @@ impl Binder<'_> {
             partition_steps: self.partition_steps,
             exemptions: self.exemptions,
             cursor: self.routines.cursor,
+            parameter_domains: self.parameter_domains,
             cursor_tables,
             ..Prepared::new(self.text, body, parameters, columns)
         };

@@ -13,6 +13,7 @@ mod calls;
 mod constraints;
 mod current_of;
 pub mod cursor;
+mod described;
 mod dml;
 mod estimates;
 mod execute;
@@ -56,6 +57,7 @@ pub use crate::parse::{Piece, Splitter, split};
 use crate::schema::{Exemptions, TableName};
 use crate::settings::Settings;
 use crate::statement::cluster_calls::ClusterCall;
+use crate::statement::described::ParameterDomain;
 use crate::statement::{Body, Declared, LiteralReading, Prepared, ResultColumn};
 use crate::{needs, parse};
 use dml::copy;
@@ -223,6 +225,12 @@ pub struct Binder<'a> {
     pub context: Context<'a>,
     /// The types of the parameters that were seen or declared; `None` is not yet known.
     pub parameters: Vec<Option<TypeId>>,
+    /// See `Prepared::parameter_domains`.
+    parameter_domains: Map<usize, ParameterDomain>,
+    /// The whole rows that were bound, each with the OID of its table.
+    whole_rows: Vec<(Expr, u32)>,
+    /// The `RangeColumn::row_type` of each scalar subquery, by its number.
+    subquery_row_types: Map<u16, Option<u32>>,
     /// The tables of the statement.
     pub relations: Vec<Relation>,
     /// All relations of the statement, by their numbers.
@@ -309,13 +317,22 @@ impl<'a> Binder<'a> {
     /// Starts a statement whose parameters have the `declared` types.
     pub fn new(text: &'a str, declared: &[u32], context: Context<'a>) -> Result<Self> {
         let mut parameters = Vec::with_capacity(declared.len());
-        for oid in declared {
-            parameters.push(declared_type(*oid, context.catalog)?);
+        let mut parameter_domains = Map::new();
+        for (at, &oid) in declared.iter().enumerate() {
+            if let Some(column) = context.catalog.domain_column(oid) {
+                parameter_domains.insert(at, ParameterDomain { oid, is_declared: true });
+                parameters.push(Some(column.ty));
+            } else {
+                parameters.push(declared_type(oid, context.catalog)?);
+            }
         }
         Ok(Self {
             text,
             context,
             parameters,
+            parameter_domains,
+            whole_rows: Vec::new(),
+            subquery_row_types: Map::new(),
             relations: Vec::new(),
             ranges: Map::new(),
             next_derived: 0,

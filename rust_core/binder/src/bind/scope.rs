@@ -39,6 +39,8 @@ pub struct RangeColumn {
     pub origin: (u32, u16),
     /// The OID of its domain; see `expr::domains`.
     pub domain: Option<u32>,
+    /// See `ResultColumn::row_type`.
+    pub row_type: Option<u32>,
 }
 
 impl Range {
@@ -51,6 +53,7 @@ impl Range {
             collation: column.collation,
             origin: (table.oid, attnum),
             domain: column.domain,
+            row_type: None,
         };
         let columns = (1..).zip(&table.columns).map(column).collect();
         Self { name: name.to_owned(), table: Some(table), columns }

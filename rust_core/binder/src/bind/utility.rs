@@ -121,6 +121,8 @@ fn text_column(name: &str) -> ResultColumn {
     ResultColumn {
         collation: phantom_query::catalog::Collation::Default,
         domain: None,
+        row_type: None,
+        described: None,
         name: crate::settings::shown_name(name).to_owned(),
         table: 0,
         attnum: 0,

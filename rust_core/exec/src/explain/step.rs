@@ -193,8 +193,10 @@ impl Step {
 
         // The step's own fields: names and details, then estimates and measurements.
         let (relation, alias) = self.relation.clone().unzip();
+        let is_write = matches!(&*self.node, "Insert" | "Update" | "Delete" | "Merge");
         let fields = [
-            ("Node Type", Some(self.node.clone())),
+            ("Node Type", Some(if is_write { "ModifyTable" } else { &self.node }.to_owned())),
+            ("Operation", is_write.then(|| self.node.clone())),
             ("Subplan Name", name.map(str::to_owned)),
             ("Index Name", self.index.clone()),
             ("Relation Name", relation),

@@ -88,7 +88,8 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
             {
                 return None;
             }
-            if written(query, table).iter().any(|kept| kept.index.is_unique) {
+            let indexes = written(query, table);
+            if indexes.iter().any(|it| it.index.is_unique || it.index.exclusion.is_some()) {
                 return None;
             }
             let mut key_columns = table.primary_key.iter().filter_map(|it| table.column(*it));

@@ -23,6 +23,7 @@ pub struct CountedSession {
     /// `None` too once the client has said goodbye, though its connection may linger.
     other_database: Option<u32>,
     pub progress: Option<Progress>,
+    inbox_bytes: usize,
     usage: Usage,
     application: String,
     from: Box<str>,
@@ -50,6 +51,7 @@ impl CountedSession {
             database: Arc::clone(pg.settings().database()),
             other_database: pg.settings().other_database().filter(|_| !session.closing),
             progress: progress.cloned(),
+            inbox_bytes: phantom_wire::pg::inbox_bytes(pg),
             usage: pg.usage(),
             application: pg.settings().show("application_name").unwrap_or_default(),
             from: session.from.clone(),
@@ -117,6 +119,12 @@ impl Census {
         };
         let message = format!("database \"{name}\" is being accessed by other users");
         Err(Error::new(sqlstate::OBJECT_IN_USE, message).with_detail(detail))
+    }
+
+    /// The rows of `phantom_notification_queues`.
+    pub fn notification_queues(&self) -> Result<phantom_types::EncodedRows> {
+        let queues = self.sessions.iter().map(|it| (it.pid, it.inbox_bytes));
+        system::notification_queues(queues, phantom_wire::pg::INBOX_BYTES_MAX)
     }
 
     /// Usage counters since the node started, by database.

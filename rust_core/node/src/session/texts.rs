@@ -176,7 +176,13 @@ pub fn bound_anew(old: &Arc<statement::Prepared>) -> (Arc<str>, TextWork) {
 
 /// The type OIDs of a statement's parameters, which must stay the same when it is bound again.
 pub fn declared_types(statement: &statement::Prepared) -> Vec<u32> {
-    statement.parameters.iter().map(|ty| ty.0).collect()
+    let domain = |at| statement.parameter_domains.get(&at).filter(|it| it.is_declared);
+    statement
+        .parameters
+        .iter()
+        .enumerate()
+        .map(|(at, ty)| domain(at).map_or(ty.0, |it| it.oid))
+        .collect()
 }
 
 /// Whether a session may use a statement that was kept, by itself or in the plan cache.

@@ -35,8 +35,22 @@ const NAMES: &[&str] = &[
     "pg_indexam_has_property",
     "pg_isolation_test_session_is_blocked",
     "pg_listening_channels",
+    "pg_notification_queue_usage",
     "pg_sleep_for",
     "pg_sleep_until",
+    "pg_stat_clear_snapshot",
+    "pg_stat_get_backend_activity",
+    "pg_stat_get_backend_activity_start",
+    "pg_stat_get_backend_client_addr",
+    "pg_stat_get_backend_client_port",
+    "pg_stat_get_backend_dbid",
+    "pg_stat_get_backend_idset",
+    "pg_stat_get_backend_pid",
+    "pg_stat_get_backend_start",
+    "pg_stat_get_backend_userid",
+    "pg_stat_get_backend_wait_event",
+    "pg_stat_get_backend_wait_event_type",
+    "pg_stat_get_backend_xact_start",
     "setseed",
     "suppress_redundant_updates_trigger",
     "ts_rewrite",
@@ -45,7 +59,8 @@ const NAMES: &[&str] = &[
     "tsvector_update_trigger_column",
 ];
 
-const OWN: [(u32, &str); 4] = [
+const OWN: [(u32, &str); 5] = [
+    (9795, "phantom_lo_create_tables() -> void volatile"),
     (CURRENT_OF, "current_of(refcursor, oid, text, bool) -> tid stable nonstrict"),
     (9797, "phantom_lo_comment(oid, text) -> void volatile"),
     (9798, "phantom_lo_grant(oid, oid, int4, bool) -> void volatile"),

@@ -15,6 +15,9 @@ pub const GRANT: &str = "phantom_lo_grant";
 /// The function behind COMMENT. It takes the object's OID and the text.
 pub const COMMENT: &str = "phantom_lo_comment";
 
+/// The function that creates the schema, unless it exists.
+pub const CREATE_TABLES: &str = "phantom_lo_create_tables";
+
 const FUNCTIONS: [&str; 16] = [
     "lo_close",
     "lo_creat",
@@ -41,5 +44,5 @@ pub fn signatures() -> impl Iterator<Item = &'static Signature> {
 
 /// Whether the built-in routine with a name uses the tables.
 pub fn is_function(name: &str) -> bool {
-    FUNCTIONS.contains(&name) || [SET_OWNER, GRANT, COMMENT].contains(&name)
+    FUNCTIONS.contains(&name) || [SET_OWNER, GRANT, COMMENT, CREATE_TABLES].contains(&name)
 }

@@ -33,8 +33,44 @@ FROM pg_catalog.pg_class c JOIN pg_catalog.pg_am a ON a.oid = c.relam WHERE c.oi
 -- pg_isolation_test_session_is_blocked
 SELECT pg_blocking_pids($1) && $2
 
+-- pg_notification_queue_usage
+SELECT coalesce(max(queued_bytes::float8 / max_bytes), 0) FROM pg_catalog.phantom_notification_queues
+
 -- pg_sleep_for
 SELECT pg_sleep(date_part('epoch', statement_timestamp() + $1 - statement_timestamp()))
 
 -- pg_sleep_until
 SELECT pg_sleep(seconds) FROM (SELECT date_part('epoch', $1) - date_part('epoch', clock_timestamp())) t (seconds)
+
+-- pg_stat_get_backend_activity
+SELECT query FROM pg_catalog.pg_stat_activity WHERE pid = $1
+
+-- pg_stat_get_backend_activity_start
+SELECT query_start FROM pg_catalog.pg_stat_activity WHERE pid = $1
+
+-- pg_stat_get_backend_client_addr
+SELECT client_addr::inet FROM pg_catalog.pg_stat_activity WHERE pid = $1
+
+-- pg_stat_get_backend_client_port
+SELECT client_port FROM pg_catalog.pg_stat_activity WHERE pid = $1
+
+-- pg_stat_get_backend_dbid
+SELECT datid FROM pg_catalog.pg_stat_activity WHERE pid = $1
+
+-- pg_stat_get_backend_pid
+SELECT pid FROM pg_catalog.pg_stat_activity WHERE pid = $1
+
+-- pg_stat_get_backend_start
+SELECT backend_start FROM pg_catalog.pg_stat_activity WHERE pid = $1
+
+-- pg_stat_get_backend_userid
+SELECT usesysid FROM pg_catalog.pg_stat_activity WHERE pid = $1
+
+-- pg_stat_get_backend_wait_event
+SELECT wait_event FROM pg_catalog.pg_stat_activity WHERE pid = $1
+
+-- pg_stat_get_backend_wait_event_type
+SELECT wait_event_type FROM pg_catalog.pg_stat_activity WHERE pid = $1
+
+-- pg_stat_get_backend_xact_start
+SELECT xact_start FROM pg_catalog.pg_stat_activity WHERE pid = $1

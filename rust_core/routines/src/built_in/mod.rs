@@ -105,6 +105,13 @@ impl BuiltInCall {
                     .map(|it| vec![Datum::Text(it)])
                     .collect());
             }
+            // A session's pid is also its backend ID.
+            ("pg_stat_get_backend_idset", _) => {
+                let pids = pass.run("SELECT pid FROM pg_catalog.pg_stat_activity", &[])?;
+                return Ok(pids.unwrap_or_default().to_vec());
+            }
+            // Each statement reads the statistics anew.
+            ("pg_stat_clear_snapshot", _) => Datum::text(""),
             ("pg_get_object_address", all) => return Ok(vec![addresses::find(pass, all)?]),
             (_, &[Datum::Oid(class), Datum::Oid(object), Datum::Int4(column)]) => {
                 return Ok(vec![objects::call(pass, name, class, object, column)?]);

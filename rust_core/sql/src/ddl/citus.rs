@@ -64,6 +64,8 @@ fn bind_call(
         ty: function.result_type(),
         typmod: NO_TYPMOD,
         domain: None,
+        row_type: None,
+        described: None,
     });
     Ok(Some((Bound::Other(Box::new(body)), column.into_iter().collect())))
 }

@@ -6,8 +6,8 @@ use pg_query::protobuf::{self, node::Node};
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::{
-    DeferrableKey, Deferral, Exclusion, ExclusionOperator, InvertedKind, KeyExpression, Method,
-    Table,
+    DeferrableKey, Deferral, Exclusion, ExclusionOperator, Index, InvertedKind, KeyExpression,
+    Method, Table,
 };
 use phantom_types::{TypeId, quoted};
 
@@ -224,6 +224,21 @@ pub(super) fn probes(table: &Table, actions: &[Action]) -> Vec<Step> {
     new_constraints(actions).map(probe).collect()
 }
 
+/// The query that returns a row if a table violates an index's EXCLUDE constraint; `None` for other indexes.
+pub fn conflict_query_of(table: &Table, index: &Index) -> Option<String> {
+    let key = |attnum| NewIndexKey {
+        column: table.column(attnum).map(|it| it.name.clone()).unwrap_or_default(),
+        ..NewIndexKey::default()
+    };
+    let declared = NewIndex {
+        keys: index.columns().map(key).collect(),
+        expressions: index.expressions.clone(),
+        condition: index.condition.clone(),
+        ..NewIndex::default()
+    };
+    Some(conflict_query(table, &declared, index.exclusion.as_ref()?))
+}
+
 /// The query that describes one conflict. It calls the keys of two rows `a0`, `a1`.. and `b0`, `b1`..
 fn conflict_query(table: &Table, index: &NewIndex, exclusion: &Exclusion) -> String {
     let names =
@@ -239,7 +254,7 @@ fn conflict_query(table: &Table, index: &NewIndex, exclusion: &Exclusion) -> Str
     }
     let keys = keys.join(", ");
     let condition = index.condition.as_ref().map_or("true".into(), |it| it.text(table, false));
-    let rows = format!("FROM {} WHERE {condition}", inherit::name_of(table));
+    let rows = format!("FROM ONLY {} WHERE {condition}", inherit::name_of(table));
 
     // The pairs of rows to compare.
     let pairs = if exclusion.conflicts_are_adjacent() {

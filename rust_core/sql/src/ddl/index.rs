@@ -160,7 +160,10 @@ fn add_key(
         let table = known(table, name)?;
         let over = index_formula(binder, table, node, EXPRESSIONS)?;
         let own = match over.expr.kind {
-            ExprKind::Column { attnum, .. } => table.column(attnum),
+            // An inlined function may return its argument, and may be replaced later.
+            ExprKind::Column { attnum, .. } if !over.formula.text.contains("pg_proc.\"") => {
+                table.column(attnum)
+            }
             _ => None,
         };
         of = Some((over.expr.ty, over.collation));

@@ -5,7 +5,7 @@ use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ObjectType};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{Column, Inheritance};
+use phantom_query::catalog::{Column, FIRST_USER_OID, Hint, Inheritance};
 use phantom_types::{TypeId, quoted};
 
 use super::table::{self, refuse_absent_options};
@@ -99,10 +99,19 @@ fn table_of_query(
 
     // A later step fills the table with INSERT.
     let mut steps = Vec::new();
+    let mut hints =
+        super::hints::with_persistence(super::hints::of_new_table(&like.options)?, range);
     if !into.skip_data && !is_passed_over {
         let text = query_text(binder)?;
-        let text = format!("INSERT INTO {}.{} {text}", quoted(&name.0), quoted(&name.1));
-        steps.push(Step::of(text));
+        let table = format!("{}.{}", quoted(&name.0), quoted(&name.1));
+        steps.push(Step::of(format!("INSERT INTO {table} {text}")));
+        if binder.relations.iter().any(|it| it.table < FIRST_USER_OID) {
+            hints.extend(super::hints::on(
+                Hint::TABLE,
+                vec![(Hint::UNLISTED.to_owned(), String::new())],
+            ));
+            steps.push(Step::of(format!("ALTER TABLE {table} RESET (\"{}\")", Hint::UNLISTED)));
+        }
     }
 
     Ok(Body::Schema(SchemaChange::CreateTable(CreateTable {
@@ -110,7 +119,7 @@ fn table_of_query(
         search_mapping: None,
         like: Vec::new(),
         comments: Vec::new(),
-        hints: super::hints::with_persistence(super::hints::of_new_table(&like.options)?, range),
+        hints,
         is_invalid: false,
         partitioning: None,
         inheritance: Inheritance::default(),

@@ -23,6 +23,7 @@ mod key;
 mod labels;
 mod like;
 mod namespace;
+mod newer_clauses;
 mod parents;
 mod partition;
 mod passes;
@@ -47,6 +48,7 @@ use phantom_base::Result;
 use crate::bind::{Binder, Bound, BoundStatement};
 use crate::schema::{NamespaceChange, SchemaChange, UserTypeAction};
 use crate::statement::Body;
+pub use exclusion::conflict_query_of;
 use view::materialized;
 
 /// Binds a statement, or returns `None` if it is not DDL.
@@ -61,6 +63,7 @@ pub fn bind_ddl(binder: &mut Binder<'_>, node: &Node) -> Result<Option<BoundStat
 }
 
 fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
+    newer_clauses::refuse_absent(binder, node)?;
     if let Node::SecLabelStmt(label) = node {
         return labels::security_label(binder, label).map(Some);
     }

@@ -135,7 +135,12 @@ pub(crate) fn create_sequence(
     let name = (table::creation_schema(binder, range)?, range.relname.clone());
     let sequence = sequence_options(binder, &create.options, None)?;
     check_owner_schema(binder, &sequence, &name.0)?;
-    let create = CreateSequence { name, sequence, if_not_exists: create.if_not_exists };
+    let is_unlogged = range.relpersistence == "u";
+    let owner = sequence.owner.and_then(|(table, _)| binder.context.catalog.table_by_oid(table));
+    let differs = is_unlogged || owner.is_some_and(|it| it.is_unlogged());
+    let persistence = differs.then_some(if is_unlogged { "u" } else { "p" });
+    let create =
+        CreateSequence { name, sequence, persistence, if_not_exists: create.if_not_exists };
     Ok(Body::Schema(SchemaChange::CreateSequence(create)))
 }
 

@@ -95,6 +95,7 @@ fn table_definition(
         table.like.clear();
     }
     parents.complete(table, &elements)?;
+    super::newer_clauses::set_not_null(table, &elements)?;
     table.partitioning = create
         .partspec
         .as_ref()
@@ -157,6 +158,7 @@ fn table_elements(
                     protobuf::Constraint { skip_validation: false, ..(**constraint).clone() };
                 found.checks.push(proven);
             }
+            Some(Node::Constraint(it)) if it.contype() == ConstrType::ConstrNotnull => {}
             Some(Node::Constraint(constraint)) => {
                 table_constraint(binder, constraint, &mut found)?;
             }

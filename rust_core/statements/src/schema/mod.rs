@@ -306,6 +306,8 @@ pub struct CreateSequence {
     pub name: TableName,
     /// The sequence's options.
     pub sequence: Sequence,
+    /// Its `Hint::PERSISTENCE`, if it or its owner is unlogged.
+    pub persistence: Option<&'static str>,
     /// IF NOT EXISTS.
     pub if_not_exists: bool,
 }

@@ -15,7 +15,7 @@ use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, TypeId, format};
 
 /// The OIDs of the relations that are results of functions.
-pub const RESULTS: RangeInclusive<u32> = 9_320..=9_339;
+pub const RESULTS: RangeInclusive<u32> = 9_320..=9_349;
 
 /// The OID of `pg_prepared_xacts`, which is such a result too, but a view in the catalogs.
 pub const PREPARED_XACTS: u32 = 12_090;
@@ -79,6 +79,12 @@ const HOST: Parameter = ("nodename", TypeId::TEXT);
 const PORT: Parameter = ("nodeport", TypeId::INT4);
 const SLOT: Parameter = ("slot_name", TypeId::TEXT);
 
+const SOURCE_SLOT: Parameter = ("src_slot_name", TypeId::TEXT);
+/// The only variadic parameter.
+pub const OPTIONS: Parameter = ("options", TypeId::TEXT_ARRAY);
+const OF_CHANGES: &[Parameter] =
+    &[SLOT, ("upto_lsn", TypeId::PG_LSN), ("upto_nchanges", TypeId::INT4), OPTIONS];
+
 /// ALTER SYSTEM. A NULL value resets the setting, and a NULL name resets all.
 pub static ALTER_SYSTEM: ClusterFunction =
     action("ALTER SYSTEM", &[("name", TypeId::TEXT), ("value", TypeId::TEXT)], 0);
@@ -96,7 +102,7 @@ pub static SUBSCRIPTIONS: ClusterFunction = inquiry("pg_subscription", &[]);
 
 /// A call means the first function of its name whose parameters fit its arguments.
 #[rustfmt::skip] // A line a function.
-static FUNCTIONS: [ClusterFunction; 20] = [
+static FUNCTIONS: [ClusterFunction; 26] = [
     action("citus_rebalance_start", &[STRATEGY, DRAIN_ONLY, MODE], 0),
     inquiry("citus_rebalance_status", &[("raw", TypeId::BOOL)]),
     inquiry("citus_rebalance_wait", &[]),
@@ -110,12 +116,18 @@ static FUNCTIONS: [ClusterFunction; 20] = [
     action("citus_drain_node", &[HOST, PORT, MODE, STRATEGY], 2),
     action("citus_remove_node", &[HOST, PORT], 2),
     action("pg_reload_conf", &[], 0),
+    action("phantom_prepare_large_objects", &[], 0),
     inquiry("citus_stat_activity", &[]),
     inquiry("pg_prepared_xacts", &[]),
     inquiry("pg_stat_statements", &[("showtext", TypeId::BOOL)]),
     action("pg_stat_statements_reset", &[], 0),
     of_slot("pg_create_logical_replication_slot", &[SLOT, ("plugin", TypeId::TEXT), ("temporary", TypeId::BOOL), ("twophase", TypeId::BOOL)], 2),
     of_slot("pg_drop_replication_slot", &[SLOT], 1),
+    of_slot("pg_copy_logical_replication_slot", &[SOURCE_SLOT, ("dst_slot_name", TypeId::TEXT), ("temporary", TypeId::BOOL), ("plugin", TypeId::TEXT)], 2),
+    of_slot("pg_logical_slot_get_binary_changes", OF_CHANGES, 3),
+    of_slot("pg_logical_slot_get_changes", OF_CHANGES, 3),
+    of_slot("pg_logical_slot_peek_binary_changes", OF_CHANGES, 3),
+    of_slot("pg_logical_slot_peek_changes", OF_CHANGES, 3),
     of_slot("pg_replication_slot_advance", &[SLOT, ("upto_lsn", TypeId::PG_LSN)], 2),
 ];
 
@@ -127,13 +139,19 @@ pub fn functions_named(name: &str) -> impl Iterator<Item = &'static ClusterFunct
 impl ClusterFunction {
     /// Whether it returns one value or record, and so can stand in a select list.
     pub fn is_scalar(&self) -> bool {
-        self.parameters.first() == Some(&SLOT)
+        self.parameters.first().is_some_and(|it| [SLOT, SOURCE_SLOT].contains(it))
+            && self.parameters != OF_CHANGES
             || named("pg_catalog", self.name).is_some_and(|result| result.table.columns.len() == 1)
     }
 
     /// Whether it is a statement without a result. Its name is then the command tag.
     pub fn is_statement(&self) -> bool {
         self.name.starts_with(char::is_uppercase)
+    }
+
+    /// Whether a second call would miss the rows of the first.
+    pub fn consumes_rows(&self) -> bool {
+        self.name.starts_with("pg_logical_slot_get_")
     }
 
     /// Its name in messages.

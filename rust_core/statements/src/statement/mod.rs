@@ -1,6 +1,7 @@
 //! A prepared statement: the binder's output, which a session can store under a name.
 
 pub mod cluster_calls;
+pub mod described;
 pub mod internal_requests;
 mod literals;
 pub mod partition_choice;
@@ -56,6 +57,8 @@ pub struct Prepared {
     pub body: Body,
     /// The types of `$1`, `$2`, ..
     pub parameters: Vec<TypeId>,
+    /// The domains among them, by position. `parameters` has their base types.
+    pub parameter_domains: phantom_base::Map<usize, described::ParameterDomain>,
     /// The columns of its result; empty for a command that returns no rows.
     pub columns: Vec<ResultColumn>,
     /// True if it must not be cached, for example because it has a literal such as `'now'`.
@@ -124,6 +127,10 @@ pub struct ResultColumn {
     pub collation: phantom_query::catalog::Collation,
     /// The binder's record of its domain, if the statement tracks domains.
     pub domain: Option<u32>,
+    /// The OID of the table or view whose rows it has, singly or in arrays.
+    pub row_type: Option<u32>,
+    /// Its type for clients, if `ty` does not describe it.
+    pub described: Option<Arc<described::DescribedType>>,
 }
 
 /// The kinds of statements.
@@ -409,16 +416,21 @@ impl Planned {
         !self.locks.is_empty() || self.query.is_write()
     }
 
-    /// The storage ids of the rows and unique indexes in which ON CONFLICT DO NOTHING may find a conflict.
-    pub fn skipped_conflicts(&self) -> impl Iterator<Item = u32> {
+    /// The storage ids in which a conflict waits for a transaction that is removing the other key: those of
+    /// EXCLUDE constraints, and the rows and unique indexes under ON CONFLICT DO NOTHING.
+    pub fn awaited_conflicts(&self) -> impl Iterator<Item = u32> {
         let skipping = self
             .query
             .writes()
             .filter(|write| matches!(&write.command, Command::Insert(it) if it.skip_conflicts));
-        skipping.filter_map(|it| self.tables.get(usize::from(it.target))).flat_map(|table| {
-            let unique = table.indexes.iter().filter(|it| it.is_unique);
-            unique.map(|it| it.storage_id).chain([table.storage_id])
-        })
+        let skipped =
+            skipping.filter_map(|it| self.tables.get(usize::from(it.target))).flat_map(|table| {
+                let unique = table.indexes.iter().filter(|it| it.is_unique);
+                unique.map(|it| it.storage_id).chain([table.storage_id])
+            });
+        let indexes = self.tables.iter().flat_map(|it| &it.indexes);
+        let exclusions = indexes.filter(|it| it.exclusion.is_some() && self.query.is_write());
+        skipped.chain(exclusions.map(|it| it.storage_id))
     }
 }
 
@@ -512,6 +524,7 @@ impl Prepared {
             is_single_use,
             asks_session: false,
             cursor_tables: Vec::new(),
+            parameter_domains: phantom_base::Map::new(),
             format_key: None,
             literals: None,
             explains,
@@ -617,7 +630,7 @@ impl Prepared {
     /// Whether `other` has the result columns that were described to the client. Names count too: a
     /// client that expects `a, b` would misread `b, a`.
     pub fn has_result_of(&self, other: &Self) -> bool {
-        let shape = |column: &ResultColumn| (column.name.clone(), column.ty, column.typmod);
+        let shape = |column: &ResultColumn| (column.name.clone(), column.described_type());
         self.columns.iter().map(shape).eq(other.columns.iter().map(shape))
             && self.cursor_tables == other.cursor_tables
     }

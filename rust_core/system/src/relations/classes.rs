@@ -340,7 +340,7 @@ pub(super) fn referenced_index<'t>(key: &ForeignKey, parent: &'t Table) -> Optio
 }
 
 /// The SQL words of a referential action.
-fn rule(of: Referential) -> &'static str {
+pub(super) fn rule(of: Referential) -> &'static str {
     match of {
         Referential::NoAction => "NO ACTION",
         Referential::Restrict => "RESTRICT",
@@ -417,7 +417,10 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("relacl", rights.as_deref().map_or(Cell::Null, texts)),
             ("relnamespace", schema(catalog, table).into()),
             ("relam", method.into()),
-            ("relfilenode", storage.into()),
+            (
+                "relfilenode",
+                if kind == Kind::Sequence { storage } else { file_node(table.oid, storage) }.into(),
+            ),
             (
                 "relpages",
                 statistics
@@ -450,6 +453,11 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         ])?;
         add_indexes(catalog, table, (count, persistence), rows)
     })
+}
+
+/// `relfilenode`, which equals the OID until the first rewrite. The first storage has the number after the OID.
+fn file_node(oid: u32, storage_id: u32) -> u32 {
+    if storage_id == oid + 1 { oid } else { storage_id }
 }
 
 /// The letter of `relpersistence`. A sequence follows the table that owns it, unless it was altered itself.
@@ -486,7 +494,15 @@ fn add_indexes(
             ("relnamespace", schema(catalog, table).into()),
             ("relam", index.method_oid().into()),
             ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
-            ("relfilenode", if table.partitioning.is_some() { 0 } else { index.storage_id }.into()),
+            (
+                "relfilenode",
+                if table.partitioning.is_some() {
+                    0
+                } else {
+                    file_node(index.oid, index.storage_id)
+                }
+                .into(),
+            ),
             (
                 "relhassubclass",
                 partitions::child_indexes(catalog, table, index.name).next().is_some().into(),

@@ -6,12 +6,16 @@ use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, built_in_routines};
 use phantom_sql::schema::Extension;
 use phantom_types::catalog::{
-    FIRST_OF_OURS, FunctionKind, OPERATORS, Signature, Volatility, operators_named, signature,
-    signatures,
+    FIRST_OF_OURS, FunctionKind, OPERATORS, Signature, Volatility, operators_named,
+    postgres_overloads, signature, signatures,
 };
+use phantom_types::postgres::{ESTIMATORS, SOURCES};
 use phantom_types::{SCHEMAS, TypeId, support_routines};
 
 use super::selection::Selection;
+
+/// The OID of the language `sql`.
+const SQL: u32 = 14;
 
 fn types(of: &[TypeId]) -> Cell<'static> {
     Cell::Numbers(of.iter().map(|ty| ty.shown_oid().into()).collect())
@@ -38,14 +42,8 @@ pub fn pg_proc(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 
     // Drivers recognise kinds of types by the names of these.
     for row in support_routines().filter(|row| signature(row.oid).is_none()) {
-        rows.add(&[
-            ("oid", row.oid.into()),
-            ("proname", row.name.into()),
-            ("pronargs", row.arguments.len().into()),
-            ("prorettype", row.result.into()),
-            ("proargtypes", Cell::Numbers(row.arguments.into_iter().map(i64::from).collect())),
-            ("prosrc", row.name.into()),
-        ])?;
+        let mut overloads = postgres_overloads(row.name).iter().filter(|it| it.oid == row.oid);
+        overloads.try_for_each(|it| add_built_in(it, rows))?;
     }
     // Tools join `pg_language` to its handlers, which return `language_handler`.
     let handler = "plpgsql_call_handler";
@@ -64,6 +62,7 @@ fn add_built_in(row: &Signature, rows: &mut Rows) -> Result<()> {
     let is_aggregate = row.kind == FunctionKind::Aggregate;
     let defaults: Vec<&str> = row.parameters.iter().filter_map(|it| it.default).collect();
     let listed_defaults = defaults.join(", ");
+    let source = SOURCES.get(&row.oid).copied().unwrap_or(row.name);
     let mut values = vec![
         ("oid", row.oid.into()),
         ("proname", row.name.into()),
@@ -75,8 +74,9 @@ fn add_built_in(row: &Signature, rows: &mut Rows) -> Result<()> {
         ("pronargdefaults", defaults.len().into()),
         ("prorettype", row.ret.into()),
         ("proargtypes", types(row.args)),
-        ("prosrc", if is_aggregate { "aggregate_dummy" } else { row.name }.into()),
+        ("prosrc", if is_aggregate { "aggregate_dummy" } else { source }.into()),
     ];
+    values.extend(source.is_empty().then(|| ("prolang", SQL.into())));
     let schema = SCHEMAS.iter().find(|(_, name)| *name == row.schema());
     values.extend(schema.map(|(oid, _)| ("pronamespace", (*oid).into())));
     if row.kind == FunctionKind::Set {
@@ -106,6 +106,7 @@ fn add_built_in(row: &Signature, rows: &mut Rows) -> Result<()> {
 pub fn pg_operator(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for row in OPERATORS.iter().filter(|row| row.oid < FIRST_OF_OURS) {
         let joins = row.name == "=" && row.commutator != 0;
+        let [of_restriction, of_join] = ESTIMATORS.get(&row.oid).copied().unwrap_or_default();
         rows.add(&[
             ("oid", row.oid.into()),
             ("oprname", row.name.into()),
@@ -118,6 +119,8 @@ pub fn pg_operator(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("oprcom", row.commutator.into()),
             ("oprnegate", row.negator.into()),
             ("oprcode", row.procedure.into()),
+            ("oprrest", of_restriction.into()),
+            ("oprjoin", of_join.into()),
         ])?;
     }
     Ok(())
@@ -151,4 +154,9 @@ pub fn pg_aggregate(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         ])?;
     }
     Ok(())
+}
+
+/// The OID of a function of PostgreSQL that has no overloads.
+pub(super) fn oid_of(name: &str) -> u32 {
+    postgres_overloads(name).first().expect("PostgreSQL has the function").oid
 }

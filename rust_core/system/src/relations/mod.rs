@@ -30,6 +30,7 @@ mod extensions;
 mod functions;
 mod hints;
 mod inverted;
+mod key_triggers;
 mod live;
 mod owners;
 mod partitions;
@@ -66,7 +67,9 @@ pub use live::replicas::{
 };
 pub use live::transport::{ClientCertificate, Encryption, SSL, Transport, ssl};
 pub use live::{ACTIVITY, Activity, GSSAPI, LockedBy, ShownLock, activity, gssapi, is_live, locks};
-pub use live::{CURSORS, PREPARED_STATEMENTS, progress, shards};
+pub use live::{
+    CURSORS, NOTIFICATION_QUEUES, PREPARED_STATEMENTS, notification_queues, progress, shards,
+};
 
 use classes::{ShownIndex, indexes_of};
 use selection::Selection;
@@ -129,6 +132,9 @@ fn generate(
         "pg_shdepend" => owners::pg_shdepend(catalog, rows),
         "pg_shdescription" => cluster::pg_shdescription(catalog, rows),
         "pg_statistic_ext" => statistics_objects::pg_statistic_ext(catalog, rows),
+        "pg_statistic_ext_data" | "pg_stats_ext" | "pg_stats_ext_exprs" => {
+            statistics_objects::refuse_data(catalog, name)
+        }
         "pg_stats" => pg_stats(catalog, rows),
         "pg_tablespace" => cluster::pg_tablespace(catalog, rows),
         "pg_timezone_abbrevs" => time_zones::pg_timezone_abbrevs(eval, rows),
@@ -280,9 +286,13 @@ pub fn definition(
         Definition::Routine(oid, part) => {
             routines::definition(catalog, catalog.routine(oid)?, part, names)
         }
-        Definition::Trigger { oid, brief } => {
-            let (table, trigger) = catalog.trigger_by_oid(oid)?;
-            triggers::definition((table, trigger), brief, names)
+        Definition::Trigger { oid, brief } => match catalog.trigger_by_oid(oid) {
+            Some((table, trigger)) => triggers::definition((table, trigger), brief, names),
+            None => key_triggers::definition(catalog, oid, brief, names),
+        },
+        Definition::ConflictQuery(oid) => {
+            let (table, index) = catalog.index_by_oid(oid)?;
+            phantom_sql::conflict_query_of(table, index)
         }
         Definition::Index { oid, brief } => {
             let (table, mut index) = index(catalog, oid)?;

@@ -8,7 +8,7 @@ use phantom_base::Set;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::{self, Lookup, Relation, numbers};
 use phantom_query::catalog::{
-    CatalogSnapshot, FIRST_USER_OID, Routine, Table, Term, UserType, counted,
+    CatalogSnapshot, FIRST_USER_OID, Hint, Routine, Table, Term, UserType, counted,
 };
 use phantom_types::{CatalogKey, ColumnFilter, SCHEMAS, TypeId};
 
@@ -72,6 +72,7 @@ impl<'c> Selection<'c> {
     pub fn tables(&self) -> impl Iterator<Item = &'c Arc<Table>> {
         let of_users = |oid| self.catalog.table_by_oid(oid).filter(|_| oid >= FIRST_USER_OID);
         self.list(self.catalog.tables(), of_users)
+            .filter(|it| it.hint((Hint::TABLE, 0), Hint::UNLISTED).is_none())
     }
 
     pub fn user_types(&self) -> impl Iterator<Item = &'c Arc<UserType>> {
@@ -125,6 +126,7 @@ fn containers(catalog: &CatalogSnapshot, oid: u32) -> Vec<u32> {
     let element_type = TypeId(oid).user_type().and_then(|ty| catalog.user_type_by_oid(ty.0));
     oids.extend(element_type.map(|ty| ty.oid));
     oids.extend(catalog.find(Term::DefaultsFrom(numbers::first_default(oid))));
+    oids.extend(super::key_triggers::table_of(catalog, oid));
     oids
 }
 
@@ -134,7 +136,7 @@ fn named(catalog: &CatalogSnapshot, schema: Option<&str>, name: &str) -> Vec<u32
     oids.extend(catalog.schema_oid(name));
 
     // An array type is named after its element type.
-    for name in [name].into_iter().chain(name.strip_prefix('_')) {
+    for name in std::iter::successors(Some(name), |it| it.strip_prefix('_')) {
         match schema {
             Some(schema) => oids.extend(catalog.find(Term::name(schema, name))),
             None => oids.extend(catalog.find_name(name)),

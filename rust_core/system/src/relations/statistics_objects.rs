@@ -1,6 +1,6 @@
 //! Statistics objects in `pg_statistic_ext`, and their definitions.
 
-use phantom_base::Result;
+use phantom_base::{Error, Result};
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{CatalogSnapshot, StatisticsObject, Table};
 use phantom_types::{CatalogView, quoted};
@@ -31,6 +31,17 @@ pub fn pg_statistic_ext(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> 
         }
     }
     Ok(())
+}
+
+/// ANALYZE computes nothing for these objects. So the relations of their data are empty only until it has run.
+pub fn refuse_data(catalog: &Selection<'_>, relation: &str) -> Result<()> {
+    let mut analyzed = catalog.tables().filter(|it| catalog.statistics(it).is_some());
+    match analyzed.find_map(|table| table.statistics.iter().find(|it| it.target != 0)) {
+        Some(_) => {
+            Err(Error::unsupported(format!("the data of extended statistics in {relation}")))
+        }
+        None => Ok(()),
+    }
 }
 
 fn find(catalog: &CatalogSnapshot, oid: u32) -> Option<(&Table, &StatisticsObject)> {

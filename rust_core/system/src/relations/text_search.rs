@@ -4,6 +4,8 @@ use phantom_base::Result;
 use phantom_query::catalog::system::rows::Rows;
 use phantom_types::TEXT_CONFIGS;
 
+use super::functions::oid_of;
+
 const PARSER: u32 = 3722;
 const SIMPLE_TEMPLATE: u32 = 3727;
 const SNOWBALL_TEMPLATE: u32 = 13_150;
@@ -71,7 +73,15 @@ pub fn pg_ts_dict(rows: &mut Rows) -> Result<()> {
 }
 
 pub fn pg_ts_parser(rows: &mut Rows) -> Result<()> {
-    rows.add(&[("oid", PARSER.into()), ("prsname", "default".into())])
+    rows.add(&[
+        ("oid", PARSER.into()),
+        ("prsname", "default".into()),
+        ("prsstart", oid_of("prsd_start").into()),
+        ("prstoken", oid_of("prsd_nexttoken").into()),
+        ("prsend", oid_of("prsd_end").into()),
+        ("prsheadline", oid_of("prsd_headline").into()),
+        ("prslextype", oid_of("prsd_lextype").into()),
+    ])
 }
 
 pub fn pg_ts_template(rows: &mut Rows) -> Result<()> {

@@ -45,7 +45,7 @@ pub fn pg_trigger(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("tgnewtable", trigger.new_table.as_ref().into()),
         ])?;
     }
-    Ok(())
+    catalog.tables().try_for_each(|table| super::key_triggers::add(catalog, table, rows))
 }
 
 /// The keywords of a trigger's events.
@@ -86,23 +86,13 @@ pub(super) fn definition(
     });
     let (events, (timing, level)) = (events.collect::<Vec<_>>().join(" OR "), kind(trigger));
 
-    // A temporary schema is printed under its generic name.
-    let schema = if is_temporary(&table.schema) { TEMPORARY } else { &table.schema };
-    let on = if brief {
-        names.relation_name(table.oid)?
-    } else {
-        format!("{}.{}", quoted(schema), quoted(&table.name))
-    };
+    let on = table_name(table, brief, names)?;
 
     let kind = if trigger.constraint.is_some() { "CONSTRAINT TRIGGER" } else { "TRIGGER" };
     let mut text = format!("CREATE {kind} {} {timing} {events} ON {on} ", quoted(&trigger.name));
     if let Some(constraint) = &trigger.constraint {
         text.extend(names.relation_name(constraint.referenced).map(|it| format!("FROM {it} ")));
-        text += match constraint.deferral {
-            Deferral::Never => "NOT DEFERRABLE INITIALLY IMMEDIATE ",
-            Deferral::Possible => "DEFERRABLE INITIALLY IMMEDIATE ",
-            Deferral::Initial => "DEFERRABLE INITIALLY DEFERRED ",
-        };
+        text += deferral_clause(constraint.deferral);
     }
     if trigger.old_table.is_some() || trigger.new_table.is_some() {
         text += "REFERENCING ";
@@ -117,4 +107,22 @@ pub(super) fn definition(
     let built_in =
         || Some(phantom_query::catalog::built_in_routines::by_oid(trigger.function)?.name.clone());
     Some(text + &action(trigger, &names.user_routine_name(trigger.function).or_else(built_in)?))
+}
+
+/// A table's name in the definition of a trigger.
+pub(super) fn table_name(table: &Table, brief: bool, names: &CatalogView) -> Option<String> {
+    if brief {
+        return names.relation_name(table.oid);
+    }
+    // A temporary schema is printed under its generic name.
+    let schema = if is_temporary(&table.schema) { TEMPORARY } else { &table.schema };
+    Some(format!("{}.{}", quoted(schema), quoted(&table.name)))
+}
+
+pub(super) fn deferral_clause(deferral: Deferral) -> &'static str {
+    match deferral {
+        Deferral::Never => "NOT DEFERRABLE INITIALLY IMMEDIATE ",
+        Deferral::Possible => "DEFERRABLE INITIALLY IMMEDIATE ",
+        Deferral::Initial => "DEFERRABLE INITIALLY DEFERRED ",
+    }
 }

@@ -2,10 +2,10 @@
 
 use phantom_base::{Map, Result};
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
-use phantom_query::catalog::{CatalogSnapshot, Collation, POSTGRES};
+use phantom_query::catalog::{CatalogSnapshot, Collation, POSTGRES, Table};
 use phantom_types::catalog::{self, CASTS, CastContext, CastHow, FIRST_OF_OURS, Operator};
 use phantom_types::postgres::{self, TypeStorage};
-use phantom_types::{Category, Label, TypeId};
+use phantom_types::{Category, FIRST_USER_OID, Label, TypeId, row_array};
 
 use super::classes::is_text;
 use super::extensions::{add_hnsw_classes, schema_of_type};
@@ -127,35 +127,70 @@ fn add_result_types(rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
-/// Adds the row types of tables and views. Each has its relation's OID, and no array type.
+/// Adds the row types of tables and views. Each has its relation's OID. Those of users also have an array type.
 fn add_row_types(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
-    let record = facts(TypeId::RECORD);
     super::classes::each_table(catalog, |table, _| {
         if table.sequence.is_some() {
             return Ok(());
         }
-        let mut row = vec![
-            ("oid", table.oid.into()),
-            ("typname", (&table.name).into()),
-            ("typnamespace", catalog.schema_oid(&table.schema).unwrap_or_default().into()),
-            ("typowner", table.access.owner.into()),
-            ("typlen", TypeId::RECORD.length().into()),
-            ("typbyval", false.into()),
-            ("typtype", "c".into()),
-            ("typcategory", "C".into()),
-            ("typispreferred", false.into()),
-            ("typrelid", table.oid.into()),
-            ("typelem", 0.into()),
-            ("typarray", 0.into()),
-            ("typalign", record.alignment.into()),
-            ("typstorage", record.storage.into()),
-            ("typcollation", 0.into()),
-        ];
-        row.extend(
-            FUNCTIONS.into_iter().zip(record.functions).map(|(name, oid)| (name, oid.into())),
-        );
-        rows.add(&row)
+        let mut add = |like: TypeId, own: Vec<(&'static str, Cell<'_>)>| {
+            let facts = facts(like);
+            let mut row = vec![
+                ("typnamespace", catalog.schema_oid(&table.schema).unwrap_or_default().into()),
+                ("typowner", table.access.owner.into()),
+                ("typlen", like.length().into()),
+                ("typbyval", false.into()),
+                ("typispreferred", false.into()),
+                ("typalign", facts.alignment.into()),
+                ("typstorage", facts.storage.into()),
+                ("typcollation", 0.into()),
+            ];
+            row.extend(
+                FUNCTIONS.into_iter().zip(facts.functions).map(|(name, oid)| (name, oid.into())),
+            );
+            row.extend(own);
+            rows.add(&row)
+        };
+
+        let array = (table.oid >= FIRST_USER_OID).then(|| row_array::of(table.oid));
+        add(
+            TypeId::RECORD,
+            vec![
+                ("oid", table.oid.into()),
+                ("typname", (&table.name).into()),
+                ("typtype", "c".into()),
+                ("typcategory", "C".into()),
+                ("typrelid", table.oid.into()),
+                ("typelem", 0.into()),
+                ("typarray", array.unwrap_or(0).into()),
+            ],
+        )?;
+        let Some(array) = array else { return Ok(()) };
+        add(
+            TypeId::RECORD_ARRAY,
+            vec![
+                ("oid", array.into()),
+                ("typname", (&array_name(catalog, table)).into()),
+                ("typcategory", "A".into()),
+                ("typelem", table.oid.into()),
+                ("typarray", 0.into()),
+            ],
+        )
     })
+}
+
+/// The name of a table's array type. It has more underscores if a table or a type has that name.
+fn array_name(catalog: &CatalogSnapshot, table: &Table) -> String {
+    let is_taken = |name: &str| {
+        catalog.table(&table.schema, name).is_some()
+            || catalog.user_type(&table.schema, name).is_some()
+    };
+    let mut name = format!("_{}", table.name);
+    while is_taken(&name) {
+        // One more would be the name of that object's array type.
+        name.insert_str(0, "__");
+    }
+    name
 }
 
 pub fn pg_range(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {

@@ -453,7 +453,7 @@ fn fence_of(query: &Query, set: u32, at: Timestamp, level: ReleaseLevel) -> Fenc
     }
     // An older leader lacks `WaitPolicy::Pass`.
     let conflicts =
-        planned.skipped_conflicts().filter(|_| level >= ReleaseLevel::CURRENT).collect();
+        planned.awaited_conflicts().filter(|_| level >= ReleaseLevel::CURRENT).collect();
     Fence {
         at,
         reads: reads.into_iter().collect(),

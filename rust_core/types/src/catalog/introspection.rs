@@ -94,7 +94,7 @@ const FUNCTION_DEFAULT: Kernel = Kernel::scalar(|arguments, cx| {
 const FUNCTION_RESULT: Kernel =
     Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::Result, &cx.format));
 
-/// `pg_get_functiondef(oid)`. Built-in functions are internal, and their source is their name.
+/// `pg_get_functiondef(oid)`. Built-in functions are shown as internal.
 const FUNCTION_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let (oid, names) = (oid_of(&arguments[0])?, &cx.format.names);
     if let Some(aggregate) = names.aggregate(oid) {
@@ -119,7 +119,7 @@ const FUNCTION_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
         quoted(routine.name),
         parameters(&routine, names, true),
         result(&routine, names),
-        routine.name,
+        crate::postgres::SOURCES.get(&oid).filter(|it| !it.is_empty()).unwrap_or(&routine.name),
     )))
 });
 

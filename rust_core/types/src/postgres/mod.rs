@@ -5,6 +5,8 @@
 
 use std::sync::LazyLock;
 
+use phantom_base::Map;
+
 use crate::TypeId;
 
 /// The rows of `pg_proc`, sorted by name: an OID and a declaration on each line.
@@ -159,6 +161,18 @@ pub static OPERATORS: LazyLock<Vec<Operator>> = LazyLock::new(|| {
         negator: fields.oid(),
     };
     include_str!("pg_operator.txt").lines().map(Fields).map(parse).collect()
+});
+
+/// `oprrest` and `oprjoin`, by the operator's OID.
+pub static ESTIMATORS: LazyLock<Map<u32, [u32; 2]>> = LazyLock::new(|| {
+    let parse = |mut fields: Fields| (fields.oid(), [fields.oid(), fields.oid()]);
+    include_str!("estimators.txt").lines().map(Fields).map(parse).collect()
+});
+
+/// `prosrc`, by the function's OID, unless it is the function's name. It is empty for a body in SQL.
+pub static SOURCES: LazyLock<Map<u32, &str>> = LazyLock::new(|| {
+    let parse = |mut fields: Fields| (fields.oid(), fields.word());
+    include_str!("sources.txt").lines().map(Fields).map(parse).collect()
 });
 
 /// All casts but those through text.

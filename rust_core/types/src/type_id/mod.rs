@@ -8,6 +8,7 @@ mod additions;
 mod arrays;
 mod builtin;
 mod record;
+pub mod row_array;
 
 use std::fmt;
 

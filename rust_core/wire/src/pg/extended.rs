@@ -231,7 +231,8 @@ impl PgSession {
                         let message = Frontend::Describe(target, name.to_owned());
                         return self.renew(outdated, SuspendedWork::Message(message));
                     }
-                    self.out.parameter_description(&statement);
+                    let described = self.statements.get(name).expect("the statement was found");
+                    self.out.parameter_description(&described.parameter_types);
                     self.row_description(&statement, &[]);
                 }
                 Err(error) => self.fail_extended(&error),

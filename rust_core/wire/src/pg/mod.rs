@@ -56,4 +56,4 @@ pub use transaction::{
     has_deferred_check, owes_unique_check, tables_of_deferred_triggers, timed_transaction,
 };
 pub use two_phase::cannot_prepare;
-pub use utility::Notified;
+pub use utility::{INBOX_BYTES_MAX, Notified, inbox_bytes};

@@ -24,11 +24,11 @@ impl Output {
     }
 
     /// ParameterDescription.
-    pub(super) fn parameter_description(&mut self, statement: &Prepared) {
+    pub(super) fn parameter_description(&mut self, types: &[u32]) {
         write_message(&mut self.bytes, b't', |out| {
-            write_count(out, statement.parameters.len());
-            for ty in &statement.parameters {
-                out.extend_from_slice(&ty.shown_oid().to_be_bytes());
+            write_count(out, types.len());
+            for oid in types {
+                out.extend_from_slice(&oid.to_be_bytes());
             }
         });
     }
@@ -70,12 +70,16 @@ impl Output {
         for row in rows {
             try_write_message(&mut self.bytes, b'D', |out| {
                 write_count(out, statement.columns.len());
-                for (column, is_binary) in batch.columns().iter().zip(&writer.are_binary) {
+                let columns = batch.columns().iter().zip(&statement.columns);
+                for ((column, result), is_binary) in columns.zip(&writer.are_binary) {
                     let length_at = out.len();
                     writer.write(column.value(row), *is_binary, &mut text, out);
                     if encoding.is_converted() && out.len() > length_at + 4 {
                         encode_tail(encoding, is_binary.then(|| column.ty()), out, length_at + 4)?;
                         close_value(out, length_at);
+                    }
+                    if *is_binary && let Some(described) = &result.described {
+                        described.relabel(out.get_mut(length_at + 4..).unwrap_or_default());
                     }
                 }
                 Ok(())
@@ -134,9 +138,10 @@ impl PgSession {
                 write_encoded(out, &column.name, encoding);
                 out.extend_from_slice(&column.table.to_be_bytes());
                 out.extend_from_slice(&column.attnum.to_be_bytes());
-                out.extend_from_slice(&column.ty.shown_oid().to_be_bytes());
+                let (oid, typmod) = column.described_type();
+                out.extend_from_slice(&oid.to_be_bytes());
                 out.extend_from_slice(&column.ty.length().to_be_bytes());
-                out.extend_from_slice(&column.typmod.to_be_bytes());
+                out.extend_from_slice(&typmod.to_be_bytes());
                 out.extend_from_slice(&format_of(formats, at).to_be_bytes());
             }
         });

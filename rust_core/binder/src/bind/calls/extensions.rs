@@ -13,9 +13,7 @@ pub(in crate::bind) fn has_function(name: &str) -> bool {
 /// Whether a function is an extension's that is not implemented.
 pub(in crate::bind) fn is_absent_function(name: &str) -> bool {
     let of_ciphers = ["encrypt", "decrypt", "encrypt_iv", "decrypt_iv", "armor", "dearmor"];
-    of_ciphers.contains(&name)
-        || name.starts_with("pgp_")
-        || matches!(name, "dmetaphone" | "dmetaphone_alt")
+    of_ciphers.contains(&name) || name.starts_with("pgp_")
 }
 
 /// Whether `OPERATOR(public.name)` is an operator of an extension.

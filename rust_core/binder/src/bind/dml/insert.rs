@@ -308,6 +308,7 @@ impl Binder<'_> {
             collation: column.collation,
             origin: (0, 0),
             domain: None,
+            row_type: None,
         });
         let columns: Vec<RangeColumn> = columns.collect();
         let ordered = |row: &Vec<Expr>| order.iter().map(|at| row[*at].clone()).collect();
@@ -421,6 +422,7 @@ impl Binder<'_> {
                 .with_hint("You will need to rewrite or cast the expression.");
             return Err(error);
         }
+        crate::bind::described::infer_domain(self, &bound, column.domain);
         self.coerce(bound, column.ty, column.typmod, Context::Assignment, location)
     }
 }

@@ -13,8 +13,8 @@ use crate::bind::calls::builtin::call_by_name;
 use crate::bind::{Binder, inner, words};
 
 /// The OIDs of unnamed procedures that implement array syntax.
-pub(super) const OF_ELEMENTS: u32 = 9020;
-pub(super) const OF_ARRAYS: u32 = 9021;
+pub(in crate::bind) const OF_ELEMENTS: u32 = 9020;
+pub(in crate::bind) const OF_ARRAYS: u32 = 9021;
 pub(super) const SUBSCRIPT: u32 = 9022;
 const SLICE: u32 = 9023;
 /// The most dimensions of an array.

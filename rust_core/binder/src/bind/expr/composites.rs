@@ -111,7 +111,10 @@ impl Binder<'_> {
         if let Some(value) = source_of(&fields, count) {
             return Ok(value.clone());
         }
-        self.at(column.location, item.unless_lacking(named_row(fields), "the whole row"))
+        let row =
+            self.at(column.location, item.unless_lacking(named_row(fields), "the whole row"))?;
+        crate::bind::described::note_row(self, &row, item.row_type.map(|it| it.table));
+        Ok(row)
     }
 
     /// Binds `variable.field`, if a variable of a routine has that name and a composite type.
@@ -323,9 +326,13 @@ fn with_parts(of: &AIndirection, parts: &[protobuf::Node]) -> protobuf::Node {
 /// Binds a cast to a table's row type as a record; `None` for any other cast.
 #[inline(never)]
 pub(super) fn cast_record(binder: &mut Binder<'_>, cast: &Node) -> Result<Option<Expr>> {
-    Ok(binder.cast_row(Some(cast))?.map(|(presence, fields)| {
-        named_row(fields).only_if(super::not(super::is_null_test(presence)))
-    }))
+    let Some((presence, fields)) = binder.cast_row(Some(cast))? else { return Ok(None) };
+    let row = named_row(fields).only_if(super::not(super::is_null_test(presence)));
+    if let Node::TypeCast(cast) = cast {
+        let table = cast.type_name.as_ref().and_then(|name| binder.table_named(name));
+        crate::bind::described::note_row(binder, &row, table.map(|it| it.oid));
+    }
+    Ok(Some(row))
 }
 
 /// The fields of a record that is written out, unless leaving one out would skip an effect.

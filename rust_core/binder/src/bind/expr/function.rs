@@ -9,6 +9,7 @@ use phantom_types::{Datum, TypeId, catalog};
 use super::operator::Unresolved;
 use super::percentile::is_percentile;
 use crate::bind::calls::{CallSite, builtin, extensions, value_of};
+use crate::bind::described;
 use crate::bind::names::qualified;
 use crate::bind::query::citus_calls;
 use crate::bind::query::rows::set_named;
@@ -143,8 +144,9 @@ fn scalar_call(
         }
         ("pg_typeof", [argument], []) => {
             super::domains::check_type_is_known(binder, argument)?;
+            let domain = super::domains::domain_of(binder, argument);
             let oid =
-                super::domains::domain_of(binder, argument).unwrap_or(argument.ty.shown_oid());
+                described::type_oid(argument.ty, domain, described::row_type_of(binder, argument));
             let ty = Datum::Registered(TypeId::REGTYPE, oid);
             Ok(Expr::constant(ty, TypeId::REGTYPE))
         }

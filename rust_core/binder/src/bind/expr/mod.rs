@@ -206,7 +206,11 @@ impl Binder<'_> {
         let known = self.parameters.get(index).copied().flatten();
         let index = u16::try_from(index).expect("PARAMETERS_MAX fits");
         let (ty, typmod) = known.map_or((TypeId::UNKNOWN, location), |ty| (ty, NO_TYPMOD));
-        Ok(Expr { kind: ExprKind::Param(index), ty, typmod })
+        let value = Expr { kind: ExprKind::Param(index), ty, typmod };
+        match self.parameter_domains.get(&(number - 1)).copied().filter(|it| it.is_declared) {
+            Some(domain) => super::stored::domain_rules::as_domain(self, Some(value), domain.oid),
+            None => Ok(value),
+        }
     }
 
     /// Copies a bound operand as if it were bound now, since a parameter may have been typed

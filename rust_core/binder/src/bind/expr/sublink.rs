@@ -38,6 +38,7 @@ impl Binder<'_> {
                 };
                 let nested = Nested::of(query);
                 self.subquery_collations.insert(self.next_subquery, column.collation);
+                self.subquery_row_types.insert(self.next_subquery, column.row_type);
                 Ok(self.subquery(SubqueryKind::Scalar, nested, (column.ty, column.typmod)))
             }
             SubLinkType::AnySublink => self.quantified(link, node, SubqueryKind::Any),
@@ -73,6 +74,7 @@ impl Binder<'_> {
         }
         let (ty, typmod) = (column.ty, NO_TYPMOD);
         self.subquery_collations.insert(self.next_subquery, column.collation);
+        self.subquery_row_types.insert(self.next_subquery, column.row_type);
         let array = self.subquery(SubqueryKind::Scalar, Nested::of(query), (ty, typmod));
         let empty = Expr::constant(Datum::Array(Arc::new(Array::empty(ty))), ty);
         Ok(Expr { kind: ExprKind::Coalesce(vec![array, empty]), ty, typmod })
@@ -221,6 +223,7 @@ impl Binder<'_> {
             collation: Collation::Default,
             origin: (0, 0),
             domain: None,
+            row_type: None,
         };
         let range = Range { name: String::new(), table: None, columns: vec![column] };
         let inside = range.column(relation, 1);

@@ -185,6 +185,7 @@ impl Binder<'_> {
 
         // Each distinct call is one of its columns.
         let domain = of_aggregate(self, name, &call.arguments);
+        let row_type = crate::bind::described::common_row_type(self, &call.arguments);
         let window = self.level.windows.get_mut(at)?;
         let known = window.calls.iter().position(|known| *known == call);
         if known.is_none() {
@@ -195,6 +196,7 @@ impl Binder<'_> {
                 collation: Collation::Default,
                 origin: (0, 0),
                 domain,
+                row_type,
             });
             window.calls.push(call);
         }

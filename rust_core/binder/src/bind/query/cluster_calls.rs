@@ -15,12 +15,29 @@ use crate::schema::message;
 use crate::statement::Utility;
 use crate::statement::cluster_calls::{
     ALTER_SUBSCRIPTION, ALTER_SYSTEM, CREATE_SUBSCRIPTION, ClusterCall, ClusterFunction,
-    DROP_SUBSCRIPTION, PREPARED_XACTS, RESULTS, SUBSCRIPTION_VIEWS, SUBSCRIPTIONS, VIEWS,
+    DROP_SUBSCRIPTION, OPTIONS, PREPARED_XACTS, RESULTS, SUBSCRIPTION_VIEWS, SUBSCRIPTIONS, VIEWS,
     functions_named,
 };
 
 fn node(node: Node) -> protobuf::Node {
     protobuf::Node { node: Some(node) }
+}
+
+/// A call with its variadic arguments in one array.
+fn with_options_in_array(
+    call: &protobuf::FuncCall,
+    function: &ClusterFunction,
+) -> protobuf::FuncCall {
+    let mut call = call.clone();
+    if let Some(at) = function.parameters.iter().position(|it| *it == OPTIONS)
+        && at < call.args.len()
+    {
+        let elements = call.args.split_off(at);
+        let array =
+            protobuf::AArrayExpr { elements, location: call.location, ..Default::default() };
+        call.args.push(node(Node::AArrayExpr(array)));
+    }
+    call
 }
 
 /// Rewrites `SELECT f(..)` as `SELECT f FROM f(..)`, if `f` is such a function and returns one value.
@@ -76,6 +93,7 @@ impl Binder<'_> {
             let what = format!("combining {} with another cluster function", first.shown());
             return Err(self.unsupported(call.location, what));
         }
+        let call = &with_options_in_array(call, first);
         let fitting = |function: &'static ClusterFunction| {
             Some((
                 function,

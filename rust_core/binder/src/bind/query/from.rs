@@ -53,7 +53,12 @@ impl Binder<'_> {
                     shown
                 } else if let Some(stored) = crate::bind::large_objects::stored_range(self, range)?
                 {
-                    return self.bind_from_item(Some(&stored));
+                    // Its columns are qualified like those of the system relation.
+                    let (tree, mut scope) = self.bind_from_item(Some(&stored))?;
+                    for schema in scope.items.iter_mut().filter_map(|it| it.schema.as_mut()) {
+                        "pg_catalog".clone_into(schema);
+                    }
+                    return Ok((tree, scope));
                 } else if let Some(sequence) = sequences::range_sequence(self, range)? {
                     sequence
                 } else if let Some(view) = view::expand(self, range)? {

@@ -153,6 +153,7 @@ impl Binder<'_> {
         for (column, next) in shown.iter_mut().zip(&right.selected.columns) {
             column.domain = shared_domain(column.domain, next.domain)
                 .map(|it| if is_violated { LOST } else { it });
+            column.row_type = column.row_type.filter(|it| Some(*it) == next.row_type);
         }
         shown.extend(traversal.columns());
         let query = traversal.first_rows(self, query.selected);

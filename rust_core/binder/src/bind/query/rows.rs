@@ -68,7 +68,7 @@ fn is_named_by_alias(binder: &Binder<'_>, alias: &str) -> bool {
 
 pub(in crate::bind) fn column(name: &str, ty: TypeId, typmod: i32) -> RangeColumn {
     let (name, collation) = (name.to_owned(), Collation::Default);
-    RangeColumn { name, ty, typmod, collation, origin: (0, 0), domain: None }
+    RangeColumn { name, ty, typmod, collation, origin: (0, 0), domain: None, row_type: None }
 }
 
 impl Binder<'_> {

@@ -328,6 +328,7 @@ impl Binder<'_> {
                 .unwrap_or(*collation),
             origin: target.origin,
             domain: domain_of(self, &target.expr),
+            row_type: crate::bind::described::row_type_of(self, &target.expr),
         };
         visible.map(column).collect()
     }
@@ -598,6 +599,8 @@ pub(super) fn result_column(column: RangeColumn) -> ResultColumn {
     ResultColumn {
         collation: column.collation,
         domain: column.domain,
+        row_type: column.row_type,
+        described: None,
         name: column.name,
         table: column.origin.0,
         attnum: column.origin.1,

@@ -37,6 +37,7 @@ pub(in crate::bind) fn range_sequence(
             collation: Collation::Default,
             origin,
             domain: None,
+            row_type: None,
         });
         targets.push(Target { expr, name: name.to_owned(), hidden: false, origin });
     }

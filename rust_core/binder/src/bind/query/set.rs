@@ -128,6 +128,7 @@ impl Binder<'_> {
         for (at, (column, other)) in columns.iter_mut().zip(&right.selected.columns).enumerate() {
             column.origin = (0, 0);
             column.domain = shared_domain(column.domain, other.domain);
+            column.row_type = column.row_type.filter(|it| Some(*it) == other.row_type);
             if column.typmod != other.typmod {
                 column.typmod = NO_TYPMOD;
             }
@@ -252,6 +253,7 @@ impl Binder<'_> {
                 collation: collation::common(self, rows.iter_mut().map(|row| &mut row[at].0))?,
                 origin: (0, 0),
                 domain,
+                row_type: None,
             });
         }
 

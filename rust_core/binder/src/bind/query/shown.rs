@@ -91,6 +91,7 @@ impl Binder<'_> {
             collation: Collation::Default,
             origin: (0, 0),
             domain: None,
+            row_type: None,
         });
         let alias = range.alias.clone().unwrap_or_else(|| protobuf::Alias {
             aliasname: range.relname.clone(),

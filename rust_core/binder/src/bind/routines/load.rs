@@ -242,7 +242,7 @@ impl Binder<'_> {
     }
 
     /// The table or view whose row type a type name means.
-    pub(super) fn table_named(&self, name: &TypeName) -> Option<Arc<Table>> {
+    pub(in crate::bind) fn table_named(&self, name: &TypeName) -> Option<Arc<Table>> {
         let words = strings_of(&name.names);
         let (schema, relation) = qualified(&words, self.database()).ok()?;
         schema.map_or(Ok(()), |it| check_usage(self, it)).ok()?;

@@ -189,6 +189,8 @@ pub(in crate::bind) fn domain_cast(
         _ => binder.child(cast.arg.as_deref())?,
     };
 
+    crate::bind::described::infer_domain(binder, &value, Some(oid));
+
     // The elements of a literal are read by the domain's input function, which does not truncate.
     let is_input =
         value.ty == TypeId::UNKNOWN && binder.context.catalog.element_domain(oid).is_some();
@@ -211,6 +213,7 @@ pub(in crate::bind) fn as_domain(
         found.ok_or_else(|| Error::internal(format!("domain {oid} does not exist")))?;
     binder.rest_on(TypeId(oid));
     let value = value.unwrap_or(Expr { kind: ExprKind::Param(0), ty, typmod: NO_TYPMOD });
+    crate::bind::described::infer_domain(binder, &value, Some(oid));
     let value = binder.coerce(value, ty, typmod, Context::Assignment, -1)?;
     checked(binder, value, oid, nested_domains::may_add_checks(binder))
 }

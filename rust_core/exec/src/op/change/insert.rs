@@ -206,9 +206,9 @@ impl InsertRows {
     fn is_excluded(&mut self, key: &[u8], row: &[Datum], cx: &StepContext<'_>) -> Result<bool> {
         let Some(exclusions) = &mut self.exclusions else { return Ok(false) };
         let holder = exclusions.holder(key, row, &self.parts.earlier, cx)?;
-        if let Some(Holder::Stored(holder)) = &holder {
+        if let Some((Holder::Stored(holder), entry)) = &holder {
             self.seen_row(holder, cx)?;
-            self.await_removal(holder, None, cx);
+            self.await_removal(holder, Some(entry), cx);
         }
         Ok(holder.is_some())
     }

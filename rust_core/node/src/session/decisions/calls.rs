@@ -38,6 +38,12 @@ impl Session {
             return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
         let running = self.running.as_ref().expect("a statement is running");
+        // The statement that has called a routine may restart.
+        if call.function.consumes_rows()
+            && running.statement.as_ref().is_some_and(|it| it.nested.is_some())
+        {
+            return Err(Error::unsupported(format!("{name} in a routine or beside a call of one")));
+        }
         let arguments =
             contain("executor", || call.evaluate(&running.parameters, &self.pg.eval()))?;
         let mut bytes = Vec::new();

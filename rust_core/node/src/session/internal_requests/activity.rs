@@ -122,6 +122,7 @@ impl Sessions {
                         .iter()
                         .filter_map(|it| it.encryption().filter(|_| is_open(&it.role))),
                 )?,
+                system::NOTIFICATION_QUEUES => census.notification_queues()?,
                 system::CURSORS => phantom_wire::pg::cursor_rows(&session.pg)?,
                 system::PREPARED_STATEMENTS => phantom_wire::pg::statement_rows(&session.pg)?,
                 system::ARCHIVER | system::BACKGROUND_WRITER => {
@@ -228,9 +229,15 @@ fn blocking(locks: &[(Vec<u8>, u64)]) -> Map<u32, Vec<u32>> {
 
 /// Whether a query reads a view of the node's sessions.
 pub(in crate::session) fn reads_sessions(planned: &Planned) -> bool {
-    let mut views = [system::ACTIVITY, system::DATABASES, system::GSSAPI, system::SSL]
-        .into_iter()
-        .chain(system::progress::VIEWS);
+    let mut views = [
+        system::ACTIVITY,
+        system::DATABASES,
+        system::GSSAPI,
+        system::NOTIFICATION_QUEUES,
+        system::SSL,
+    ]
+    .into_iter()
+    .chain(system::progress::VIEWS);
     views.any(|view| planned.tables.iter().any(|table| table.oid == view))
 }
 

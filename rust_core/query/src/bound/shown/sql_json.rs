@@ -1,4 +1,4 @@
-//! Prints the calls behind `IS JSON`, `JSON_EXISTS`, `JSON_VALUE` and `JSON_QUERY` in that syntax, which PostgreSQL loads.
+//! Prints the calls behind SQL/JSON in its own syntax, which PostgreSQL loads.
 
 use phantom_types::{Datum, TypeId, quoted};
 
@@ -24,8 +24,44 @@ pub(super) fn syntax_of(printer: &Printer<'_>, name: &str, arguments: &[Expr]) -
             Some(format!("({} IS JSON{kind}{keys})", text(value)))
         }
         ("phantom.json_extract" | "phantom.json_extract_stable", _) => extraction(arguments, &text),
+        ("phantom.with_unique_keys", [value]) => {
+            Some(format!("JSON({} WITH UNIQUE KEYS)", text(value)))
+        }
+        ("phantom.json_array_of", [values, omits_nulls]) => {
+            let elements = parts(values, &text)?;
+            let keeps_nulls = !constant(omits_nulls)?.as_bool()? && !elements.is_empty();
+            let nulls = if keeps_nulls { " NULL ON NULL" } else { "" };
+            Some(format!("JSON_ARRAY({}{nulls} RETURNING json)", elements.join(", ")))
+        }
+        ("phantom.json_object_of", [values, omits_nulls, is_unique, is_aggregate])
+            if !constant(is_aggregate)?.as_bool()? =>
+        {
+            let members: Vec<_> =
+                parts(values, &text)?.chunks(2).map(|it| it.join(" : ")).collect();
+            let mut list = members.join(", ");
+            for (option, clause) in
+                [(omits_nulls, " ABSENT ON NULL"), (is_unique, " WITH UNIQUE KEYS")]
+            {
+                if constant(option)?.as_bool()? && !members.is_empty() {
+                    list += clause;
+                }
+            }
+            Some(format!("JSON_OBJECT({list} RETURNING json)"))
+        }
         _ => None,
     }
+}
+
+/// The keys and values of a constructor, without the conversions that it implies.
+fn parts(array: &Expr, text: &dyn Fn(&Expr) -> String) -> Option<Vec<String>> {
+    let part = |value: &Expr| match &value.kind {
+        ExprKind::Call(oid, of) if procedure_of(*oid).is_some_and(|it| it.name == "to_json") => {
+            text(&of[0])
+        }
+        _ => text(value),
+    };
+    let ExprKind::Call(super::OF_ELEMENTS, values) = &array.kind else { return None };
+    Some(values.iter().map(part).collect())
 }
 
 fn constant(expr: &Expr) -> Option<&Datum> {

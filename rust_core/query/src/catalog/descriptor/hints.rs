@@ -50,6 +50,8 @@ impl Hint {
     /// The mark of an unlogged table. It is as durable as any other, but is published only by name.
     pub const UNLOGGED: &str = "UNLOGGED";
 
+    /// The mark of a table that CREATE TABLE AS is filling from the catalogs. Those omit it meanwhile.
+    pub const UNLISTED: &str = "UNLISTED";
     /// The mark of a column in the INCLUDE of the primary key, under which all columns are stored anyway.
     pub const INCLUDE: &str = "INCLUDE";
     /// SET LOGGED or SET UNLOGGED of a sequence, as the letter of `relpersistence`.

@@ -24,6 +24,9 @@ const READ: i32 = 0x4_0000;
 /// Runs the function with a name.
 pub(super) fn call(pass: &mut Pass<'_, '_>, name: &str, arguments: &[Datum]) -> Step<Datum> {
     match (name, arguments) {
+        (phantom_query::catalog::large_objects::CREATE_TABLES, _) => {
+            pass.create_tables().map(|()| Datum::text(""))
+        }
         ("lo_creat", _) => pass.create(0).map(Oid),
         (_, [Oid(object), others @ ..]) => on_object(pass, name, *object, others),
         (_, [Int4(number), others @ ..]) => on_descriptor(pass, name, *number, others),

@@ -112,6 +112,13 @@ impl Pass<'_, '_> {
         Ok(Object { oid: object, size, version: version.clone(), owner, grants })
     }
 
+    pub(super) fn create_tables(&mut self) -> Step {
+        match self.run("SELECT FROM pg_large_objects.objects LIMIT 0", &[])? {
+            Some(_) => Ok(()),
+            None => self.run_all(include_str!("schema.sql")),
+        }
+    }
+
     /// Creates an empty object. For 0 it draws an OID, above those of the catalog and within the range of `integer`.
     pub(super) fn create(&mut self, wanted: u32) -> Step<u32> {
         let text = "INSERT INTO pg_large_objects.objects \
@@ -119,7 +126,9 @@ impl Pass<'_, '_> {
             ON CONFLICT DO NOTHING RETURNING oid";
         loop {
             let Some(rows) = self.run(text, &[oid(wanted), oid(self.caller)])? else {
-                self.run_all(include_str!("schema.sql"))?;
+                // Another session creates the tables if it can, so that other creators need not wait for this transaction.
+                self.run("SELECT phantom_prepare_large_objects()", &[])?;
+                self.create_tables()?;
                 continue;
             };
             if let Some([Datum::Oid(created)]) = rows.first().map(Vec::as_slice) {

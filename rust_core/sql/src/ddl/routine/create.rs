@@ -259,6 +259,14 @@ fn rebuilding(binder: &mut Binder<'_>, routine: u32) -> Result<(Vec<Arc<Table>>,
                 ))
                 .with_hint("Drop the constraint first, and add it again."));
             }
+            // The indexes of partitions stay attached to their parent's, which has no entries.
+            if table.partitioning.is_some() {
+                continue;
+            }
+            if table.partition.is_some() {
+                creates.push(format!("REINDEX INDEX {name}"));
+                continue;
+            }
             drops.push(format!("DROP INDEX {name}"));
             creates.push(
                 create.ok_or_else(|| Error::internal(format!("index {name} has no definition")))?,
@@ -288,11 +296,30 @@ fn check_body(binder: &Binder<'_>, routine: &Routine, checks_syntax: bool) -> Re
     let start = start.and_then(|(at, _)| i32::try_from(at).ok());
     let position = parse::position_of(binder.text, start.unwrap_or(-1));
     if checks_syntax && routine.language == Language::Sql {
-        parse::parse(source).map_err(|error| {
+        let statements = parse::parse(source).map_err(|error| {
             let is_known = position != 0 && error.position != 0;
             let outer = if is_known { position + error.position - 1 } else { 0 };
             error.with_position(outer)
         })?;
+        check_last_statement(binder, routine, statements.last().map(|it| &it.node))?;
     }
     Ok(position)
+}
+
+/// Checks that a function in SQL with a result ends in a statement that can return rows.
+fn check_last_statement(binder: &Binder<'_>, routine: &Routine, last: Option<&Node>) -> Result<()> {
+    let returns_rows = match last {
+        Some(Node::InsertStmt(it)) => it.returning_clause.is_some(),
+        Some(Node::UpdateStmt(it)) => it.returning_clause.is_some(),
+        Some(Node::DeleteStmt(it)) => it.returning_clause.is_some(),
+        other => other.is_some(),
+    };
+    if returns_rows || routine.result == Declared::Void || routine.is_polymorphic() {
+        return Ok(());
+    }
+    let result = signature::declared_name(binder, routine.result);
+    Err(invalid(format!("return type mismatch in function declared to return {result}"))
+        .with_detail(
+            "Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING.",
+        ))
 }

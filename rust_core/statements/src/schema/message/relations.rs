@@ -23,7 +23,7 @@ pub(super) enum RelationMessage<'a> {
     SplitShard(SplitPlan),
     Distribute(DistributionMessage),
     CreateView { view: Bytes, replaces: bool, becomes_temporary: bool, if_not_exists: bool },
-    CreateSequence { schema: &'a str, name: &'a str, options: Bytes, if_not_exists: bool },
+    CreateSequence { schema: &'a str, name: &'a str, options: Bytes, persistence: &'a str, if_not_exists: bool },
     AlterSequence { name: &'a str, options: Bytes, restarts: bool, if_exists: bool },
     CreateIndex { table: &'a str, index: IndexMessage<'a>, if_not_exists: bool, is_concurrent: bool, is_only: bool },
     RenameIndex { name: &'a str, new: &'a str, if_exists: bool },
@@ -140,6 +140,7 @@ impl<'a> RelationMessage<'a> {
             schema: &create.name.0,
             name: &create.name.1,
             options: Bytes::written(|out| create.sequence.write(out)),
+            persistence: create.persistence.unwrap_or_default(),
             if_not_exists: create.if_not_exists,
         }
     }

@@ -35,6 +35,8 @@ pub fn field(name: &str, ty: TypeId, typmod: i32) -> ResultColumn {
         typmod,
         collation: Collation::Default,
         domain: None,
+        row_type: None,
+        described: None,
     }
 }
 

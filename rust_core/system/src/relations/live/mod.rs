@@ -20,6 +20,8 @@ use phantom_sql::statement::internal_requests::AdvisoryKey;
 pub const ACTIVITY: u32 = 12_222;
 /// The OID of `pg_stat_gssapi`.
 pub const GSSAPI: u32 = 12_253;
+/// The OID of `phantom_notification_queues`.
+pub const NOTIFICATION_QUEUES: u32 = 9_308;
 /// The OID of `pg_cursors`.
 pub const CURSORS: u32 = 12_077;
 /// The OID of `pg_prepared_statements`.
@@ -114,7 +116,8 @@ pub fn is_live(table: &Table) -> bool {
     [ACTIVITY, CURSORS, GSSAPI, LOCKS, PREPARED_STATEMENTS, transport::SSL, databases::DATABASES]
         .contains(&table.oid)
         || replicas::SLOT_VIEWS.contains(&table.oid)
-        || [databases::ARCHIVER, databases::BACKGROUND_WRITER].contains(&table.oid)
+        || [databases::ARCHIVER, databases::BACKGROUND_WRITER, NOTIFICATION_QUEUES]
+            .contains(&table.oid)
         || progress::VIEWS.contains(&table.oid)
         || shards::is_live(table.oid)
 }
@@ -155,6 +158,22 @@ pub fn gssapi(pids: impl Iterator<Item = u32>) -> Result<EncodedRows> {
     let mut rows = Rows::of(relation(GSSAPI).expect("the relation is listed"));
     for pid in pids {
         rows.add(&[("pid", pid.cast_signed().into())])?;
+    }
+    Ok(rows.finish())
+}
+
+/// The rows of `phantom_notification_queues`, from each session's pid and the size of its queue.
+pub fn notification_queues(
+    queues: impl Iterator<Item = (u32, usize)>,
+    bytes_max: usize,
+) -> Result<EncodedRows> {
+    let mut rows = Rows::of(relation(NOTIFICATION_QUEUES).expect("the relation is listed"));
+    for (pid, bytes) in queues.filter(|(_, bytes)| *bytes > 0) {
+        rows.add(&[
+            ("pid", pid.cast_signed().into()),
+            ("queued_bytes", bytes.into()),
+            ("max_bytes", bytes_max.into()),
+        ])?;
     }
     Ok(rows.finish())
 }

@@ -104,7 +104,7 @@ impl Active {
         for relation in tables.map(|table| relation_in(set, table)) {
             taken.extend(admissions.taken(owner, &relation.prefix(), &relation.end()));
         }
-        taken.extend(self.removed_rows(set, admissions, planned.skipped_conflicts()));
+        taken.extend(self.removed_rows(set, admissions, planned.awaited_conflicts()));
         taken
     }
 

@@ -53,7 +53,7 @@ pub struct Fence {
     pub reads: Vec<KeyRange>,
     /// The tables in which it skips locked rows.
     pub skips: Vec<KeyRange>,
-    /// See `Planned::skipped_conflicts`.
+    /// See `Planned::awaited_conflicts`.
     pub conflicts: Vec<u32>,
     /// Tables whose versions the leader checks, for a gateway that may have no replica.
     pub tables: Vec<BoundTable>,

@@ -55,7 +55,8 @@ impl CatalogView {
     /// Whether the enum type's unqualified name resolves to it; `None` if it does not exist.
     pub(crate) fn is_visible_type(&self, ty: TypeId) -> Option<bool> {
         let (_, name) = self.relations.as_ref()?.user_type_name(ty.0)?;
-        Some(self.type_of_user(None, &name) == Some(ty))
+        let is_hidden = TypeId::from_name(&name).is_some_and(|it| !it.is_of_extension());
+        Some(!is_hidden && self.type_of_user(None, &name) == Some(ty))
     }
 
     /// Whether the extension `vector` is in a schema outside the search path, as it is for `pg_dump`.
@@ -76,7 +77,7 @@ impl CatalogView {
         }
         let Some(of) = ty.user_type() else { return Some(ty.format(typmod)) };
         let (schema, name) = self.relations.as_ref()?.user_type_name(of.0)?;
-        let is_visible = self.type_of_user(None, &name) == Some(of);
+        let is_visible = self.is_visible_type(of)?;
         let schema = if is_visible { String::new() } else { quoted(&schema) + "." };
         let array = if ty.is_array() { "[]" } else { "" };
         Some(format!("{schema}{}{array}", quoted(&name)))

@@ -95,6 +95,8 @@ pub enum Definition {
     StatisticsExpression(u32, usize),
     /// Its name, which is empty unless the search path finds it.
     StatisticsVisibleName(u32),
+    /// The query for two rows that violate the EXCLUDE constraint of an index.
+    ConflictQuery(u32),
     /// The partition key of a table.
     PartitionKey(u32),
     /// The condition that the rows of a partition satisfy.
@@ -380,6 +382,9 @@ impl CatalogView {
             && matches!(self.kind(oid), "table" | "view" | "materialized view")
         {
             return self.relation_name(oid);
+        }
+        if let Some(table) = crate::row_array::element(oid) {
+            return Some(self.relation_name(table)? + "[]");
         }
         let ty = TypeId::from_oid(oid).or(Some(TypeId(oid)).filter(|ty| ty.is_domain()));
         ty.and_then(|ty| self.type_name(ty, -1))
@@ -709,7 +714,7 @@ fn absent_type(name: &str) -> Option<u32> {
 /// A function's name, qualified if it is overloaded.
 fn function_name(oid: u32, procedures: &dyn ProcedureNames) -> Option<String> {
     if let Some((name, _)) = support_functions().find(|(_, known)| *known == oid) {
-        return Some(name.to_owned());
+        return Some(quoted(name));
     }
     let name = procedures.name(oid)?;
     let is_only = procedures.oids(name).len() == 1;

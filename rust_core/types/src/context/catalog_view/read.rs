@@ -34,7 +34,12 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
         let found = read_type(text, catalog_view)
             .map(TypeId::shown_oid)
             .or_else(|| super::absent_type(text))
-            .or_else(|| row_type(text, catalog_view).filter(|it| *it >= crate::FIRST_USER_OID));
+            .or_else(|| {
+                let element = without_dimensions(text);
+                let table =
+                    row_type(element, catalog_view).filter(|it| *it >= crate::FIRST_USER_OID)?;
+                Some(if element == text.trim_end() { table } else { crate::row_array::of(table) })
+            });
         return found.ok_or_else(|| missing_type(text, catalog_view));
     }
     if ty == TypeId::REGPROCEDURE {
@@ -137,7 +142,7 @@ fn row_type(text: &str, catalog_view: &CatalogView) -> Option<u32> {
     matches!(catalog_view.kind(oid), "table" | "view" | "materialized view").then_some(oid)
 }
 
-/// The error for an unknown type. The row types of system relations cannot be named, and row types have no arrays.
+/// The error for an unknown type. The row types of system relations cannot be named.
 fn missing_type(text: &str, catalog_view: &CatalogView) -> Error {
     match row_type(text.trim_end().trim_end_matches("[]"), catalog_view) {
         Some(_) => Error::unsupported(format!("the row type of {text}")),

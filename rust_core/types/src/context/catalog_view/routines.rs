@@ -10,17 +10,19 @@ use crate::quoting::quoted;
 use crate::signature::{OF_POSTGRES, Signature};
 use crate::{TypeId, postgres};
 
-/// The functions that other catalogs refer to: those of the supported types and access methods.
+/// The functions that other catalogs refer to: those of types, operators, access methods, keys and the text parser.
 pub(super) static SUPPORT: LazyLock<Vec<&Signature>> = LazyLock::new(|| {
     let types = postgres::TYPES.iter().filter(|row| TypeId::from_oid(row.ty.0).is_some());
     let of_types: Set<u32> = types
         .flat_map(|row| row.storage.functions)
         .chain(postgres::ENUM_STORAGE.functions)
         .chain(postgres::DOMAIN_READERS)
+        .chain(postgres::ESTIMATORS.values().flatten().copied())
         .collect();
     let is_support = |row: &&Signature| {
         of_types.contains(&row.oid)
-            || ["bthandler", "heap_tableam_handler"].contains(&row.name)
+            || ["bthandler", "heap_tableam_handler", "unique_key_recheck"].contains(&row.name)
+            || ["RI_FKey_", "prsd_"].iter().any(|start| row.name.starts_with(start))
             || ["range_canonical", "range_subdiff"].iter().any(|end| row.name.ends_with(end))
     };
     OF_POSTGRES.iter().filter(is_support).collect()

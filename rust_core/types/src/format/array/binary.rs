@@ -62,7 +62,8 @@ pub(crate) fn read_binary(
         return Err(invalid("invalid array flags"));
     }
     let (found, wanted) = (reader.i32_be().map_err(short)? as u32, element_of(ty));
-    if TypeId::of_shown(found) != wanted {
+    // An array of a domain is held as one of the base type.
+    if TypeId::of_shown(found) != wanted && !TypeId(found).is_domain() {
         let found_name = TypeId::from_oid(found).map_or("???", TypeId::sql_name);
         let message = format!(
             "binary data has array element type {found} ({found_name}) instead of expected {} ({})",

@@ -4,6 +4,7 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::double_metaphone::codes;
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Int4, Kind, Text, by_row};
 use crate::functions::out_of_range;
@@ -136,6 +137,8 @@ fn metaphone(text: &str, length: usize) -> Result<String> {
 
 by_row! {
     SOUNDEX(Text) -> Text = |text| Ok(soundex(text));
+    DMETAPHONE(Text) -> Text = |text| codes(text).map(|[primary, _]| primary);
+    DMETAPHONE_ALT(Text) -> Text = |text| codes(text).map(|[_, alternate]| alternate);
     DIFFERENCE(Text, Text) -> Int4 = |a, b| {
         let [a, b] = [a, b].map(|it| soundex(it).into_bytes());
         Ok((0..4).filter(|at| a.get(*at) == b.get(*at)).count() as i32)
@@ -153,4 +156,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("text_soundex(text) -> text", SOUNDEX).extension_oid(9365).yielding().since(Addition::Level(1)),
     function("difference(text, text) -> int4", DIFFERENCE).extension_oid(9366).yielding().since(Addition::Level(1)),
     function("metaphone(text, int4) -> text", METAPHONE).extension_oid(9367).yielding().since(Addition::Level(1)),
+    function("dmetaphone(text) -> text", DMETAPHONE).extension_oid(9388).yielding().since(Addition::Level(1)),
+    function("dmetaphone_alt(text) -> text", DMETAPHONE_ALT).extension_oid(9389).yielding().since(Addition::Level(1)),
 ];

@@ -1,6 +1,7 @@
 //! The functions of the extensions `citext`, `fuzzystrmatch`, `ltree`, `pg_trgm`, `pgcrypto`, `unaccent` and `uuid-ossp`.
 
 pub(crate) mod citext;
+mod double_metaphone;
 pub(crate) mod fuzzystrmatch;
 pub(crate) mod ltree;
 pub(crate) mod passwords;

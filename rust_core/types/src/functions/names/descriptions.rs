@@ -37,6 +37,11 @@ const INDEX_COLUMN_PROPERTY: Kernel = Kernel::scalar(|arguments, cx| {
     })
 });
 
+/// `phantom.conflict_query(oid)`, for `phantomdb verify`.
+const CONFLICT_QUERY: Kernel = Kernel::scalar(|arguments, cx| {
+    let query = cx.format.names.definition(Definition::ConflictQuery(oid_of(&arguments[0])?));
+    Ok(query.map_or(Datum::Null, |it| Datum::text(&it)))
+});
 /// `pg_get_statisticsobjdef(oid)`
 const STATISTICS: Kernel =
     Kernel::scalar(|arguments, cx| Ok(defined(cx, Definition::Statistics(oid_of(&arguments[0])?))));
@@ -75,7 +80,7 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     sql_function("pg_safe_snapshot_blocking_pids(int4)", "'{}'").since(Addition::Level(1)),
     sql_function("pg_jit_available()", "false").since(Addition::Level(1)),
     sql_function("pg_current_logfile()", "NULL").since(Addition::Level(1)),
-    sql_function("pg_notification_queue_usage()", "0").since(Addition::Level(1)),
+    function("phantom.conflict_query(oid) -> text stable", CONFLICT_QUERY).oid(9387).reads_catalog().since(Addition::Level(1)),
     function("pg_statistics_obj_is_visible(oid)", STATISTICS_IS_VISIBLE).reads_catalog(),
     function("pg_get_statisticsobjdef_columns(oid)", STATISTICS_KEYS).reads_catalog(),
     function("pg_get_statisticsobjdef(oid)", STATISTICS).reads_catalog().since(Addition::Level(1)),

@@ -27,7 +27,7 @@ const TYPE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
         Some(of) => cx
             .format
             .names
-            .is_visible(ty.0)
+            .is_visible(crate::row_array::element(ty.0).unwrap_or(ty.0))
             .or_else(|| cx.format.names.is_visible_type(of))
             .map_or(Datum::Null, Datum::Bool),
         None => known(TypeId::from_oid(ty.0).is_some()),

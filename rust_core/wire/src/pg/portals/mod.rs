@@ -62,6 +62,8 @@ pub(super) struct Statement {
     origin: Origin,
     /// The number of times that it was bound or executed.
     pub uses: i64,
+    /// The OIDs of ParameterDescription, which stay when the statement is bound again.
+    pub parameter_types: Vec<u32>,
 }
 
 /// The creation of a statement or a portal.
@@ -82,7 +84,8 @@ impl Origin {
 
 impl Statement {
     pub fn new(prepared: Arc<Prepared>, catalog_version: u64, origin: Origin) -> Self {
-        Self { prepared, catalog_version, origin, uses: 0 }
+        let parameter_types = prepared.described_parameters();
+        Self { prepared, catalog_version, origin, uses: 0, parameter_types }
     }
 
     /// Records that a portal was bound to it.

@@ -246,9 +246,9 @@ impl PgSession {
             Outcome::Failed(error) => {
                 // Parameters keep their types, so PostgreSQL describes them before it fails.
                 if let SuspendedWork::Message(Frontend::Describe(_, described)) = &then
-                    && let Ok(statement) = self.statements.prepared(described).cloned()
+                    && let Some(statement) = self.statements.get(described)
                 {
-                    self.out.parameter_description(&statement);
+                    self.out.parameter_description(&statement.parameter_types);
                 }
                 self.fail_waiting(&error, then);
             }

@@ -37,16 +37,13 @@ pub fn statement_rows(session: &PgSession) -> Result<EncodedRows> {
     let mut rows = Rows::of(relation(PREPARED_STATEMENTS).expect("the relation is listed"));
     for (name, statement) in session.statements.iter().filter(|(name, _)| !name.is_empty()) {
         let command = statement.origin.command.as_deref();
-        let types = &statement.prepared.parameters;
+        let types = &statement.parameter_types;
         let custom_plans = if types.is_empty() { 0 } else { statement.uses };
         rows.add(&[
             ("name", name.into()),
             ("statement", command.unwrap_or(&statement.prepared.text).into()),
             ("prepare_time", statement.origin.time.into()),
-            (
-                "parameter_types",
-                Cell::Numbers(types.iter().map(|it| it.shown_oid().into()).collect()),
-            ),
+            ("parameter_types", Cell::Numbers(types.iter().copied().map(i64::from).collect())),
             ("from_sql", command.is_some().into()),
             ("generic_plans", (statement.uses - custom_plans).into()),
             ("custom_plans", custom_plans.into()),

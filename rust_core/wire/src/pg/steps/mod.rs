@@ -30,6 +30,8 @@ pub(super) use on_commit::OnCommitActions;
 /// The remaining steps of a schema change.
 #[derive(Debug, Default)]
 pub(super) struct Steps {
+    /// The most rows that a step has written.
+    rows: u64,
     left: VecDeque<Step>,
     /// The steps of the running change, which may be a step itself. They go before the others once it has ended.
     added: Vec<Step>,
@@ -319,8 +321,9 @@ impl PgSession {
         Some((steps.of, Outcome::Failed(failure)))
     }
 
-    /// Binds the next step, or ends the steps with the row count of the last.
+    /// Binds the next step, or ends the steps with their row count.
     fn next_step(&mut self, mut steps: Box<Steps>, rows: u64) -> Option<(Activity, Outcome)> {
+        steps.rows = steps.rows.max(rows);
         // A routine that a step calls would otherwise save the step's role, which a rollback would then restore.
         steps.restore_role(&mut self.settings);
         if steps
@@ -335,7 +338,13 @@ impl PgSession {
             if steps.is_call {
                 self.return_call_row(&steps.of, steps.result.take());
             }
-            return Some((steps.of, Outcome::Done { rows, notices: steps.notices }));
+            return Some((
+                steps.of,
+                Outcome::Done {
+                    rows: if steps.is_call { rows } else { steps.rows },
+                    notices: steps.notices,
+                },
+            ));
         };
         self.steps = Some(steps);
         self.ask(request, Activity::Stepping);

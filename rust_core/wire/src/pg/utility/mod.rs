@@ -3,7 +3,7 @@
 mod notifications;
 
 pub(super) use notifications::Notifications;
-pub use notifications::Notified;
+pub use notifications::{INBOX_BYTES_MAX, Notified, inbox_bytes};
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::needs::{self, Need};

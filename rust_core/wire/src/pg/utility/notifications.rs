@@ -15,7 +15,7 @@ use crate::pg::buffers::Output;
 use crate::pg::{PgSession, Request, codec};
 
 /// The limit on notifications that wait for a client.
-const INBOX_BYTES_MAX: usize = 16 << 20;
+pub const INBOX_BYTES_MAX: usize = 16 << 20;
 /// The limit on the channels of a session.
 const CHANNELS_MAX: usize = 100_000;
 /// Notifications are written in portions of about this size, so that a slow client pauses them.
@@ -191,4 +191,9 @@ impl PgSession {
     pub fn miss_notifications(&mut self) {
         self.notifications.has_gap = true;
     }
+}
+
+/// The size of the notifications that wait for a session's client.
+pub fn inbox_bytes(session: &PgSession) -> usize {
+    session.notifications.inbox_bytes
 }

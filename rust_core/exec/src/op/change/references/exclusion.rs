@@ -8,8 +8,8 @@ use phantom_base::sync::Arc;
 use phantom_types::codec::key::leading_integer;
 use std::ops::{ControlFlow, Range};
 
-use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_query::bound::Expr;
+use phantom_base::{Error, Result, Set, Timestamp, sqlstate};
+use phantom_query::bound::{Expr, LockStrength, WaitPolicy};
 use phantom_query::catalog::{Exclusion, ExclusionOperator, Table};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::encode_key_column;
@@ -20,7 +20,10 @@ use crate::earlier::EarlierWrites;
 use crate::entries::{Entry, Holder, Indexes, MaintainedIndex, names_no_row};
 use crate::operator::StepContext;
 use crate::path::Span;
-use crate::storage::Seen;
+use crate::storage::{LockedRow, Seen};
+
+/// A version from 1970. A statement that expects it fails its validation, whatever became of the key.
+const NO_SUCH_VERSION: Timestamp = Timestamp(1 << 20);
 
 /// A row to which a constraint applies.
 pub(super) struct Member {
@@ -83,13 +86,14 @@ impl<'a> ExclusionIndex<'a> {
         guard
     }
 
-    /// Fails if a written row conflicts with another.
-    pub fn check(&self, new: &Member) -> Result<()> {
+    /// Fails if a written row conflicts with another. If a transaction is removing that one, returns a lock instead,
+    /// after which the statement runs again.
+    pub fn check(&self, new: &Member) -> Result<Option<LockedRow>> {
         // A routine or an action may have changed the row since, so look for its values and not for its key.
         let same = self.first_rows(&Span::under(&new.encoded.concat()), false, 2)?;
         let [below, above] = self.spans_around(new);
         match same.as_slice() {
-            [one, other] if self.conflict(one, other)? => Err(self.violation(one, other)),
+            [one, other] if self.conflict(one, other)? => self.wait_or_fail(one, other),
             // Without the row, its neighbours are adjacent.
             [] => match self
                 .first_rows(&below, true, 1)?
@@ -97,14 +101,28 @@ impl<'a> ExclusionIndex<'a> {
                 .zip(self.first_rows(&above, false, 1)?.pop())
             {
                 Some((one, other)) if self.conflict(&one, &other)? => {
-                    Err(self.violation(&one, &other))
+                    self.wait_or_fail(&one, &other)
                 }
-                _ => Ok(()),
+                _ => Ok(None),
             },
             _ => {
-                self.conflict_around(new)?.map_or(Ok(()), |other| Err(self.violation(new, &other)))
+                self.conflict_around(new)?.map_or(Ok(None), |other| self.wait_or_fail(new, &other))
             }
         }
+    }
+
+    fn wait_or_fail(&self, one: &Member, other: &Member) -> Result<Option<LockedRow>> {
+        let relation = &self.kept.relation;
+        let is_leaving =
+            |entry: &Vec<u8>| self.cx.storage.is_taken(relation, entry, LockStrength::KeyShare);
+        let leaving = [one.entry(), other.entry()].into_iter().find(is_leaving);
+        Ok(Some(LockedRow {
+            table: Arc::clone(relation),
+            key: leaving.ok_or_else(|| self.violation(one, other))?.into(),
+            version: Some(NO_SUCH_VERSION),
+            strength: LockStrength::KeyShare,
+            taken: WaitPolicy::Wait,
+        }))
     }
 
     /// A row that conflicts with one which is not written yet.
@@ -307,6 +325,8 @@ pub(in crate::op::change) struct ExclusionArbiters {
     positions: Vec<usize>,
     inserted: Rows,
     row_bytes: usize,
+    /// The position in the rows of the statement's other writers.
+    arrivals: usize,
 }
 
 impl ExclusionArbiters {
@@ -325,18 +345,31 @@ impl ExclusionArbiters {
             positions,
             inserted: Rows::with(Arc::clone(table), indexes.clone()),
             row_bytes: 0,
+            arrivals: 0,
         })
     }
 
-    /// The row that keeps a new one from being inserted.
+    /// The row that keeps a new one from being inserted, and its entry.
     pub fn holder(
         &mut self,
         key: &[u8],
         row: &[Datum],
         earlier: &EarlierWrites,
         cx: &StepContext<'_>,
-    ) -> Result<Option<Holder>> {
+    ) -> Result<Option<(Holder, Entry)>> {
         let indexes = self.inserted.entries.indexes.clone();
+        while let Some((key, bytes)) =
+            earlier.next_arrival(&self.inserted.table, &mut self.arrivals)
+        {
+            let values = self.inserted.values(&bytes)?;
+            let mut entries = indexes.entries(&values, &key, cx.eval)?;
+            // An update may have kept the stored entry.
+            entries.retain(|it| {
+                earlier.has_row(&indexes.get(it.index).relation, &it.key) == Some(true)
+            });
+            self.add(&key, &values, &entries)?;
+        }
+
         for &at in &self.positions {
             let kept = indexes.get(at);
             let Some(new) = Member::of(kept, key, row.to_vec(), cx.eval)? else { continue };
@@ -354,18 +387,15 @@ impl ExclusionArbiters {
                             || cx.newest().get(&kept.relation, &entry)?.is_some()
                     }
                 };
+                let entry = Entry { index: at, key: entry, is_contended: false };
                 if exists {
-                    return Ok(Some(if is_own {
-                        Holder::Own
-                    } else {
-                        Holder::Stored(other.row_key)
-                    }));
+                    let holder = if is_own { Holder::Own } else { Holder::Stored(other.row_key) };
+                    return Ok(Some((holder, entry)));
                 }
-                if !removed.insert(entry.clone()) {
+                if !removed.insert(entry.key.clone()) {
                     break;
                 }
-                let entry = Entry { index: at, key: entry, is_contended: false };
-                self.inserted.entries.leave(entry, (&self.inserted.table, cx.newest()))?;
+                self.inserted.entries.cover(entry);
             }
         }
         Ok(None)

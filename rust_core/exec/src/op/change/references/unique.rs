@@ -12,7 +12,7 @@ use phantom_types::encode_key_column;
 
 use super::due::{PendingCheck, TableScan};
 use super::exclusion::{ExclusionIndex, Member};
-use super::{ChangedRow, References, Rows, WRITE_BYTES};
+use super::{ChangedRow, LockedRows, References, Rows, WRITE_BYTES};
 use crate::operator::StepContext;
 use crate::path::{Place, Span};
 
@@ -29,7 +29,13 @@ pub(super) struct UniqueCheck {
 
 impl UniqueCheck {
     /// Checks the index at a position, and returns the guard to lock.
-    fn run(&self, rows: &Rows, at: usize, cx: &StepContext<'_>) -> Result<Option<Vec<u8>>> {
+    fn run(
+        &self,
+        rows: &Rows,
+        at: usize,
+        locked: &LockedRows,
+        cx: &StepContext<'_>,
+    ) -> Result<Option<Vec<u8>>> {
         let kept = rows.entries.indexes.get(at);
         let Some(index) = ExclusionIndex::at(rows, at, cx) else {
             return match guard_of(&rows.table, &kept.index, &self.row) {
@@ -44,7 +50,11 @@ impl UniqueCheck {
         let old = self.old.as_ref().map(member).transpose()?.flatten();
         let is_changed = |new: &Member| old.is_none_or(|old| old.encoded != new.encoded);
         let Some(new) = member(&self.row)?.filter(is_changed) else { return Ok(None) };
-        index.check(&new)?;
+        if let Some(awaited) = index.check(&new)? {
+            // Without the guard, the other transaction can still add rows to the group.
+            locked.note(awaited);
+            return Ok(None);
+        }
         Ok(Some(index.guard(&new)))
     }
 
@@ -110,11 +120,12 @@ impl References {
 
     /// Checks a value after all changes, and locks it.
     pub(super) fn check_unique(&mut self, check: &UniqueCheck, cx: &StepContext<'_>) -> Result<()> {
+        let locked = self.locked.clone();
         let rows = self.rows(check.table)?;
         let at = rows.entries.indexes.iter().position(|it| it.index.oid == check.index);
         let at = at.expect("the table has the index");
         let kept = rows.entries.indexes.get(at);
-        let Some(guard) = check.run(rows, at, cx)? else { return Ok(()) };
+        let Some(guard) = check.run(rows, at, &locked, cx)? else { return Ok(()) };
         let relation = Arc::clone(&kept.relation);
         self.written_bytes += guard.len();
         self.gone.insert((relation.oid, guard.into()), relation);

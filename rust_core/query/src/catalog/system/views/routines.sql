@@ -111,7 +111,7 @@ SELECT
 FROM pg_trigger t
 JOIN _relations r ON r.oid = t.tgrelid
 JOIN (VALUES (4, 'INSERT'), (8, 'DELETE'), (16, 'UPDATE')) event (mask, name) ON t.tgtype & event.mask <> 0
-WHERE r.is_owned OR r.may_change;
+WHERE NOT t.tgisinternal AND (r.is_owned OR r.may_change);
 
 CREATE VIEW information_schema.triggered_update_columns WITH (oid = 13435) AS
 SELECT
