@@ -100,12 +100,40 @@ def measure(
             taken[name].append(take(endpoints[name]))
 
     benchmark.pedantic(one_round, rounds=ROUNDS, iterations=1)
-    cells = {
-        name: Cell([rate for rate, _ in found], [cpu for _, cpu in found])
-        for name, found in taken.items()
-    }
+    cells = _cells(taken)
     for beside in {peer, REPLICATED} & cells.keys():
         benchmark.extra_info.update(figures(beside, cells))
     print(f"\n| | {' | '.join(cells)} |\n{row(what, peer, cells)}")
     print(f"  spread: {', '.join(f'{name} {cell.spread}' for name, cell in cells.items())}")
     return cells
+
+
+def measure_loads(
+    benchmark: BenchmarkFixture,
+    endpoints: dict[str, Endpoint],
+    loads: dict[str, str],
+    take: Callable[[Endpoint, str], tuple[float, float]],
+) -> dict[str, tuple[Cell, Cell]]:
+    """Run each load on the peer and a second endpoint in turns, and print and return the cells."""
+    peer, own = endpoints
+    results = {}
+
+    def all_loads() -> None:
+        print(f"\n| | {peer} | {own} |")
+        for title, load in loads.items():
+            taken: dict[str, list[tuple[float, float]]] = {peer: [], own: []}
+            for name in [peer, own] * ROUNDS:
+                taken[name].append(take(endpoints[name], load))
+            cells = _cells(taken)
+            results[title] = cells[peer], cells[own]
+            print(row(title, peer, cells))
+
+    benchmark.pedantic(all_loads, rounds=1, iterations=1)
+    return results
+
+
+def _cells(taken: dict[str, list[tuple[float, float]]]) -> dict[str, Cell]:
+    return {
+        name: Cell([rate for rate, _ in found], [cpu for _, cpu in found])
+        for name, found in taken.items()
+    }

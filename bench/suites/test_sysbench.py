@@ -16,7 +16,7 @@ from contextlib import ExitStack
 from unittest import mock
 
 import pytest
-from kit.cells import SECONDS, rounds
+from kit.cells import SECONDS
 from kit.cluster import running_cluster
 from kit.cpu import settle, used_s
 from kit.endpoints import (
@@ -24,12 +24,12 @@ from kit.endpoints import (
     REPLICATED,
     Endpoint,
     connect,
+    measure_loads,
     peer_endpoint,
     replicated_endpoint,
     three_endpoints,
 )
 from kit.shims.slow_reads import slow_disk
-from kit.table import Cell, row
 from kit.targets import verdict
 
 from phantomdb.tools.processes import COMMAND
@@ -108,20 +108,8 @@ def test_in_memory(benchmark, tmp_path):
 
 def compare(benchmark, endpoints, rows, target):
     """Run all loads on two endpoints, of which the first is the peer."""
-    peer, own = endpoints
-    ratios = {}
-
-    def all_loads():
-        print(f"\n| | {' | '.join(endpoints)} |")
-        for load, script in LOADS.items():
-            taken = {name: [] for name in endpoints}
-            for name in [*endpoints] * rounds(3):
-                taken[name].append(take(endpoints[name], rows, script))
-            cells = {name: Cell(*zip(*found, strict=True)) for name, found in taken.items()}
-            ratios[load] = cells[own].rate / cells[peer].rate
-            print(row(load, peer, cells))
-
-    benchmark.pedantic(all_loads, rounds=1, iterations=1)
+    cells = measure_loads(benchmark, endpoints, LOADS, lambda at, script: take(at, rows, script))
+    ratios = {load: own.rate / peer.rate for load, (peer, own) in cells.items()}
     summary = {
         "geometric mean": statistics.geometric_mean(ratios.values()),
         "slowest load": min(ratios.values()),
