@@ -211,3 +211,15 @@ def test_a_portal_ends_with_the_savepoint_under_which_it_has_locked(databases):
             db.query(statement)
             db.send(execute("c", 1), SYNC)
             assert db.answer().sqlstate == sqlstate
+
+
+def test_a_fetch_size_draws_values_only_for_fetched_rows(databases):
+    results = []
+    for database in databases:
+        with Frontend.connect(database.port, database=database.name) as db:
+            db.query("CREATE SEQUENCE drawn")
+            db.query("BEGIN")
+            draw = "SELECT nextval('drawn')"
+            results.append([it.values() for it in with_fetch_size(db, f"{draw} FROM t", draw)])
+            db.query("ROLLBACK; DROP SEQUENCE drawn")
+    assert results[1] == results[0]

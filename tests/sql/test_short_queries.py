@@ -149,7 +149,9 @@ def test_reused_operators_forget_their_last_execution(both, sql):
 
 
 def test_a_warm_deferred_check_needs_no_worker(both, quiet_node):
-    both.execute("CREATE TABLE vote (id int PRIMARY KEY, post int REFERENCES post INITIALLY DEFERRED)")
+    both.execute(
+        "CREATE TABLE vote (id int PRIMARY KEY, post int REFERENCES post INITIALLY DEFERRED)"
+    )
     for first in 1, 1 + RUNS:
         with counting(quiet_node) as counts:
             for value in range(first, first + RUNS):

@@ -3,22 +3,17 @@
 //! Such an attempt has no effects, so it may be given up at any point. It reports no error either: the ordinary
 //! execution that follows does.
 
-use std::sync::OnceLock;
-
 use phantom_agg::{AGGREGATES, Function};
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicU32, Mutex, Ordering, RwLock};
 use phantom_base::{Result, sqlstate};
-use phantom_query::bound::{Aggregate, Command, Query};
-use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::bound::{Aggregate, Command, Expr, ExprKind, Query};
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_query::statistics::Known;
 use phantom_types::{Batch, Datum, Meter, QueryMemory};
 
 use crate::build::kept::{KeptPlans, KeptUse};
-use crate::fragment::IdleFragment;
-use crate::fragment::{Finished, Fragment, FragmentInput, Step, StepBudget};
-use crate::plan::kept::KeptPlan;
+use crate::fragment::{Finished, Fragment, FragmentInput, IdleFragment, Step, StepBudget};
 use crate::storage::{RowWrite, Storage};
 
 /// The limits on a statement, which bound the time to plan it: its nodes, its scans, and the size of its parameters.

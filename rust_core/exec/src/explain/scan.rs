@@ -65,10 +65,10 @@ impl ScanStep<'_> {
             return Step::new("Index Union Scan").detail("Indexes", names.join(", "));
         };
         let (node, groups) = match ranges.direction {
-            Direction::Any if ranges.is_whole() && !ranges.is_index => {
+            Direction::Any | Direction::AnyOne if ranges.is_whole() && !ranges.is_index => {
                 return Step::new("Seq Scan");
             }
-            Direction::Any | Direction::Forward => ("Index Scan", ""),
+            Direction::Any | Direction::AnyOne | Direction::Forward => ("Index Scan", ""),
             Direction::Backward => ("Index Scan Backward", ""),
             Direction::Mixed { is_backward: false, .. } => ("Index Scan", "Backward"),
             Direction::Mixed { is_backward: true, .. } => ("Index Scan Backward", "Forward"),

@@ -179,7 +179,7 @@ impl Operator for Loops {
     }
 
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        if std::mem::replace(&mut self.has_run, true) {
+        if self.has_run {
             return Ok(Progress::Done);
         }
         let plan = Arc::clone(&self.plan);
@@ -190,6 +190,8 @@ impl Operator for Loops {
             }
         }
         self.run(&plan.loops, cx)?;
+        // Not earlier: a failure may be deferred, and the next reader of a WITH query must meet it too.
+        self.has_run = true;
         let found = std::mem::take(&mut self.found);
         Ok(if found.rows() == 0 { Progress::Done } else { Progress::Batch(found) })
     }

@@ -6,9 +6,8 @@ use phantom_base::sync::Arc;
 use phantom_query::bound::{Expr, ExprKind, JoinKind, Query};
 use phantom_query::catalog::{Index, Table};
 use phantom_query::equality::{is_equality, same_keys};
-use phantom_types::TypeId;
 use phantom_types::codec::comparison::KeySupport;
-use phantom_types::{Collator, encode_key_column};
+use phantom_types::{Collator, TypeId, encode_key_column};
 
 use super::partitions::{JoinPruning, partition_arms};
 use super::{Join, KeyFeed, Plan, ScanPlan};

@@ -1,6 +1,6 @@
 //! Tests of statements that run in one go, by a kept plan.
 
-use phantom_exec::{FragmentInput, ShortResult};
+use phantom_exec::{FragmentInput, ShortResult, Storage};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, QueryMemory};
 
@@ -66,4 +66,22 @@ fn a_warm_statement_makes_few_allocations() {
         }
     }
     assert_eq!(costly, []);
+}
+
+#[test]
+fn a_statement_by_key_makes_few_allocations() {
+    let database = shop();
+    let eval = eval();
+    for limit in ["", "LIMIT 21"] {
+        let planned =
+            database.bind(&format!("SELECT * FROM people WHERE id = $1 {limit}")).unwrap();
+        let made = allocation_counter::measure(|| {
+            let parameters = [Datum::Int4(1)];
+            let run = planned.point.as_ref().expect("it is by key").run(&parameters, &eval);
+            let touched = run.touches(&[], false).unwrap();
+            let row = database.get(&planned.tables[0], &touched.keys()[0]).unwrap();
+            assert_eq!(run.effect(&touched, &[row]).unwrap().count, 1);
+        });
+        assert!(made.count_total <= 20, "{limit}: {made:?}");
+    }
 }

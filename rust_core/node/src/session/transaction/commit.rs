@@ -1,20 +1,17 @@
 //! COMMIT: finds the groups that must take part, and commits with one entry or across groups.
 
-use phantom_query::catalog::Table;
-use phantom_txn::catalog::key_number;
-
 use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Result, Set, Timestamp};
 use phantom_mvcc::COVERED;
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
-use phantom_query::catalog::CatalogSnapshot;
+use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_replication::entry::BoundTable;
+use phantom_txn::catalog::key_number;
 use phantom_txn::commit::Commit;
 use phantom_txn::gateway::{self, Gateway, Input, Owner, Start};
-use phantom_txn::leader::lost_registration;
-use phantom_txn::leader::mark_key;
 use phantom_txn::leader::work::{Held, Level, Prepare, ShardWork, Work};
+use phantom_txn::leader::{lost_registration, mark_key};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;

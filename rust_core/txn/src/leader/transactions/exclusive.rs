@@ -5,12 +5,12 @@
 //!
 //! That holder leaves a *mark* in each group of the table: an empty row beside the idempotency keys, which expires with them.
 
-use super::schema::schema_key_in;
-use phantom_base::{Error, Result, Timestamp, sqlstate};
+use phantom_base::{Error, Result, sqlstate};
 use phantom_lsm::Cached;
-use phantom_mvcc::Mode;
-use phantom_mvcc::View;
 use phantom_mvcc::key::RelationId;
+use phantom_mvcc::{Mode, View};
+
+use super::schema::schema_key_in;
 
 /// The whole key of a table's mark. No encoded idempotency key begins with these bytes.
 pub fn mark_key(set: u32, table: u32) -> Vec<u8> {
