@@ -38,6 +38,8 @@ def test_writing_back_over_an_exclusive_change_fails(sessions, reads_first):
         "ALTER TABLE t ALTER v TYPE int USING v * 2",
         "ALTER TABLE t ADD unit text; UPDATE t SET v = v * 2",
         "ALTER TABLE t DROP v; ALTER TABLE t ADD v int DEFAULT 500",
+        "ALTER TABLE t ADD UNIQUE (k, v); UPDATE t SET v = v * 2",
+        "ALTER TABLE t ENABLE ROW LEVEL SECURITY; UPDATE t SET v = v * 2",
         "TRUNCATE t",
         "ALTER TABLE t RENAME TO former; CREATE TABLE t AS SELECT 1 k, 7 v",
     ):
@@ -97,14 +99,35 @@ def test_rows_that_were_never_seen_are_not_truncated(sessions, change):
 
 
 @pytest.mark.parametrize(("end", "wanted"), [("COMMIT", "40001"), ("ROLLBACK", "COMMIT")])
-def test_a_commit_waits_for_the_holder_and_then_frees_the_table(sessions, end, wanted):
+@pytest.mark.parametrize("lock", ["LOCK t", "ALTER TABLE t ADD unit text"])
+def test_a_commit_waits_for_the_holder_and_then_frees_the_table(sessions, lock, end, wanted):
     own, other = sessions
-    other.execute(f"BEGIN; {LOCKED_UPDATE}; SELECT FROM log")
+    other.execute(f"BEGIN; {lock}; UPDATE t SET v = 110; SELECT FROM log")
     own.execute("BEGIN; SELECT max(v) FROM t; INSERT INTO log VALUES (100)")
     commit = blocked(own, "COMMIT", observer=other)
     other.execute(end)
     assert commit() == wanted
     other.execute("BEGIN; SET LOCAL lock_timeout = '10s'; LOCK t, log; COMMIT")
+
+
+def test_a_commit_does_not_wait_for_weaker_changes(sessions):
+    own, other = sessions
+    own.execute("SET lock_timeout = '10s'")
+    other.execute("""
+        BEGIN; CREATE INDEX ON t (v); GRANT SELECT (v) ON t TO public; COMMENT ON COLUMN t.v IS 'v';
+        SAVEPOINT s; ALTER TABLE t ADD unit text; ROLLBACK TO s""")
+    assert outcome(own, "BEGIN; SELECT FROM t; INSERT INTO log VALUES (1); COMMIT") == "COMMIT"
+    other.execute("COMMIT")
+
+
+def test_a_prepared_transaction_keeps_the_tables_that_it_has_read(sessions):
+    own, other = sessions
+    own.execute("BEGIN; SELECT FROM t; INSERT INTO log VALUES (1); PREPARE TRANSACTION 'reader'")
+    other.execute("BEGIN")
+    refusal = result(other, "LOCK t NOWAIT")
+    other.execute("ROLLBACK")
+    own.execute("COMMIT PREPARED 'reader'")
+    assert refusal == "55P03"
 
 
 def test_a_group_that_was_only_read_frees_its_table(sessions):

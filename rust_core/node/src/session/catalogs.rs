@@ -44,6 +44,11 @@ impl SessionCatalogs {
         }
     }
 
+    /// The catalog of a session's database, without its transaction's changes.
+    pub fn committed(&self, session: &Session) -> Arc<CatalogSnapshot> {
+        self.applied.of_database(session.pg.settings().other_database())
+    }
+
     /// The catalog as a session sees it: the applied catalog with its transaction's changes on top.
     pub fn of(&mut self, session: &mut Session) -> Arc<CatalogSnapshot> {
         let database = session.pg.settings().other_database();

@@ -16,12 +16,13 @@ use phantom_replication::require_features;
 use phantom_sql::statement::{Body, LockTables, TableLockMode};
 use phantom_txn::gateway::SpanResult;
 use phantom_txn::leader::work::{Advisory, AdvisoryAsk, Work};
-use phantom_txn::leader::{WRITER, schema_key_in};
+use phantom_txn::leader::{WRITER, readers_key, schema_key_in};
 use phantom_txn::span::{Request, TableLocking};
 use phantom_wire::pg::Outcome;
 
 use crate::session::plans::{Awaited, is_current};
 use crate::session::state::{PendingStatement, Procedure, Session, Stage};
+use crate::session::transaction::sets_with_readers;
 use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The locks that a LOCK TABLE does not hold yet. The last one is requested next.
@@ -93,6 +94,14 @@ impl Sessions {
                     .extend(table.sets().filter(|_| needs_shards).map(|it| take(it, &[], first)));
             }
             pending.extend(second.map(|mode| take(table.colocation, &[0], mode)));
+            for set in sets_with_readers(table).into_iter().filter(|_| first == Mode::Update) {
+                let ask = AdvisoryAsk::Take {
+                    key: readers_key(set, table.oid),
+                    mode: first,
+                    waits: lock.waits,
+                };
+                pending.push((Arc::clone(table), PendingLock::Key(set, ask)));
+            }
         }
         pending.reverse();
         if lock.mode == TableLockMode::AccessExclusive {

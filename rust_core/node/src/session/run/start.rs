@@ -97,12 +97,9 @@ fn begin_checked(
     let running = session.running.as_ref().expect("a statement is running");
     let extended = Arc::clone(&running.parameters);
     if let Some(planned) = runs.query().filter(|_| running.is_part && runs.step_kind().is_none())
-        && let Err(error) = session.unlocked.add(
-            planned,
-            &sessions.catalog.snapshot(),
-            running.number,
-            services.leaders.hlc(),
-        )
+        && let committed = sessions.catalogs.committed(session)
+        && let Err(error) =
+            session.unlocked.add(planned, &committed, running.number, services.leaders.hlc())
     {
         return sessions.fail_running(services, id, error);
     }

@@ -4,7 +4,7 @@ use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Result, Set, Timestamp};
 use phantom_mvcc::COVERED;
-use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
+use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_replication::entry::BoundTable;
 use phantom_txn::catalog::key_number;
@@ -15,7 +15,7 @@ use phantom_txn::leader::{lost_registration, mark_key};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
-use super::unlocked::is_replaced;
+use super::unlocked::{excludes_readers, sets_with_readers};
 use crate::session::catalogs::SessionCatalogs;
 use crate::session::decisions::WRITES;
 use crate::session::decisions::change::Change;
@@ -76,7 +76,7 @@ impl Transaction {
         let mut locked = std::mem::take(&mut self.exclusive);
         locked.extend(self.altered_relations(committed));
         for table in locked.iter().filter_map(|it| committed.table_by_oid(*it)) {
-            for set in table.sets().chain([table.colocation]) {
+            for set in sets_with_readers(table) {
                 if let Some(written) = self.state.groups.get_mut(&group_of_set(set)) {
                     Arc::make_mut(&mut written.overlay).write(
                         mark_key(set, table.oid),
@@ -102,9 +102,7 @@ impl Transaction {
                         || it.storage_id != old.storage_id && it.home() == old.home()
                 });
             }
-            !self.modified.is_empty()
-                && (is_replaced(old, &own.catalog)
-                    || new.is_some_and(|it| it.columns != old.columns || it.checks != old.checks))
+            !self.modified.is_empty() && excludes_readers(old, new.map(Arc::as_ref))
         };
         let descriptors = rows
             .iter()
@@ -167,6 +165,7 @@ pub(super) fn group_to_check(
         .as_ref()
         .is_some_and(|it| it.changes_catalog)
         .then(|| sessions.catalogs.of(session));
+    let committed = sessions.catalogs.committed(session);
     let Some(transaction) = &mut session.transaction else { return Ok(None) };
     if session.unlocked.is_empty() && transaction.read_checks.is_empty()
         || transaction.has_written_only(RelationId::is_outcome)
@@ -179,7 +178,7 @@ pub(super) fn group_to_check(
     let uses = std::mem::take(&mut session.unlocked);
     transaction.read_checks.append(&mut uses.into_checks(
         &participants,
-        &sessions.catalog.snapshot(),
+        &committed,
         own.as_deref(),
     )?);
     let mut early =
@@ -215,7 +214,8 @@ impl Sessions {
             return self.resume(id, done);
         };
         transaction.leave_unused_keys();
-        transaction.add_marks(&self.catalog.snapshot(), services.leaders.common_features());
+        transaction
+            .add_marks(&self.catalogs.committed(session), services.leaders.common_features());
         if transaction.changes_catalog {
             transaction.list_modified_tables(
                 &self.catalog.of_database(session.pg.settings().other_database()),

@@ -139,6 +139,10 @@ fn describe_transaction(
     transaction.leave_unused_keys();
     state.txn = transaction.id();
     state.participants = transaction.participants(services.gateway, held);
+    // The tables that it has only read stay locked too.
+    state.participants.extend(&transaction.checked_groups);
+    state.participants.sort_unstable();
+    state.participants.dedup();
     Ok(())
 }
 
@@ -196,7 +200,8 @@ fn hold(
     let session = &mut sessions.live[id];
     let mut transaction =
         session.take_transaction(&sessions.catalog).expect("a transaction is open");
-    transaction.add_marks(&sessions.catalog.snapshot(), services.leaders.common_features());
+    transaction
+        .add_marks(&sessions.catalogs.committed(session), services.leaders.common_features());
     let txn = transaction.id();
     session.end_outside(services, &transaction, participants);
     if participants.is_empty() {

@@ -4,7 +4,7 @@
 //! a change such as TRUNCATE. Leaders detect the others at the commit (`UnlockedReads`).
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, Map, Result, Timestamp};
+use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp};
 use phantom_mvcc::key::{group_of_set, set_of_group};
 use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
 use phantom_sql::statement::Planned;
@@ -34,14 +34,45 @@ struct FirstUse {
 }
 
 /// Whether a schema change has given a relation other rows, or has taken it from its name or its parent.
-pub(super) fn is_replaced(former: &Table, catalog: &CatalogSnapshot) -> bool {
+fn is_replaced(former: &Table, catalog: &CatalogSnapshot) -> bool {
+    catalog.table_by_oid(former.oid).is_none_or(|now| replaces(former, now))
+}
+
+fn replaces(former: &Table, now: &Table) -> bool {
     let parent = |it: &Table| it.partition.as_ref().map(|of| of.parent);
-    catalog.table_by_oid(former.oid).is_none_or(|now| {
-        now.has_replaced_contents(former)
-            || (&now.schema, &now.name) != (&former.schema, &former.name)
-            || parent(now) != parent(former)
-            || now.inheritance.parents != former.inheritance.parents
+    now.has_replaced_contents(former)
+        || (&now.schema, &now.name) != (&former.schema, &former.name)
+        || parent(now) != parent(former)
+        || now.inheritance.parents != former.inheritance.parents
+}
+
+/// Whether PostgreSQL takes ACCESS EXCLUSIVE for a change of a table. `now` is `None` if it is dropped.
+pub fn excludes_readers(former: &Table, now: Option<&Table>) -> bool {
+    let constraints = |table: &Table| -> Set<u32> {
+        let indexed = table.indexes.iter().filter(|it| it.is_constraint).map(|it| it.oid);
+        indexed.chain(table.checks.iter().map(|it| it.oid)).collect()
+    };
+    // A weaker lock is enough to add these.
+    let attached = |table: &Table| -> Set<u32> {
+        let indexes = table.indexes.iter().map(|it| it.oid);
+        let triggers = table.triggers.iter().map(|it| it.oid);
+        indexes.chain(triggers).chain(table.foreign_keys.iter().map(|it| it.oid)).collect()
+    };
+    now.is_none_or(|now| {
+        replaces(former, now)
+            || now.columns != former.columns
+            || now.primary_key != former.primary_key
+            || now.security != former.security
+            || now.access.owner != former.access.owner
+            || constraints(now) != constraints(former)
+            || !attached(now).is_superset(&attached(former))
     })
+}
+
+/// The sets in which commits may check their reads of a relation.
+pub fn sets_with_readers(relation: &Table) -> Set<u32> {
+    let is_shared = relation.colocation != NO_COLOCATION && !is_temporary(&relation.schema);
+    relation.sets().chain([relation.colocation]).filter(|_| is_shared).collect()
 }
 
 impl UnlockedUses {

@@ -10,11 +10,16 @@ use phantom_lsm::Cached;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Mode, View};
 
-use super::schema::schema_key_in;
-
 /// The whole key of a table's mark. No encoded idempotency key begins with these bytes.
 pub fn mark_key(set: u32, table: u32) -> Vec<u8> {
     RelationId::outcomes(set).key(&[&[0xFF, 0], &table.to_be_bytes()[..]].concat())
+}
+
+/// The whole key that committing readers of a table lock. Its schema key would make them wait for CREATE INDEX too.
+///
+/// An exclusive holder takes this key after the schema keys, so the table's writers never wait for it.
+pub fn readers_key(set: u32, table: u32) -> Vec<u8> {
+    RelationId::outcomes(set).key(&[&[0xFF, 1], &table.to_be_bytes()[..]].concat())
 }
 
 /// The plain reads of a committing transaction that one group checks.
@@ -31,7 +36,7 @@ pub struct UnlockedReads {
 impl UnlockedReads {
     /// The locks of ACCESS SHARE on the tables.
     pub(in crate::leader) fn locks(&self) -> impl Iterator<Item = (Vec<u8>, Mode)> {
-        self.read.iter().map(|(table, _)| (schema_key_in(self.set, *table), Mode::KeyShare))
+        self.read.iter().map(|(table, _)| (readers_key(self.set, *table), Mode::KeyShare))
     }
 
     /// The keys of the marks that may conflict.

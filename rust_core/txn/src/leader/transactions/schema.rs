@@ -99,14 +99,8 @@ impl Active {
         let locks = SchemaLocks::new(admissions, group, self.scope.owner);
         let is_wanted = |table: &BoundTable| !is_autocommit || locks.is_closed(table.oid);
         let tables = self.job.bound_tables().into_iter().filter(is_wanted);
-        let mut wanted: Vec<_> =
-            tables.map(|table| (schema_key_in(set_of_group(group), table.oid), mode)).collect();
-        for (key, mode) in self.unlocked_reads.iter().flat_map(|it| it.locks()) {
-            if wanted.iter().all(|(other, _)| *other != key) {
-                wanted.push((key, mode));
-            }
-        }
-        wanted
+        let written = tables.map(|table| (schema_key_in(set_of_group(group), table.oid), mode));
+        written.chain(self.unlocked_reads.iter().flat_map(|it| it.locks())).collect()
     }
 
     /// Whether the request's transaction still holds exclusive locks on the tables that it has given a new
