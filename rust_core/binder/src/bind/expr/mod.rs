@@ -209,7 +209,7 @@ impl Binder<'_> {
         let value = Expr { kind: ExprKind::Param(index), ty, typmod };
         match self.parameter_domains.get(&(number - 1)).copied().filter(|it| it.is_declared) {
             Some(domain) => super::stored::domain_rules::as_domain(self, Some(value), domain.oid),
-            None => Ok(value),
+            None => super::stored::nested_domains::checked_fields(self, value),
         }
     }
 

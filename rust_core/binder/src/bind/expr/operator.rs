@@ -9,6 +9,7 @@ use phantom_types::{NO_TYPMOD, TypeId, catalog};
 use super::coerce::{Context, can_coerce};
 use super::domains::as_argument;
 use super::polymorphic::{fits, resolve};
+use crate::bind::stored::nested_domains::checked_fields;
 use crate::bind::{Binder, unsupported};
 
 /// A resolved binary operator with its coerced operands.
@@ -38,7 +39,9 @@ impl Binder<'_> {
         };
         let bound = self.resolve_binary(name, left, right, location)?;
         let kind = ExprKind::Call(bound.procedure, vec![bound.left, bound.right]);
-        Ok(Expr { kind, ty: bound.ty, typmod: NO_TYPMOD })
+        let value = Expr { kind, ty: bound.ty, typmod: NO_TYPMOD };
+        // This operator of hstore reads a row's fields from text.
+        if name == "#=" { checked_fields(self, value) } else { Ok(value) }
     }
 
     /// Prepares the operands of `||`: if one is text, the other is cast to text.

@@ -12,7 +12,7 @@ mod locking;
 pub(super) mod nearest_ranks;
 pub mod nested;
 pub(super) mod order;
-mod populated;
+pub(super) mod populated;
 mod postponed;
 pub(super) mod recursive;
 pub(super) mod rows;

@@ -52,6 +52,8 @@ use phantom_types::TypeId;
 use super::expr::composites::named_row;
 use super::scope::Visible;
 use super::{Binder, Bound, BoundStatement, inner};
+use crate::bind::query::populated::reads_json;
+use crate::bind::stored::domain_rules::checked_input;
 use crate::routine::staged::{Callable, Input, Staged, Verb};
 use crate::routine::{Callee, Code, Fields};
 use crate::simplify::{Values, replace};
@@ -237,8 +239,13 @@ impl Binder<'_> {
         };
         if is_set {
             self.check_set_allowed(call)?;
-            let listed =
-                |(at, name)| Ok(Visible { name, value: self.list_call(call, rows.clone(), at)? });
+            let listed = |(at, name): (usize, _)| {
+                let mut value = self.list_call(call, rows.clone(), at)?;
+                if reads_json(&rows) {
+                    value = checked_input(self, value, columns[at].known_domain())?;
+                }
+                Ok(Visible { name, value })
+            };
             let value = combined(names.into_iter().map(listed).collect::<Result<_>>()?);
             if !is_whole {
                 return Ok(value);
@@ -249,8 +256,7 @@ impl Binder<'_> {
 
         // A single row is a scalar subquery.
         let aggregates = hand_in_aggregates(self, &mut rows.arguments);
-        let mut query =
-            self.inside(|binder| Ok(presence::select_fields(binder, rows, columns)))?.query;
+        let mut query = self.inside(|binder| presence::select_fields(binder, rows, columns))?.query;
         let selected =
             |(at, name): (usize, _)| Visible { name, value: query.targets[at].expr.clone() };
         let value = combined(names.into_iter().map(selected).collect());

@@ -287,7 +287,7 @@ impl Binder<'_> {
                     if is_row && is_expression {
                         presence::mark_null(self, &mut call, base)?;
                     }
-                    let selected = presence::select_fields(self, call, columns);
+                    let selected = presence::select_fields(self, call, columns)?;
                     (self.outermost(selected), is_row)
                 }
             });

@@ -15,6 +15,7 @@ use crate::bind::Binder;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::composites::named_row;
 use crate::bind::query::nested::Selected;
+use crate::bind::query::populated;
 use crate::bind::query::rows::column;
 use crate::bind::scope::{RangeColumn, Visible};
 
@@ -67,13 +68,15 @@ pub(super) fn select_fields(
     binder: &mut Binder<'_>,
     call: SetCall,
     mut columns: Vec<RangeColumn>,
-) -> Selected {
+) -> Result<Selected> {
     let has_presence = call.types.len() > columns.len();
     columns.extend(has_presence.then(|| column(PRESENCE, TypeId::BOOL, NO_TYPMOD)));
-    let mut selected = binder.select_from(Rows::Calls { of: vec![call], counted: false }, columns);
+    let rows =
+        populated::checked(binder, Rows::Calls { of: vec![call], counted: false }, &columns)?;
+    let mut selected = binder.select_from(rows, columns);
     if has_presence {
         selected.columns.pop();
         selected.query.filter = selected.query.targets.pop().map(|it| it.expr);
     }
-    selected
+    Ok(selected)
 }

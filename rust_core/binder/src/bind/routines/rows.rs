@@ -148,8 +148,8 @@ impl Binder<'_> {
         let table = base.table.and_then(|it| self.context.catalog.table_by_oid(it));
         for (name, value) in &mut base.values {
             *value = self.settle(value.clone(), call.location)?;
-            // The new value is checked against its column's domain only in FROM.
-            let domain = table.and_then(|it| it.column(it.attnum(name)?)?.domain).map(|_| LOST);
+            let domain = table.and_then(|it| it.column(it.attnum(name)?)?.domain);
+            let domain = domain.map(|it| if may_add_checks(self) { it } else { LOST });
             columns.push(RangeColumn { domain, ..column(name, value.ty, value.typmod) });
             fields.push(Visible { name: name.clone(), value: value.clone() });
         }
