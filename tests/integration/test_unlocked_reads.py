@@ -2,9 +2,10 @@
 
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of
-from kit.waiting import blocked, connections, result
+from kit.waiting import connections, result
 
 LOCKED_UPDATE = "LOCK t; UPDATE t SET v = v + 10"
+READ_AND_LOG = "BEGIN; SELECT max(v) FROM t; INSERT INTO log VALUES (100)"
 WRITE_BACK = "UPDATE t SET v = 101 WHERE k = 1; COMMIT"
 
 
@@ -98,24 +99,47 @@ def test_rows_that_were_never_seen_are_not_truncated(sessions, change):
     assert outcome(own, "TRUNCATE t; COMMIT") == "40001"
 
 
-@pytest.mark.parametrize(("end", "wanted"), [("COMMIT", "40001"), ("ROLLBACK", "COMMIT")])
 @pytest.mark.parametrize("lock", ["LOCK t", "ALTER TABLE t ADD unit text"])
-def test_a_commit_waits_for_the_holder_and_then_frees_the_table(sessions, lock, end, wanted):
+def test_a_commit_gives_way_to_an_open_holder(sessions, lock):
     own, other = sessions
     other.execute(f"BEGIN; {lock}; UPDATE t SET v = 110; SELECT FROM log")
-    own.execute("BEGIN; SELECT max(v) FROM t; INSERT INTO log VALUES (100)")
-    commit = blocked(own, "COMMIT", observer=other)
-    other.execute(end)
-    assert commit() == wanted
-    other.execute("BEGIN; SET LOCAL lock_timeout = '10s'; LOCK t, log; COMMIT")
+    assert outcome(own, f"{READ_AND_LOG}; COMMIT") == "40001"
+    other.execute("SET LOCAL lock_timeout = '10s'; LOCK log; ROLLBACK")
+    assert outcome(own, f"{READ_AND_LOG}; COMMIT") == "COMMIT"
 
 
-def test_a_commit_does_not_wait_for_weaker_changes(sessions):
+@pytest.mark.parametrize("commits_first", [True, False])
+def test_a_migration_that_writes_only_its_history_fails_no_reader(sessions, commits_first):
+    own, other = sessions
+    own.execute(READ_AND_LOG)
+    other.execute("BEGIN; ALTER TABLE t ADD unit text; INSERT INTO log VALUES (0)")
+    for db in (own, other) if commits_first else (other, own):
+        assert outcome(db, "COMMIT") == "COMMIT"
+
+
+@pytest.mark.parametrize("sessions", ["distributed"], indirect=True)
+def test_the_reads_of_a_write_in_another_group_are_checked(sessions):
+    own, other = sessions
+    own.execute("BEGIN; UPDATE t SET v = (SELECT max(v) FROM log) WHERE k = 1")
+    other.execute("BEGIN; LOCK log; INSERT INTO log VALUES (1); COMMIT")
+    assert outcome(own, "COMMIT") == "40001"
+
+
+@pytest.mark.parametrize("sessions", ["distributed"], indirect=True)
+def test_a_mark_outlasts_its_shards(sessions):
+    own, other = sessions
+    own.execute("BEGIN; SELECT v FROM t")
+    other.execute(f"BEGIN; {LOCKED_UPDATE}; COMMIT")
+    other.execute("SELECT alter_distributed_table('t', shard_count => 3)")
+    assert outcome(own, WRITE_BACK) == "40001"
+
+
+def test_a_commit_passes_weaker_changes(sessions):
     own, other = sessions
     own.execute("SET lock_timeout = '10s'")
     other.execute("""
         BEGIN; CREATE INDEX ON t (v); GRANT SELECT (v) ON t TO public; COMMENT ON COLUMN t.v IS 'v';
-        SAVEPOINT s; ALTER TABLE t ADD unit text; ROLLBACK TO s""")
+        SAVEPOINT s; ALTER TABLE t ADD unit text; DELETE FROM t; ROLLBACK TO s; DELETE FROM t""")
     assert outcome(own, "BEGIN; SELECT FROM t; INSERT INTO log VALUES (1); COMMIT") == "COMMIT"
     other.execute("COMMIT")
 

@@ -423,6 +423,12 @@ impl GroupLeader {
             return self.fail(context, request, misrouted());
         }
 
+        if let Some(Err(error)) =
+            active.unlocked_reads.as_ref().map(|it| it.check_open(&self.admissions, owner))
+        {
+            return self.fail(context, request, error);
+        }
+
         // A row that is locked during the wait for its table would deadlock with the table's holder.
         let tables = active.schema_locks(self.group, &self.admissions);
         let is_closed =

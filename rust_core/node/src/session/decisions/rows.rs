@@ -9,13 +9,11 @@ use phantom_query::catalog::{
 };
 use phantom_replication::features::TABLE_QUEUES;
 use phantom_txn::catalog::{OwnObjects, name_key, number_key};
-use phantom_txn::leader::readers_key;
 use phantom_txn::leader::work::{Expected, RowPut};
 use phantom_txn::span::TableLocking;
 use phantom_types::{SCHEMAS, is_temporary};
 
 use super::colocation::ColocationGuard;
-use crate::session::transaction::{excludes_readers, sets_with_readers};
 
 /// The writes for changed objects of a database: for each, its schema key (conditional on the old version),
 /// its descriptor and its names.
@@ -125,32 +123,6 @@ pub fn shard_puts(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Map<u32, V
         }
     }
     puts
-}
-
-/// Adds the writes that make the readers of exclusively changed tables wait at their commits, in case the transaction
-/// goes on to write rows. They delete a key that never exists, which locks it.
-pub fn lock_out_readers(
-    committed: &CatalogSnapshot,
-    objects: &OwnObjects,
-    puts: &mut Map<u32, Vec<RowPut>>,
-) {
-    for (oid, object) in objects {
-        let now = object.as_ref().and_then(Object::table);
-        let former = committed
-            .table_by_oid(*oid)
-            .filter(|it| it.sequence.is_none() && excludes_readers(it, now));
-        for set in former.into_iter().flat_map(|it| sets_with_readers(it)) {
-            let whole_key = readers_key(set, *oid);
-            let (relation, key) =
-                RelationId::parse(&whole_key).expect("a whole key names its relation");
-            puts.entry(set).or_default().push(put(
-                relation,
-                key.to_vec(),
-                None,
-                Expected::Anything,
-            ));
-        }
-    }
 }
 
 /// The job that locks the changed tables before anything is written, if the write of their descriptors would not suffice.

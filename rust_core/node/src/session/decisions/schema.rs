@@ -13,7 +13,6 @@
 //!   when they meet a name that they do not know. For a routine, a trigger or a table with key prefixes, the
 //!   control plane first waits for them too.
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Result, Set, sqlstate};
 use phantom_mvcc::key::group_of_set;
@@ -46,7 +45,7 @@ use super::backfill::{Filling, changed_tables};
 use super::change::{Change, ChangeStep, Enforcement};
 use super::colocation::{ColocationGuard, first_lock};
 use super::cursors::check_unused;
-use super::rows::{emptied, lock_out_readers, locking_puts, puts, shard_puts, table_locking};
+use super::rows::{emptied, locking_puts, puts, shard_puts, table_locking};
 use super::templates::accept_copy;
 use super::validation::Validation;
 
@@ -275,10 +274,7 @@ impl Session {
         }
         self.new_indexes.extend(super::builds::new_indexes(&catalog, &objects));
         let guard = ColocationGuard::of(&catalog, &objects, features);
-        let mut then = Enforcement { shard_puts: shard_puts(&catalog, &objects), rules, guard };
-        if running.is_part && ReleaseLevel::of(features) >= ReleaseLevel(1) {
-            lock_out_readers(&applied.of_database(Some(database)), &objects, &mut then.shard_puts);
-        }
+        let then = Enforcement { shard_puts: shard_puts(&catalog, &objects), rules, guard };
         let has_shards = !then.shard_puts.is_empty();
 
         // Check the new tables, and build the catalog rows.

@@ -80,7 +80,8 @@ impl Sessions {
             return self.take_key(services, id, begun);
         }
         if let Some(group) =
-            session.transaction.as_mut().and_then(|it| it.next_flush(services, &begun))
+            super::transaction::close_altered_tables(session, &self.catalogs, services, &begun)
+                .or_else(|| session.transaction.as_mut()?.next_flush(services, &begun))
         {
             return self.flush(services, id, group, AfterFlush::Statement(Box::new(begun)));
         }

@@ -88,8 +88,7 @@ impl Transaction {
         }
     }
 
-    /// The OIDs of the sequences that it alters and, if it also writes rows, of the tables that its schema changes lock
-    /// exclusively in PostgreSQL.
+    /// The OIDs of the sequences that it alters, and of the tables that it both writes and alters.
     fn altered_relations(&self, committed: &CatalogSnapshot) -> Vec<u32> {
         let Some((own, rows)) = self.catalog.as_ref().zip(self.catalog_rows()) else {
             return Vec::new();
@@ -102,7 +101,7 @@ impl Transaction {
                         || it.storage_id != old.storage_id && it.home() == old.home()
                 });
             }
-            !self.modified.is_empty() && excludes_readers(old, new.map(Arc::as_ref))
+            self.modified.contains(&old.oid) && excludes_readers(old, new.map(Arc::as_ref))
         };
         let descriptors = rows
             .iter()
@@ -150,13 +149,11 @@ fn check_published_writes(catalogs: &mut SessionCatalogs, session: &mut Session)
         .try_for_each(|it| own.check_published_writes(it))
 }
 
-/// A group that must check the transaction's plain reads before the commit, because no request of the commit can.
-/// A Prepare request cannot wait for a table lock, so it only covers the tables that the transaction holds.
+/// A group that must check the transaction's plain reads before the commit, because it takes no part in that.
 pub(super) fn group_to_check(
     sessions: &mut Sessions,
     services: &TxnServices<'_>,
     id: SessionId,
-    is_held: bool,
 ) -> Result<Option<GroupId>> {
     let session = &mut sessions.live[id];
     let held = session.held();
@@ -181,14 +178,7 @@ pub(super) fn group_to_check(
         &committed,
         own.as_deref(),
     )?);
-    let mut early =
-        transaction.read_checks.iter().filter(|(group, _)| is_held || participants != [**group]);
-    let holds = |group: GroupId, oid: u32| {
-        transaction.tables.iter().any(|(of, it)| *of == group && it.oid == oid)
-    };
-    Ok(early
-        .find(|(group, it)| !it.read.iter().all(|(oid, _)| holds(**group, *oid)))
-        .map(|(group, _)| *group))
+    Ok(transaction.read_checks.keys().find(|it| !participants.contains(it)).copied())
 }
 
 impl Sessions {
@@ -197,7 +187,7 @@ impl Sessions {
     pub(in crate::session) fn commit(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let done = Outcome::Done { rows: 0, notices: Vec::new() };
         self.live[id].paused.clear(services, id);
-        match group_to_check(self, services, id, false) {
+        match group_to_check(self, services, id) {
             Ok(None) => {}
             Ok(Some(group)) => return self.flush(services, id, group, AfterFlush::Commit),
             Err(error) => return self.resume(id, Outcome::Failed(error)),

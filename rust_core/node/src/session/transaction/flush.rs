@@ -92,7 +92,8 @@ impl Sessions {
         let transaction = session.transaction(services);
         let mut part = transaction.state.part(group);
         part.unlocked_reads = transaction.read_checks.remove(&group);
-        transaction.checked_groups.extend(part.unlocked_reads.is_some().then_some(group));
+        let checks_reads = part.unlocked_reads.as_ref().is_some_and(|it| !it.read.is_empty());
+        transaction.checked_groups.extend(checks_reads.then_some(group));
 
         // The transaction holds the tables whose schemas it has changed, so their versions need no check.
         let is_unchanged = |table: &BoundTable| {
@@ -102,7 +103,7 @@ impl Sessions {
         let tables = tables.filter(is_unchanged).collect();
 
         let rows = part.overlay.iter().filter(|(key, own)| match then {
-            AfterFlush::Statement(_) => is_of_table(key),
+            AfterFlush::Statement(_) => part.unlocked_reads.is_none() && is_of_table(key),
             AfterFlush::Commit | AfterFlush::Prepare(_) => is_large_row(key, own),
         });
         let rows: Vec<_> = rows.map(|(key, own)| (key.clone(), own.clone())).collect();

@@ -33,7 +33,8 @@ use phantom_types::CatalogView;
 use phantom_wire::pg::Outcome;
 
 pub(super) use self::exports::{Exports, IMPORT_CHECK, import_snapshot};
-pub use self::unlocked::{UnlockedUses, excludes_readers, sets_with_readers};
+pub(super) use self::unlocked::close_altered_tables;
+pub use self::unlocked::{UnlockedUses, sets_with_readers};
 pub use self::views::{Renewal, ViewRead, has_stored_table};
 pub use self::writes::{Snapshot, Transaction};
 use super::TxnServices;

@@ -95,7 +95,7 @@ pub fn begin(
     }
 
     if verb == TwoPhaseVerb::Prepare {
-        match super::commit::group_to_check(sessions, services, id, true) {
+        match super::commit::group_to_check(sessions, services, id) {
             Ok(None) => {}
             Ok(Some(group)) => {
                 return sessions.flush(services, id, group, AfterFlush::Prepare(state.name));

@@ -3,6 +3,7 @@
 //! A transaction that writes must not combine their states from before and after an exclusive change. Descriptors show
 //! a change such as TRUNCATE. Leaders detect the others at the commit (`UnlockedReads`).
 
+use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp};
 use phantom_mvcc::key::{group_of_set, set_of_group};
@@ -10,6 +11,10 @@ use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
 use phantom_sql::statement::Planned;
 use phantom_txn::leader::{UnlockedReads, changed_since_use};
 use phantom_types::is_temporary;
+
+use crate::session::TxnServices;
+use crate::session::catalogs::SessionCatalogs;
+use crate::session::state::{PendingStatement, Session};
 
 /// The reads that each group must check.
 pub type ReadChecks = Map<GroupId, Arc<UnlockedReads>>;
@@ -47,7 +52,7 @@ fn replaces(former: &Table, now: &Table) -> bool {
 }
 
 /// Whether PostgreSQL takes ACCESS EXCLUSIVE for a change of a table. `now` is `None` if it is dropped.
-pub fn excludes_readers(former: &Table, now: Option<&Table>) -> bool {
+pub(super) fn excludes_readers(former: &Table, now: Option<&Table>) -> bool {
     let constraints = |table: &Table| -> Set<u32> {
         let indexed = table.indexes.iter().filter(|it| it.is_constraint).map(|it| it.oid);
         indexed.chain(table.checks.iter().map(|it| it.oid)).collect()
@@ -62,6 +67,7 @@ pub fn excludes_readers(former: &Table, now: Option<&Table>) -> bool {
         replaces(former, now)
             || now.columns != former.columns
             || now.primary_key != former.primary_key
+            || now.partitioning != former.partitioning
             || now.security != former.security
             || now.access.owner != former.access.owner
             || constraints(now) != constraints(former)
@@ -73,6 +79,43 @@ pub fn excludes_readers(former: &Table, now: Option<&Table>) -> bool {
 pub fn sets_with_readers(relation: &Table) -> Set<u32> {
     let is_shared = relation.colocation != NO_COLOCATION && !is_temporary(&relation.schema);
     relation.sets().chain([relation.colocation]).filter(|_| is_shared).collect()
+}
+
+fn checks_of(checks: &mut ReadChecks, group: GroupId) -> &mut UnlockedReads {
+    let empty = || Arc::new(UnlockedReads { set: set_of_group(group), ..UnlockedReads::default() });
+    Arc::make_mut(checks.entry(group).or_insert_with(empty))
+}
+
+/// Closes the tables that a transaction has altered to their readers, if a statement is about to write their rows. Until
+/// then the readers see the same values as afterwards. Returns the next group whose flush must take such locks.
+pub(in crate::session) fn close_altered_tables(
+    session: &mut Session,
+    catalogs: &SessionCatalogs,
+    services: &TxnServices<'_>,
+    begun: &PendingStatement,
+) -> Option<GroupId> {
+    let is_needed = session.transaction.as_ref()?.changes_catalog
+        && begun.is_part
+        && begun.resumes.is_none()
+        && begun.statement.step_kind().is_none()
+        && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1);
+    let planned = begun.statement.query().filter(|_| is_needed)?;
+    let committed = catalogs.committed(session);
+    let transaction = session.transaction.as_mut()?;
+
+    for table in planned.tables.iter().filter(|it| planned.may_change(it)) {
+        if !transaction.exclusive.contains(&table.oid)
+            && let Some(former) =
+                committed.table_by_oid(table.oid).filter(|it| it.version < table.version)
+            && excludes_readers(former, Some(table))
+        {
+            transaction.exclusive.push(table.oid);
+            for set in sets_with_readers(former) {
+                checks_of(&mut transaction.read_checks, group_of_set(set)).closed.push(table.oid);
+            }
+        }
+    }
+    transaction.read_checks.keys().next().copied()
 }
 
 impl UnlockedUses {
@@ -95,8 +138,15 @@ impl UnlockedUses {
             return Err(error.clone());
         }
 
-        let read = planned.tables.iter().filter(|it| {
+        // A write locks its tables only in the groups where it has rows.
+        let is_unlocked = |table: &Table| {
             !planned.takes_locks()
+                || planned.tables.iter().any(|it| it.distribution != table.distribution)
+                    && !planned.may_change(table)
+                    && planned.scanned_tables().any(|(_, it)| it.oid == table.oid)
+        };
+        let read = planned.tables.iter().filter(|it| {
+            is_unlocked(it)
                 && it.colocation != NO_COLOCATION
                 && it.sequence.is_none()
                 && !it.is_materialized()
@@ -164,17 +214,15 @@ impl UnlockedUses {
                 )));
             }
 
-            // The shards of a dropped table may be gone.
+            // Shards that are newer than the read lack the marks, and the former ones may be gone.
+            let now = now.filter(|it| it.sets().eq(first.relation.sets()));
             let of_descriptor = group_of_set(first.relation.colocation);
             let groups = || {
                 now.into_iter().flat_map(|it| it.sets()).map(group_of_set).chain([of_descriptor])
             };
             let group = groups().find(|it| participants.contains(it) || checks.contains_key(it));
             let group = group.or_else(|| groups().next()).unwrap_or(of_descriptor);
-            let reads = checks.entry(group).or_insert_with(|| {
-                Arc::new(UnlockedReads { read: Vec::new(), set: set_of_group(group) })
-            });
-            Arc::make_mut(reads).read.push((oid, first.at.0));
+            checks_of(&mut checks, group).read.push((oid, first.at.0));
         }
         Ok(checks)
     }

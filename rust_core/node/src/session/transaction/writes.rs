@@ -45,7 +45,7 @@ pub struct Transaction {
     pub(super) modified: phantom_base::Set<u32>,
     /// The OIDs of the tables of its LOCK TABLE statements in ACCESS EXCLUSIVE mode.
     pub exclusive: Vec<u32>,
-    /// At its end, the plain reads that no request has checked yet.
+    /// The plain reads, or the closed tables, that no request has carried yet.
     pub(super) read_checks: super::unlocked::ReadChecks,
     /// The groups that have checked the others, and hold their tables for it.
     pub(super) checked_groups: Vec<GroupId>,
@@ -343,6 +343,7 @@ impl Transaction {
             (has_locked, from) = (undone.locks, undone.flow);
             self.tables.truncate(undone.tables);
             self.exclusive.truncate(undone.exclusive);
+            self.read_checks.clear();
             for (group, written) in &mut self.state.groups {
                 written.intents = undone.intents.remove(group).unwrap_or_default();
             }

@@ -1,29 +1,30 @@
 //! Orders a writer's plain reads, which take no table lock, against the holders of exclusive locks.
 //!
 //! In PostgreSQL, ACCESS EXCLUSIVE keeps a table's readers from overlapping with its holder. Here a transaction locks the
-//! tables that it has read only for its commit, and fails if a holder has committed writes since those reads.
+//! tables that it has read only for its commit, and fails if one has a holder, or a holder has committed writes since those reads.
+//! It never waits for the holder: that may need its rows next, and would then be the victim of a deadlock.
 //!
 //! That holder leaves a *mark* in each group of the table: an empty row beside the idempotency keys, which expires with them.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::RelationId;
-use phantom_mvcc::{Mode, View};
+use phantom_mvcc::{Admissions, Mode, Owner, View};
 
 /// The whole key of a table's mark. No encoded idempotency key begins with these bytes.
 pub fn mark_key(set: u32, table: u32) -> Vec<u8> {
     RelationId::outcomes(set).key(&[&[0xFF, 0], &table.to_be_bytes()[..]].concat())
 }
 
-/// The whole key that committing readers of a table lock. Its schema key would make them wait for CREATE INDEX too.
+/// The whole key that committing readers of a table lock. Its schema key would conflict with CREATE INDEX too.
 ///
-/// An exclusive holder takes this key after the schema keys, so the table's writers never wait for it.
+/// An exclusive holder takes this key after the schema keys, so the table's writers never find it taken.
 pub fn readers_key(set: u32, table: u32) -> Vec<u8> {
     RelationId::outcomes(set).key(&[&[0xFF, 1], &table.to_be_bytes()[..]].concat())
 }
 
 /// The plain reads of a committing transaction that one group checks.
-#[derive(Clone, Debug, PartialEq, Eq, minicbor::Encode, minicbor::Decode)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, minicbor::Encode, minicbor::Decode)]
 pub struct UnlockedReads {
     /// The OID of each table, with a timestamp from before its first read.
     #[n(0)]
@@ -31,12 +32,29 @@ pub struct UnlockedReads {
     /// The set whose marks apply.
     #[n(1)]
     pub set: u32,
+    /// Before the commit: the OIDs of the tables that the transaction closes to other readers.
+    #[n(2)]
+    pub closed: Vec<u32>,
 }
 
 impl UnlockedReads {
-    /// The locks of ACCESS SHARE on the tables.
+    /// The locks on the readers' keys.
     pub(in crate::leader) fn locks(&self) -> impl Iterator<Item = (Vec<u8>, Mode)> {
-        self.read.iter().map(|(table, _)| (readers_key(self.set, *table), Mode::KeyShare))
+        let read =
+            self.read.iter().map(|(table, _)| (readers_key(self.set, *table), Mode::KeyShare));
+        read.chain(self.closed.iter().map(|table| (readers_key(self.set, *table), Mode::Update)))
+    }
+
+    /// Fails if another owner has closed one of the read tables.
+    pub(in crate::leader) fn check_open(
+        &self,
+        admissions: &Admissions,
+        owner: Owner,
+    ) -> Result<()> {
+        let is_closed = |(table, _): &(u32, u64)| {
+            admissions.is_taken(owner, &readers_key(self.set, *table), Mode::KeyShare)
+        };
+        if self.read.iter().any(is_closed) { Err(changed_since_use("a table")) } else { Ok(()) }
     }
 
     /// The keys of the marks that may conflict.
@@ -66,7 +84,7 @@ impl UnlockedReads {
 /// The error for a transaction that has used a relation both before and after an exclusive change of it.
 pub fn changed_since_use(relation: &str) -> Error {
     let message = format!(
-        "could not serialize access: {relation} was changed under an exclusive lock after this transaction used it"
+        "could not serialize access: {relation} was locked exclusively while this transaction used it"
     );
     Error::new(sqlstate::SERIALIZATION_FAILURE, message)
    .with_hint("Retry the transaction. For a table, LOCK TABLE .. IN ACCESS SHARE MODE before the first read prevents this.")
