@@ -39,7 +39,7 @@ _RUN_BYTES = 32 << 20
 #: The most that a field adds to its name: a letter and a score.
 _FIELD_HEAD_BYTES = 9
 #: By number. Calling an enum is slow, and so is looking up one of its members.
-KINDS = tuple(Kind)
+KINDS = {it.value: it for it in Kind}
 _NONE, _STRING = Kind.NONE, Kind.STRING
 
 #: An entry's key and then its row, in a form that is quick to pickle.
