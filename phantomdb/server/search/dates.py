@@ -37,6 +37,8 @@ LONG_UNITS = ("week", "month", "quarter", "year")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MS = timedelta(milliseconds=1)
 _TEXT_MAX = 200
+#: Histograms repeat their keys in each parent bucket and each refresh, so this many stay formatted.
+_SHOWN_MAX = 2_048
 #: The calendar repeats every 400 years.
 _CYCLE_MS = 146_097 * DAY_MS
 #: The parts of a time, and their values at the end of a day.
@@ -146,15 +148,12 @@ class DateFormat:
 
     def show(self, ms: int, zone: tzinfo = UTC, finer_ns: int = 0) -> str:
         """Format an instant. One outside the years 1 to 9999 is shown as its milliseconds."""
-        pattern, finer = self._directives[0], f"{finer_ns:06}".rstrip("0")
+        pattern, finer = self._directives[0], f"{finer_ns:06}".rstrip("0") if finer_ns else ""
         if pattern == "epoch_second":
             return f"{ms / 1_000:.3f}{finer}".rstrip("0").rstrip(".")
         if pattern == "iso" and finer and "_nanos" not in self.source.partition("||")[0]:
             finer = ""
-        if pattern != "epoch_millis":
-            with suppress(OverflowError):
-                return _format(_local(ms, zone), pattern, finer)
-        return f"{ms}.{finer}".rstrip(".")
+        return _show(ms, zone, pattern, finer)
 
     def finer_ns(self, value: values.Scalar, *, rounds_up: bool = False) -> int:
         """Return the nanoseconds of a valid date that `evaluate` leaves out."""
@@ -225,6 +224,14 @@ def date_format(source: str) -> DateFormat:
     if not 0 < len(source) < _TEXT_MAX:
         raise illegal(f"a date format has 1 to {_TEXT_MAX} characters")
     return DateFormat(source, tuple(date_patterns.alternatives(source)))
+
+
+@lru_cache(_SHOWN_MAX, typed=True)
+def _show(ms: int, zone: tzinfo, pattern: str, finer: str) -> str:
+    if pattern != "epoch_millis":
+        with suppress(OverflowError):
+            return _format(_local(ms, zone), pattern, finer)
+    return f"{ms}.{finer}".rstrip(".")
 
 
 def _format(local: datetime, pattern: str, finer: str) -> str:

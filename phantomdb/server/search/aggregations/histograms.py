@@ -30,6 +30,8 @@ _CALENDAR = {
 }
 #: Beyond so many intervals from 0, doubles cannot tell neighbouring keys apart.
 _STEPS_MAX = 1 << 52
+#: The buckets without children between two pauses.
+_SHOWN_AT_ONCE = 32
 _ZONE = re.compile(r"([+-]\d\d):?(\d\d)?")
 
 
@@ -109,12 +111,17 @@ class Intervals(Ordered):
             raise illegal(f"the buckets of [{self.name}] are out of range") from None
         shown, keyed = [], {}
         for key in await self.best(buckets, len(buckets), round_):
-            text = self.text_of(key)
-            own = {"key": key, "doc_count": buckets[key].count}
-            own |= await self.reduce_children(key, buckets[key].parts, round_)
-            shown.append(own if text is None else {"key_as_string": text, **own})
+            text, bucket = self.text_of(key), buckets[key]
+            own: Json = {} if text is None else {"key_as_string": text}
+            own["key"] = key
+            own["doc_count"] = bucket.count
+            shown.append(own)
+            if self.children:
+                own |= await self.reduce_children(key, bucket.parts, round_)
+            elif len(shown) % _SHOWN_AT_ONCE == 0:
+                await round_.pacer.pause()
             if self._is_keyed:
-                keyed[text or values.java_double(key)] = shown[-1]
+                keyed[text or values.java_double(key)] = own
         return {"buckets": keyed if self._is_keyed else shown}
 
     async def _complete(self, merged: dict[Any, Bucket], round_: Round) -> dict[Any, Bucket]:
@@ -133,11 +140,12 @@ class Intervals(Ordered):
             first, last = min(keys), max(keys)
             if (last - first) / self.length() > BUCKETS_MAX:
                 round_.count_buckets(BUCKETS_MAX + 1, self)
-            for key in self.starts(first, last):
+            for at, key in enumerate(self.starts(first, last)):
                 if key not in buckets:
                     round_.count_buckets(1, self)
                     buckets[key] = Bucket()
-                await round_.pacer.pause()
+                if at % _SHOWN_AT_ONCE == 0:
+                    await round_.pacer.pause()
         return buckets
 
 
