@@ -11,7 +11,7 @@ import time
 
 import pytest
 from kit import search_flights
-from kit.cells import SECONDS
+from kit.cells import SECONDS, rounds
 from kit.cluster import running_cluster
 from kit.cpu import settle, used_s
 from kit.opensearch import opensearch
@@ -65,15 +65,18 @@ def warm_up(server, index, body, clients):
 
 
 def ratio(servers, name, body, clients, index="products"):
-    runs = []
-    for who, server in zip(NAMES, servers, strict=True):
-        if who == "OpenSearch":
-            warm_up(server, index, body, clients)
-        else:
-            hammer([server], index, body, seconds=0.5, clients=clients)
-        runs.append(hammer([server], index, body, seconds=SECONDS, clients=clients))
-        print(f"{name:15} {who:11}{runs[-1]}")
-    return runs[0].rate / runs[1].rate
+    """Let the servers take turns, and print and return the round with the median ratio."""
+    node, peer = servers
+    warm_up(peer, index, body, clients)
+    hammer([node], index, body, seconds=0.5, clients=clients)
+    pairs = [
+        [hammer([it], index, body, seconds=SECONDS, clients=clients) for it in servers]
+        for _ in range(rounds(3))
+    ]
+    ours, theirs = sorted(pairs, key=lambda it: it[0].rate / it[1].rate)[(len(pairs) - 1) // 2]
+    for who, run in zip(NAMES, (ours, theirs), strict=True):
+        print(f"{name:15} {who:11}{run}")
+    return ours.rate / theirs.rate
 
 
 def test_filtered_aggregations(benchmark, servers):
