@@ -27,7 +27,9 @@ _MODULES = (
     *(places, nearby, values),
 )
 COMMANDS = {name: it for module in _MODULES for name, it in module.TABLE.commands.items()}
-_ONE_WORD = {name: it for name, it in COMMANDS.items() if b"|" not in name}
+_ONE_WORD: dict[bytes, Command[Keyspace]] = {
+    name: it for name, it in COMMANDS.items() if b"|" not in name
+}
 
 #: Commands that treat each of their keys alike, so that bound and other keys can be mixed.
 _FOR_EACH_KEY = ("mget", "mset", "exists", "touch", "del", "unlink")

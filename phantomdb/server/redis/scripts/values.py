@@ -103,7 +103,7 @@ def word(value: Value) -> bytes:
     """Convert an argument of a command."""
     if isinstance(value, bytes):
         return value
-    if type(value) is int or type(value) is float:
+    if isinstance(value, (int, float)) and type(value) is not bool:
         return double_text(value)
     raise ReplyError("ERR Lua redis lib command arguments must be strings or integers")
 
