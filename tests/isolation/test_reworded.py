@@ -26,3 +26,13 @@ def test_only_the_same_meaning_is_reworded(oracle, call):
             ours = Result("", theirs.tags, [(DEFINITIONS[call].format(expression).encode(),)])
             assert are_reworded(postgres, ours, theirs) == is_same
             assert postgres.run(f"SELECT {call}") == theirs
+
+
+def test_only_the_same_condition_of_a_policy_is_reworded(oracle):
+    with closing(Session(oracle)) as postgres:
+        assert not postgres.run(f"{OBJECTS}; CREATE POLICY p ON t USING (a > 1)").sqlstate
+        theirs = postgres.run("SELECT * FROM pg_policies WHERE tablename = 't'")
+        [(*start, _, check)] = theirs.rows
+        for condition, is_same in [(b"a > 2", False), (b"t.a>1", True)]:
+            ours = Result("", theirs.tags, [(*start, condition, check)])
+            assert are_reworded(postgres, ours, theirs) == is_same

@@ -22,6 +22,12 @@ CREATE TABLE typed (id int PRIMARY KEY, a small, b int)
 
 INSERT INTO typed VALUES (1, 1, 1), (2, 2, 2)
 
+CREATE TABLE halves (id int PRIMARY KEY) PARTITION BY LIST (id)
+
+CREATE TABLE checked_half PARTITION OF halves (CHECK (is_small(id))) FOR VALUES IN (1)
+
+CREATE TABLE free_half PARTITION OF halves DEFAULT
+
 CREATE SEQUENCE tickets
 
 REVOKE USAGE ON TYPE small FROM PUBLIC
@@ -35,6 +41,16 @@ SELECT pure_sum(b), slow_sum(b) FROM typed
 SELECT id, pure_sum(b) FROM typed GROUP BY id ORDER BY id
 
 INSERT INTO checked VALUES (1)
+
+UPDATE checked SET id = 2 WHERE false
+
+UPDATE checked SET id = 2
+
+INSERT INTO halves SELECT id FROM typed WHERE b = 2
+
+INSERT INTO halves VALUES (1)
+
+UPDATE halves SET id = id - 1
 
 DELETE FROM checked
 
@@ -88,7 +104,7 @@ DROP OWNED BY indirect_owner
 
 DROP ROLE indirect_owner
 
-DROP TABLE checked, typed
+DROP TABLE checked, typed, halves
 
 DROP DOMAIN small
 

@@ -7,6 +7,10 @@ ALTER SEQUENCE "kept $$ place" START 7
 
 SELECT nextval('"kept $$ place"')
 
+ALTER SEQUENCE "kept $$ place" MINVALUE 4
+
+SELECT last_value, is_called FROM "kept $$ place"
+
 SELECT setval('"kept $$ place"', 40000)
 
 ALTER SEQUENCE "kept $$ place" AS smallint

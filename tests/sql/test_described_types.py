@@ -16,6 +16,7 @@ SCHEMA = """
     CREATE TABLE t (id positive PRIMARY KEY, gone int, ids positive[], more several, pairs pair[]);
     ALTER TABLE t DROP gone;
     CREATE VIEW v AS SELECT id FROM t;
+    CREATE TABLE twin (LIKE v);
     INSERT INTO t VALUES (1, '{{1,NULL},{3,4}}', '{5}', ARRAY[(6, '{a}')::pair, NULL]);
     INSERT INTO t VALUES (2, '{}')"""
 STATEMENTS = [
@@ -25,6 +26,7 @@ STATEMENTS = [
     ("SELECT v, lag(v) OVER (ORDER BY t.id) FROM t LEFT JOIN v ON v.id = t.id + 1",),
     ("SELECT (SELECT t FROM t WHERE id = 1), ARRAY(SELECT v FROM v ORDER BY id)",),
     ("WITH w AS (SELECT v FROM v UNION SELECT v FROM v) SELECT v FROM w GROUP BY v ORDER BY 1",),
+    ("SELECT ROW(1)::v, ROW(1)::twin, NULL::twin, NULL::v",),
     ("SELECT $1::positive, $2::code[], $3::pair", 1, ["a", None], (2, ["b"])),
     ("INSERT INTO t VALUES ($1, $2, $3) RETURNING t", 3, [4], [5]),
     ("UPDATE t SET ids = $1 WHERE id = $2", [0], 1),

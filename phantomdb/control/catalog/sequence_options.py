@@ -5,7 +5,10 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 _CHECK_POSITION = """DO $$ DECLARE reached bigint; BEGIN
-    IF NOT pg_catalog.has_sequence_privilege({oid}::oid, 'SELECT') THEN RETURN; END IF;
+    IF NOT pg_catalog.has_sequence_privilege({oid}::oid, 'SELECT') THEN
+        RAISE 'narrowing a sequence without SELECT on it is not supported'
+            USING ERRCODE = 'feature_not_supported', HINT = 'Grant that privilege, or add RESTART.';
+    END IF;
     EXECUTE pg_catalog.format('SELECT last_value FROM %s', {oid}::regclass) INTO reached;
     IF reached < {minimum} THEN
         RAISE 'RESTART value (%) cannot be less than MINVALUE ({minimum})', reached

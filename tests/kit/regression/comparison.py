@@ -23,6 +23,8 @@ OTHER_VALUES = "other values"
 #: Other values that are only the wording of a definition, or that a list explains.
 REWORDED = "reworded"
 EXPLAINED = "explained"
+#: A captured value, such as an OID, on which the two PostgreSQL servers disagree too.
+VARYING = "varying"
 INTERNAL = "internal error"
 
 _PLAN = re.compile(r"\bexplain|_explain|check_estimated_rows", re.IGNORECASE)
@@ -71,6 +73,8 @@ def compare(
         if kind == OTHER_VALUES:
             if has_diverged and (ours.tags, shadowed.tags) == (["COMMIT"], ["ROLLBACK"]):
                 kind = CONSEQUENCE
+            elif it.is_captured and _varies(ours, theirs, shadowed):
+                kind = VARYING
             elif it.line in explained:
                 kind = EXPLAINED
             elif are_reworded(shadow, ours, shadowed):
@@ -91,3 +95,9 @@ def _kind(sql: str, ours: Result, theirs: Result, shadowed: Result) -> str:
     if shadowed.sqlstate:
         return ACCEPTED
     return PLAN if _PLAN.search(sql) else OTHER_VALUES
+
+
+def _varies(*results: Result) -> bool:
+    """Whether each result is a single value of its own, and none is NULL."""
+    values = {it.rows[0] for it in results if len(it.rows) == 1 and len(it.rows[0]) == 1}
+    return len(values - {(None,)}) == len(results)

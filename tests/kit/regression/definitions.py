@@ -1,15 +1,18 @@
-"""Has PostgreSQL judge whether two texts define the same view, routine or index.
+"""Has PostgreSQL judge whether two texts define the same view, routine, index or policy.
 
 They do if PostgreSQL, given PhantomDB's text, prints its own text back.
 """
 
 import re
 
+from kit.frontend import Row
 from kit.regression.sessions import Result, Session
 
 _QUERY = re.compile(rb"[\s(]*(SELECT|WITH|VALUES)\b.*;", re.DOTALL)
 _ROUTINE = re.compile(rb"CREATE OR REPLACE (?:FUNCTION|PROCEDURE) ([\w.]+)\(")
 _INDEX = re.compile(rb"CREATE (?:UNIQUE )?INDEX (\w+) ON (\w+)\.")
+_POLICY = b"""
+    SELECT qual FROM pg_policies WHERE (schemaname, tablename, policyname) = ('%s', '%s', '%s')"""
 
 
 def are_reworded(postgres: Session, ours: Result, theirs: Result) -> bool:
@@ -18,8 +21,8 @@ def are_reworded(postgres: Session, ours: Result, theirs: Result) -> bool:
         return False
     wanted = {cell for row in theirs.rows for cell in row}
     reworded: dict[bytes | None, bytes | None] = {}
-    for cell in {cell for row in ours.rows for cell in row} - wanted:
-        found = wanted & _printed(postgres, cell or b"")
+    for cell, row in {it: row for row in ours.rows for it in row if it not in wanted}.items():
+        found = wanted & _printed(postgres, cell or b"", row)
         if not found:
             return False
         reworded[cell] = found.pop()
@@ -27,7 +30,7 @@ def are_reworded(postgres: Session, ours: Result, theirs: Result) -> bool:
     return sorted(rows, key=repr) == theirs.rows
 
 
-def _printed(postgres: Session, text: bytes) -> set[bytes]:
+def _printed(postgres: Session, text: bytes, row: Row) -> set[bytes]:
     """Return the forms in which PostgreSQL prints a definition, if it accepts the text as one."""
     if _QUERY.fullmatch(text):
         define = b"CREATE TEMP VIEW reworded AS " + text
@@ -39,6 +42,11 @@ def _printed(postgres: Session, text: bytes) -> set[bytes]:
         name = index.expand(rb"\2.\1")
         define = b"DROP INDEX %s; %s" % (name, text)
         show = b"SELECT pg_get_indexdef('%s'::regclass)" % name
+    elif row[3:4] in [(b"PERMISSIVE",), (b"RESTRICTIVE",)]:
+        # It is a row of `pg_policies`.
+        schema, table, name = row[:3]
+        define = b"ALTER POLICY %s ON %s.%s USING (%s)" % (name, schema, table, text)
+        show = _POLICY % (schema, table, name)
     else:
         return set()
 

@@ -31,6 +31,8 @@ class Statement:
     sql: str
     #: The input of a COPY.
     data: bytes = b""
+    #: Whether psql stores its result in variables, so that the expected output lacks it.
+    is_captured: bool = False
 
 
 def scheduled(folder: Path) -> list[str]:
@@ -67,7 +69,9 @@ def _split(text: str) -> Iterator[Statement]:
         if token["command"] or (token[0] == ";" and depth <= 0):
             sql = sql or token[0]
             rows = _FROM_CLIENT.match(sql) and _ROWS.match(text, at)
-            yield Statement(text.count("\n", 0, start) + 1, sql, rows[1].encode() if rows else b"")
+            line = text.count("\n", 0, start) + 1
+            data = rows[1].encode() if rows else b""
+            yield Statement(line, sql, data, is_captured=token[0].startswith("\\gset"))
             at = rows.end() if rows else at
             sql, depth = "", 0
             continue

@@ -19,12 +19,18 @@ fn has_records(value: &Expr) -> bool {
     matches!(value.ty, TypeId::RECORD | TypeId::RECORD_ARRAY)
 }
 
-/// Records that a value is a row of a table.
-pub(super) fn note_row(binder: &mut Binder<'_>, row: &Expr, table: Option<u32>) {
-    if let Some(table) = table.filter(|it| *it >= FIRST_USER_OID) {
-        binder.whole_rows.retain(|(known, _)| known != row);
-        binder.whole_rows.push((row.clone(), table));
+/// Records that a value is a row of a table, and returns it.
+pub(super) fn as_row_of(binder: &mut Binder<'_>, mut row: Expr, table: Option<u32>) -> Expr {
+    let Some(table) = table.filter(|it| *it >= FIRST_USER_OID) else { return row };
+    while let Some((_, known)) = binder.whole_rows.iter().find(|(known, _)| *known == row) {
+        if *known == table {
+            return row;
+        }
+        // Casts to two tables with the same columns must not give equal expressions.
+        row = Expr { ty: row.ty, typmod: row.typmod, kind: ExprKind::Coalesce(vec![row]) };
     }
+    binder.whole_rows.push((row.clone(), table));
+    row
 }
 
 /// The table whose rows a value of the current query has.

@@ -113,8 +113,9 @@ impl Binder<'_> {
         }
         let row =
             self.at(column.location, item.unless_lacking(named_row(fields), "the whole row"))?;
-        crate::bind::described::note_row(self, &row, item.row_type.map(|it| it.table));
-        Ok(row)
+        // A stored expression numbers its table 0, and no client sees its type.
+        let table = item.row_type.map(|it| it.table).filter(|_| !self.is_kept());
+        Ok(crate::bind::described::as_row_of(self, row, table))
     }
 
     /// Binds `variable.field`, if a variable of a routine has that name and a composite type.
@@ -328,11 +329,9 @@ fn with_parts(of: &AIndirection, parts: &[protobuf::Node]) -> protobuf::Node {
 pub(super) fn cast_record(binder: &mut Binder<'_>, cast: &Node) -> Result<Option<Expr>> {
     let Some((presence, fields)) = binder.cast_row(Some(cast))? else { return Ok(None) };
     let row = named_row(fields).only_if(super::not(super::is_null_test(presence)));
-    if let Node::TypeCast(cast) = cast {
-        let table = cast.type_name.as_ref().and_then(|name| binder.table_named(name));
-        crate::bind::described::note_row(binder, &row, table.map(|it| it.oid));
-    }
-    Ok(Some(row))
+    let Node::TypeCast(cast) = cast else { return Ok(Some(row)) };
+    let table = cast.type_name.as_ref().and_then(|name| binder.table_named(name));
+    Ok(Some(crate::bind::described::as_row_of(binder, row, table.map(|it| it.oid))))
 }
 
 /// The fields of a record that is written out, unless leaving one out would skip an effect.

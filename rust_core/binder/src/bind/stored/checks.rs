@@ -1,11 +1,11 @@
 //! The CHECK constraints of a table, bound from their stored text.
 
 use pg_query::protobuf::node::Node;
-use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_query::bound::{Checked, Command, Expr};
+use phantom_base::{Result, sqlstate};
+use phantom_query::bound::{Checked, Command, Expr, Test};
 use phantom_query::catalog::{Check, Table};
-use phantom_types::{TypeId, kept_calls};
+use phantom_types::{Right, TypeId, kept_calls};
 
 use super::{domain_rules, row_scope};
 use crate::bind::Binder;
@@ -56,6 +56,34 @@ pub(in crate::bind) fn checks_of(
     Ok(conditions)
 }
 
+/// Like `checks_of`, for a table that the current role writes. If the role may not execute a routine that they call,
+/// the first row fails.
+pub(in crate::bind) fn checks_for_role(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+) -> Result<Vec<Checked>> {
+    let mut checks = checks_of(binder, table)?;
+    let catalog = binder.context.catalog;
+    let role = catalog.role(binder.context.role).filter(|_| binder.step_kind().is_none());
+    let Some(role) = role else { return Ok(checks) };
+
+    let calls = table.checks.iter().flat_map(|it| kept_calls(&it.condition));
+    for routine in calls.filter_map(|(_, oid)| catalog.routine(oid)) {
+        binder.dependencies.follows_catalog = true;
+        let execute = Right::Execute as u16;
+        if catalog.rights_of(role.oid, &routine.granted_access(), execute) & execute == 0 {
+            let message = format!("permission denied for function {}", routine.name);
+            let failure =
+                Expr::null(TypeId::BOOL).or_fail(sqlstate::INSUFFICIENT_PRIVILEGE, &message, None);
+            // Without the test, it would count as the check of a policy.
+            let condition = failure.is(Test::True);
+            checks.insert(0, Checked { name: routine.name.clone(), condition });
+            break;
+        }
+    }
+    Ok(checks)
+}
+
 fn require_calls(binder: &mut Binder<'_>, checks: &[Check]) {
     binder
         .seen
@@ -72,7 +100,7 @@ pub(super) fn require_calls_of_domain(binder: &mut Binder<'_>, oid: u32) {
     }
 }
 
-/// The same for a table's constraints, and for the domains of the columns that a write assigns.
+/// The same for the domains of the columns that a write assigns.
 pub(in crate::bind) fn require_calls_of_write(
     binder: &mut Binder<'_>,
     table: &Table,
@@ -81,7 +109,6 @@ pub(in crate::bind) fn require_calls_of_write(
     if binder.step_kind().is_some() {
         return;
     }
-    require_calls(binder, &table.checks);
     for (attnum, domain) in
         (1..).zip(&table.columns).filter_map(|(attnum, it)| Some((attnum, it.domain?)))
     {

@@ -259,7 +259,12 @@ impl GroupLeader {
             // A reader gets the position itself, even if it is outside of new bounds.
             let first = sequence.restart.unwrap_or(sequence.start);
             next = last.map_or(first, |it| it.wrapping_add(increment));
-            is_called |= last.is_some() && !is_within(next);
+
+            // Earlier releases stored `setval(.., false)` as the step before, which can lie outside the committed bounds.
+            let catalog = context.shared.catalog.snapshot();
+            let committed = catalog.table_by_oid(reservation.sequence.oid).and_then(|it| it.sequence);
+            let was_within = |last| committed.is_none_or(|it| (it.min..=it.max).contains(&last));
+            is_called |= last.is_some_and(|last| was_within(last) || !is_within(next));
             ends = false;
         }
         let limit = if increment > 0 { sequence.max } else { sequence.min };
