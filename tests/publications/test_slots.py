@@ -80,7 +80,8 @@ def test_a_bad_or_absent_command_is_refused_by_name(database):
             ("COMMENT ON PUBLICATION p IS ''", "0A000", "PUBLICATION"),
             (CREATE_SLOT.replace(")", ", true)"), "0A000", "temporary"),
             ("SELECT pg_drop_replication_slot(NULL)", "22023", "null"),
-            ("SELECT pg_logical_slot_get_binary_changes('s', NULL, 1)", "42704", "not exist"),
+            ("SELECT pg_logical_slot_get_binary_changes('s', NULL, 1)", "0A000", "binary_changes"),
+            ("SELECT FROM pg_logical_slot_get_binary_changes('s', NULL, 1)", "42704", "not exist"),
             ("SET max_slot_wal_keep_size = 1", "55P02", "cluster"),
         ]:
             with pytest.raises(psycopg.Error, match=words) as refused:

@@ -17,6 +17,7 @@ SCHEMA = """
     ALTER TABLE t DROP gone;
     CREATE VIEW v AS SELECT id FROM t;
     CREATE TABLE twin (LIKE v);
+    CREATE FUNCTION listed() RETURNS SETOF v LANGUAGE sql AS 'TABLE v ORDER BY id';
     INSERT INTO t VALUES (1, '{{1,NULL},{3,4}}', '{5}', ARRAY[(6, '{a}')::pair, NULL]);
     INSERT INTO t VALUES (2, '{}')"""
 STATEMENTS = [
@@ -27,6 +28,9 @@ STATEMENTS = [
     ("SELECT (SELECT t FROM t WHERE id = 1), ARRAY(SELECT v FROM v ORDER BY id)",),
     ("WITH w AS (SELECT v FROM v UNION SELECT v FROM v) SELECT v FROM w GROUP BY v ORDER BY 1",),
     ("SELECT ROW(1)::v, ROW(1)::twin, NULL::twin, NULL::v",),
+    ("SELECT listed(), json_populate_record(NULL::v, json_build_object('id', 1))",),
+    ("SELECT unnest(ARRAY[v]), nullif(v, NULL) FROM v ORDER BY id",),
+    ("VALUES (ROW(1)::v) UNION ALL SELECT NULL",),
     ("SELECT $1::positive, $2::code[], $3::pair", 1, ["a", None], (2, ["b"])),
     ("INSERT INTO t VALUES ($1, $2, $3) RETURNING t", 3, [4], [5]),
     ("UPDATE t SET ids = $1 WHERE id = $2", [0], 1),

@@ -21,7 +21,10 @@ fn has_records(value: &Expr) -> bool {
 
 /// Records that a value is a row of a table, and returns it.
 pub(super) fn as_row_of(binder: &mut Binder<'_>, mut row: Expr, table: Option<u32>) -> Expr {
-    let Some(table) = table.filter(|it| *it >= FIRST_USER_OID) else { return row };
+    // Stored expressions all number their table 0, and no client sees their types.
+    let Some(table) = table.filter(|it| *it >= FIRST_USER_OID && !binder.is_kept()) else {
+        return row;
+    };
     while let Some((_, known)) = binder.whole_rows.iter().find(|(known, _)| *known == row) {
         if *known == table {
             return row;
@@ -51,15 +54,20 @@ pub(super) fn row_type_of(binder: &Binder<'_>, value: &Expr) -> Option<u32> {
         ExprKind::Call(OF_ELEMENTS | OF_ARRAYS, of) | ExprKind::Coalesce(of) => {
             common_row_type(binder, of)
         }
-        ExprKind::Call(oid, of) if is_polymorphic(signature(*oid)?.ret) => {
-            common_row_type(binder, of)
-        }
+        ExprKind::Call(oid, of) => row_type_of_call(binder, *oid, of),
+        ExprKind::NullIf(_, of, _) => row_type_of(binder, of),
         ExprKind::Case { .. } => common_row_type(binder, value.operands()),
         ExprKind::Subquery(it) if matches!(it.kind, SubqueryKind::Scalar) => {
             *binder.subquery_row_types.get(&it.number)?
         }
         _ => None,
     }
+}
+
+/// The table whose rows a polymorphic built-in function passes on.
+pub(super) fn row_type_of_call(binder: &Binder<'_>, oid: u32, arguments: &[Expr]) -> Option<u32> {
+    common_row_type(binder, arguments)
+        .filter(|_| signature(oid).is_some_and(|it| is_polymorphic(it.ret)))
 }
 
 /// The table of all rows among some values. NULL and an empty array fit any.

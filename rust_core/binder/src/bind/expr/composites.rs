@@ -113,8 +113,7 @@ impl Binder<'_> {
         }
         let row =
             self.at(column.location, item.unless_lacking(named_row(fields), "the whole row"))?;
-        // A stored expression numbers its table 0, and no client sees its type.
-        let table = item.row_type.map(|it| it.table).filter(|_| !self.is_kept());
+        let table = item.row_type.map(|it| it.table);
         Ok(crate::bind::described::as_row_of(self, row, table))
     }
 

@@ -289,6 +289,8 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let ty = *call_of.types.get(field).expect("overloads have the same columns");
         let carried = of_built_in(self, call_of.procedure, &call_of.arguments);
+        let row_type =
+            crate::bind::described::row_type_of_call(self, call_of.procedure, &call_of.arguments);
 
         // All set-returning calls of a select list form one derived relation.
         if self.level.listed.is_none() {
@@ -321,7 +323,11 @@ impl Binder<'_> {
             for (at, ty) in call_of.types.iter().enumerate() {
                 let domain =
                     callee.and_then(|it| result_domain(self.context.catalog, it, at)).or(carried);
-                range.columns.push(RangeColumn { domain, ..column(name, *ty, NO_TYPMOD) });
+                range.columns.push(RangeColumn {
+                    domain,
+                    row_type,
+                    ..column(name, *ty, NO_TYPMOD)
+                });
             }
             listed.calls.push(call_of);
         }

@@ -121,6 +121,11 @@ impl Binder<'_> {
                 .filter(|it| it.ty == ty);
             self.coerce_column(left, at, ty, array)?;
             self.coerce_column(right, at, ty, array)?;
+            if of_left.0.ty == TypeId::UNKNOWN {
+                left.selected.columns[at].row_type = right.selected.columns[at].row_type;
+            } else if of_right.0.ty == TypeId::UNKNOWN {
+                right.selected.columns[at].row_type = left.selected.columns[at].row_type;
+            }
         }
 
         // A domain or modifier survives only if both sides share it.
@@ -253,7 +258,10 @@ impl Binder<'_> {
                 collation: collation::common(self, rows.iter_mut().map(|row| &mut row[at].0))?,
                 origin: (0, 0),
                 domain,
-                row_type: None,
+                row_type: crate::bind::described::common_row_type(
+                    self,
+                    rows.iter().map(|row| &row[at].0),
+                ),
             });
         }
 

@@ -203,7 +203,9 @@ impl Binder<'_> {
         resolved: Resolved,
         field: Option<&str>,
     ) -> Result<Expr> {
-        let table = field.and_then(|_| TableRows::of(self, &resolved));
+        let table = TableRows::of(self, &resolved);
+        let row_type = table.as_ref().filter(|_| field.is_none()).map(|it| it.table);
+        let table = field.and(table);
         let (mut rows, mut columns, is_set, is_row, base) = match (resolved, field) {
             (Resolved::Rows { call, columns, is_set, is_row, base }, _)
                 if is_row || field.is_none() =>
@@ -251,7 +253,8 @@ impl Binder<'_> {
                 return Ok(value);
             }
             let presence = self.list_call(call, rows, columns.len())?;
-            return Ok(inline::either(presence, value, Expr::null(TypeId::RECORD)));
+            let row = inline::either(presence, value, Expr::null(TypeId::RECORD));
+            return Ok(super::described::as_row_of(self, row, row_type));
         }
 
         // A single row is a scalar subquery.
@@ -271,6 +274,7 @@ impl Binder<'_> {
             // Only a correlated subquery runs again for each row.
             nested.outer.push(Outer { relation: 0, attnum: 0, value: Expr::truth(true) });
         }
+        self.subquery_row_types.insert(self.next_subquery, row_type);
         self.next_subquery += 1;
         let subquery =
             Subquery { number: self.next_subquery - 1, kind: SubqueryKind::Scalar, nested };

@@ -113,7 +113,7 @@ impl Pass<'_, '_> {
     }
 
     pub(super) fn create_tables(&mut self) -> Step {
-        match self.run("SELECT FROM pg_large_objects.objects LIMIT 0", &[])? {
+        match self.run("SELECT FROM pg_large_objects.objects WHERE oid = 0::oid", &[])? {
             Some(_) => Ok(()),
             None => self.run_all(include_str!("schema.sql")),
         }

@@ -262,7 +262,8 @@ impl GroupLeader {
 
             // Earlier releases stored `setval(.., false)` as the step before, which can lie outside the committed bounds.
             let catalog = context.shared.catalog.snapshot();
-            let committed = catalog.table_by_oid(reservation.sequence.oid).and_then(|it| it.sequence);
+            let committed =
+                catalog.table_by_oid(reservation.sequence.oid).and_then(|it| it.sequence);
             let was_within = |last| committed.is_none_or(|it| (it.min..=it.max).contains(&last));
             is_called |= last.is_some_and(|last| was_within(last) || !is_within(next));
             ends = false;
