@@ -35,6 +35,8 @@ STATEMENTS = [
     ("INSERT INTO t VALUES ($1, $2, $3) RETURNING t", 3, [4], [5]),
     ("UPDATE t SET ids = $1 WHERE id = $2", [0], 1),
     ("SELECT 't[]'::regtype::text, pg_type_is_visible('t[]'::regtype)",),
+    ("CREATE TABLE _t ()",),
+    ("SELECT typname, typelem::regtype::text FROM pg_type WHERE typname ~ '^_+t$' ORDER BY 1",),
     ("SELECT 'public.text'::regtype::text, pg_type_is_visible('public.text'::regtype)",),
 ]
 
@@ -72,5 +74,5 @@ def test_a_parameter_that_is_declared_as_a_domain_is_checked(databases):
     for database in databases:
         with Frontend.connect(database.port, database=database.name) as db:
             [(oid,)] = db.query("SELECT 'positive'::regtype::oid").values()
-            assert db.extended("SELECT $1 + 1", [b"1"], types=[int(oid)]).values() == [("2",)]
+            assert db.extended("SELECT $1 + 1", [b"1"], types=[int(oid)]).rows == [(b"\0\0\0\2",)]
             assert db.extended("SELECT $1 + 1", [b"0"], types=[int(oid)]).sqlstate == "23514"

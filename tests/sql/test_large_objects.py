@@ -99,7 +99,7 @@ def test_sessions_create_the_first_objects_and_write_one_page_side_by_side(datab
     assert run("SELECT lo_get(1)") == [(b"0123456789",)]
 
 
-@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
 def test_the_first_object_blocks_no_other_creator(databases, level):
     with databases[1].connect() as first, databases[1].connect() as second:
         first.execute(f"CREATE TABLE t (); COMMIT; BEGIN ISOLATION LEVEL {level}; TABLE t")
@@ -108,6 +108,13 @@ def test_the_first_object_blocks_no_other_creator(databases, level):
         first.execute("COMMIT")
         assert result(second, CONTENTS) == [(1, b"a"), (2, b"b")]
         assert result(first, "SELECT phantom_prepare_large_objects()") == "42501"
+
+
+def test_a_serializable_transaction_commits_the_first_object(databases):
+    with databases[1].connect() as db:
+        db.execute("CREATE TABLE t (); COMMIT; BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE t")
+        db.execute("SELECT lo_from_bytea(1, 'a'); COMMIT")
+        assert result(db, CONTENTS) == [(1, b"a")]
 
 
 def test_a_column_of_the_comments_can_be_qualified(databases):

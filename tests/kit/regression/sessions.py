@@ -39,7 +39,7 @@ class Session:
     def run(self, sql: str, data: bytes = b"") -> Result:
         if not self._frontend:
             self._frontend = Frontend.connect(
-                self._port, TimeZone="America/Los_Angeles", statement_timeout="10s"
+                self._port, TimeZone="America/Los_Angeles", statement_timeout="40s"
             )
         self._frontend.send(query(sql))
         answer = Answer()

@@ -15,6 +15,9 @@ HINT = "REPLICA IDENTITY"
 
 def with_identity(table: Table, letter: str, of: int) -> Table:
     """Return a table with another identity. `of` is the number of the index, as in a hint."""
+    if table.view and table.is_populated is None:
+        message = f'ALTER action {HINT} cannot be performed on relation "{table.name}"'
+        raise WrongObjectType(message, detail="This operation is not supported for views.")
     for index in table.indexes:
         if index.oid == of:
             _check_index(table, index)

@@ -179,18 +179,23 @@ fn add_row_types(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     })
 }
 
-/// The name of a table's array type. It has more underscores if a table or a type has that name.
+/// The name of a table's array type. Tables whose names differ only in leading underscores take the next free ones,
+/// from the shortest on.
 fn array_name(catalog: &CatalogSnapshot, table: &Table) -> String {
-    let is_taken = |name: &str| {
-        catalog.table(&table.schema, name).is_some()
-            || catalog.user_type(&table.schema, name).is_some()
-    };
-    let mut name = format!("_{}", table.name);
-    while is_taken(&name) {
-        // One more would be the name of that object's array type.
-        name.insert_str(0, "__");
+    let is_type = |name: &str| catalog.user_type(&table.schema, name).is_some();
+    let mut name = table.name.trim_start_matches('_').to_owned();
+    let mut waiting = 0_usize;
+    loop {
+        if catalog.table(&table.schema, &name).is_some() {
+            waiting += usize::from(name.len() <= table.name.len());
+        } else if !is_type(&name) && !name.strip_prefix('_').is_some_and(is_type) {
+            waiting = waiting.saturating_sub(1);
+            if waiting == 0 && name.len() > table.name.len() {
+                return name;
+            }
+        }
+        name.insert(0, '_');
     }
-    name
 }
 
 pub fn pg_range(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {

@@ -102,6 +102,10 @@ impl Sessions {
         }
         if planned.tables.iter().any(|table| table.oid == system::ACTIVITY) {
             let shown = census.sessions.iter().map(|it| it.activity(is_open(&it.role)));
+            // The reader itself is running.
+            let own = session.pg.identity().pid;
+            let shown = shown
+                .map(|it| system::Activity { waits: it.waits.filter(|_| it.pid != own), ..it });
             names = names.with_rows(system::ACTIVITY, system::activity(&catalog, shown)?);
         }
         let others = if self.is_standby { &[] } else { self.profile.others.as_slice() };

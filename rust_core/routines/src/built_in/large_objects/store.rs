@@ -113,7 +113,7 @@ impl Pass<'_, '_> {
     }
 
     pub(super) fn create_tables(&mut self) -> Step {
-        match self.run("SELECT FROM pg_large_objects.objects WHERE oid = 0::oid", &[])? {
+        match self.run("SELECT FROM pg_large_objects.objects LIMIT 0", &[])? {
             Some(_) => Ok(()),
             None => self.run_all(include_str!("schema.sql")),
         }
@@ -127,7 +127,12 @@ impl Pass<'_, '_> {
         loop {
             let Some(rows) = self.run(text, &[oid(wanted), oid(self.caller)])? else {
                 // Another session creates the tables if it can, so that other creators need not wait for this transaction.
-                self.run("SELECT phantom_prepare_large_objects()", &[])?;
+                // A SERIALIZABLE one could not commit after reading tables that are newer than its snapshot.
+                let level =
+                    "SELECT 1 WHERE current_setting('transaction_isolation') = 'serializable'";
+                if self.run(level, &[])?.unwrap_or_default().is_empty() {
+                    self.run("SELECT phantom_prepare_large_objects()", &[])?;
+                }
                 self.create_tables()?;
                 continue;
             };
