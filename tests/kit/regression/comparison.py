@@ -73,10 +73,10 @@ def compare(
         if kind == OTHER_VALUES:
             if has_diverged and (ours.tags, shadowed.tags) == (["COMMIT"], ["ROLLBACK"]):
                 kind = CONSEQUENCE
-            elif it.is_captured and _varies(ours, theirs, shadowed):
-                kind = VARYING
             elif it.line in explained:
                 kind = EXPLAINED
+            elif it.is_captured and _varies(ours, theirs, shadowed):
+                kind = VARYING
             elif are_reworded(shadow, ours, shadowed):
                 kind = REWORDED
         has_diverged = shadow.status == "E" and (has_diverged or kind == ACCEPTED)
