@@ -46,21 +46,14 @@ def test_only_fetched_rows_are_locked(sessions):
     assert ids(other, FREE) == [1, 2, 3, 4, 5]
 
 
-@pytest.mark.parametrize(
-    "change",
-    [
-        "DELETE FROM jobs WHERE id = 4",
-        "UPDATE jobs SET state = 'done' WHERE id = 4; INSERT INTO jobs VALUES (9)",
-    ],
-)
-def test_rows_are_those_of_declare_checked_again(sessions, change):
+def test_rows_are_those_of_declare_checked_again(sessions):
     own, other = sessions
     with own.cursor(name="c") as cursor:
         cursor.execute("SELECT * FROM jobs WHERE state LIKE %s ORDER BY 1 FOR UPDATE", ["new%"])
         assert cursor.fetchone() == (1, "new")
         other.execute("UPDATE jobs SET state = 'done' WHERE id = 2")
         other.execute("UPDATE jobs SET state = 'newer' WHERE id = 3")
-        other.execute(change)
+        other.execute("DELETE FROM jobs WHERE id = 4; INSERT INTO jobs VALUES (9)")
         assert cursor.fetchmany(2) == [(3, "newer"), (5, "new")]
         own.execute("UPDATE jobs SET state = 'done' WHERE id = 5")
         assert [row[0] for row in cursor] == [6, 7, 8]
@@ -208,10 +201,58 @@ def test_a_cursor_keeps_the_rights_of_the_routine_that_opened_it(sessions, wait)
         own.execute("CLOSE c")
 
 
+RELATED = """
+CREATE TABLE steps (job int PRIMARY KEY REFERENCES jobs ON UPDATE CASCADE);
+CREATE TABLE days (day int PRIMARY KEY, note text) PARTITION BY RANGE (day);
+CREATE TABLE early PARTITION OF days FOR VALUES FROM (0) TO (9);
+CREATE TABLE late PARTITION OF days DEFAULT;
+INSERT INTO steps VALUES (1); INSERT INTO days VALUES (1), (2), (3);
+CREATE FUNCTION postpone() RETURNS trigger LANGUAGE plpgsql
+    AS 'BEGIN PERFORM FROM jobs; NEW.day := NEW.day + 1; RETURN NEW; END';
+CREATE TRIGGER postpone BEFORE UPDATE OF note ON days FOR EACH ROW EXECUTE FUNCTION postpone()
+"""
+KEY_CHANGES = [
+    "UPDATE parts SET name = 'c' WHERE (job, name) = (2, 'a')",
+    "UPDATE parts SET name = 'd' WHERE (job, name) = (2, 'b'); INSERT INTO parts VALUES (2, 'b')",
+    "INSERT INTO parts VALUES (1, 'a') ON CONFLICT (job, name) DO UPDATE SET name = 'e'",
+    "MERGE INTO parts USING (SELECT) s ON name = 'e' WHEN MATCHED THEN UPDATE SET name = 'f'",
+    "UPDATE parts SET name = name || 'x'",
+]
+
+
+def expect_conflict(own, other, table, change):
+    own.execute(f"DECLARE c CURSOR FOR TABLE {table} FOR UPDATE")
+    other.execute(change)
+    own.execute("FETCH c")
+    with pytest.raises(psycopg.errors.SerializationFailure, match="primary keys"):
+        own.execute("COMMIT")
+    own.execute("BEGIN")
+
+
 @pytest.mark.parametrize("sessions", ["local", "distributed"], indirect=True)
-def test_a_row_whose_key_has_changed_is_not_lost(sessions):
+def test_a_cursor_that_may_have_missed_a_moved_row_cannot_commit(sessions):
+    for change in KEY_CHANGES:
+        expect_conflict(*sessions, "parts", change)
+
+
+@pytest.mark.parametrize("sessions", ["local"], indirect=True)
+def test_cascades_triggers_and_partitions_move_rows_too(sessions):
     own, other = sessions
+    other.execute(RELATED)
+    expect_conflict(own, other, "steps", "UPDATE jobs SET id = 10 WHERE id = 1")
+    expect_conflict(own, other, "early", "UPDATE days SET day = 10 WHERE day = 1")
+    expect_conflict(own, other, "days", "UPDATE early SET day = 5 WHERE day = 2")
+    expect_conflict(own, other, "days", "UPDATE days SET note = 'later' WHERE day = 3")
+
+
+def test_a_cursor_commits_if_only_its_own_transaction_has_moved_rows(sessions):
+    own, other = sessions
+    other.execute(KEY_CHANGES[0])
     own.execute("DECLARE c CURSOR FOR TABLE parts FOR UPDATE")
-    other.execute("UPDATE parts SET name = 'c' WHERE (job, name) = (2, 'a')")
-    with pytest.raises(psycopg.errors.SerializationFailure, match="primary key"):
-        own.execute("FETCH ALL FROM c")
+    other.execute("UPDATE parts SET name = 'a' WHERE (job, name) = (1, 'a')")
+    other.execute("DELETE FROM parts WHERE name = 'c'; INSERT INTO parts VALUES (3, 'a')")
+    assert len(ids(own, "FETCH ALL FROM c")) == 3
+    own.execute(f"{KEY_CHANGES[-1]}; COMMIT")
+
+    own.execute("BEGIN; DECLARE c CURSOR FOR TABLE parts FOR UPDATE; COMMIT")
+    other.execute(f"SET lock_timeout = '10s'; {KEY_CHANGES[-1]}")

@@ -1,15 +1,12 @@
 //! The frame of a cursor or a loop that locks rows as they are fetched.
 //!
 //! It takes keys from a listing query, which stays suspended in between, and runs a locking query for them.
-//!
-//! A listed key may have gone because its row has a new one, which PostgreSQL would follow. The cursor cannot tell that
-//! from a deletion and an insertion. So it lists the keys again at its end, and fails if one is new.
+//! It cannot follow a row to another key, so its transaction cannot commit after such a change.
 
+use phantom_base::Error;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Set, sqlstate};
 use phantom_statements::routine::{Bound, Source};
 use phantom_statements::statement::{Body, LockingCursor, Prepared};
-use phantom_types::codec::key::encode_column;
 use phantom_types::{Array, BATCH_ROWS, Datum};
 
 use crate::code::OPEN;
@@ -19,15 +16,6 @@ use crate::rows::Rows;
 
 /// The limit on how often one fetch binds its query again after schema changes.
 const REBINDS_MAX: u32 = 8;
-
-/// The query whose rows a frame awaits.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Awaited {
-    Listing,
-    Locking,
-    Existing,
-    SecondListing,
-}
 
 /// A running `LockingCursor`.
 pub(crate) struct CursorFrame {
@@ -40,14 +28,6 @@ pub(crate) struct CursorFrame {
     listed: Option<Rows>,
     /// While the locking query runs: an array for each key column.
     keys: Vec<Datum>,
-    /// The length of those arrays.
-    key_count: usize,
-    awaited: Awaited,
-    /// The encoded keys that it has tried to lock, unless it skips locked rows.
-    passed: Set<Vec<u8>>,
-    passed_bytes: usize,
-    /// Whether one of them had gone.
-    has_lost_key: bool,
     rebinds: u32,
     rows: Rows,
     /// The number of rows that the current fetch needs.
@@ -67,11 +47,6 @@ impl CursorFrame {
             variables: (0..parameters.len()).map(source).zip(parameters.iter().cloned()).collect(),
             listed: None,
             keys: Vec::new(),
-            key_count: 0,
-            awaited: Awaited::Listing,
-            passed: Set::new(),
-            passed_bytes: 0,
-            has_lost_key: false,
             rebinds: 0,
             rows: Rows::default(),
             wanted,
@@ -83,25 +58,24 @@ impl CursorFrame {
     }
 
     pub fn size_bytes(&self) -> usize {
-        self.rows.size_bytes()
-            + self.passed_bytes
-            + self.listed.as_ref().map_or(0, Rows::size_bytes)
+        self.rows.size_bytes() + self.listed.as_ref().map_or(0, Rows::size_bytes)
     }
 
     /// The request that binds the locking query again, if that is the query which has gone stale.
     pub fn rebind(&mut self) -> Option<Action> {
         self.rebinds += 1;
-        (self.awaited == Awaited::Locking && self.rebinds <= REBINDS_MAX)
+        (!self.keys.is_empty() && self.rebinds <= REBINDS_MAX)
             .then(|| Action::Bind(Arc::clone(&self.cursor.binding)))
     }
 
     /// Continues until it must wait, or has served the fetch.
     pub fn run(&mut self, reply: Reply) -> Stop {
         match reply {
+            Reply::Rows(rows, _) if self.keys.is_empty() => self.listed = Some(rows),
             Reply::Rows(rows, _) => {
-                if let Some(stop) = self.take(rows) {
-                    return stop;
-                }
+                self.rows.append(rows);
+                self.keys.clear();
+                self.rebinds = 0;
             }
             Reply::Bound(Bound::Statement(locking)) => return self.lock_with(locking),
             _ => {}
@@ -109,10 +83,6 @@ impl CursorFrame {
         let Some(listed) = &mut self.listed else { return self.start(&self.cursor.listing, OPEN) };
         let missing = self.wanted.saturating_sub(self.rows.len()).min(BATCH_ROWS);
         if listed.is_empty() && listed.rest.is_none() {
-            if self.has_lost_key {
-                self.awaited = Awaited::SecondListing;
-                return self.start(&self.cursor.listing, usize::MAX);
-            }
             self.rows.count = self.rows.len() as u64;
             return Stop::Return(std::mem::take(&mut self.rows));
         }
@@ -127,56 +97,12 @@ impl CursorFrame {
 
         // Lock the next rows, whose last columns are their keys.
         let rows: Vec<Vec<Datum>> = std::iter::from_fn(|| listed.pop()).take(missing).collect();
-        for row in rows.iter().filter(|_| self.cursor.existing.is_some()) {
-            let key = self.key_of(row);
-            self.passed_bytes += size_of_val(&key) + key.len();
-            self.passed.insert(key);
-        }
-        self.key_count = rows.len();
-        self.awaited = Awaited::Locking;
-        self.keys.clear();
         let arrays = &self.cursor.arrays;
         for (column, ty) in (rows[0].len() - arrays.len()..).zip(arrays) {
             let keys: Vec<Datum> = rows.iter().map(|row| row[column].clone()).collect();
             self.keys.push(Datum::Array(Array::of(*ty, &keys).into()));
         }
         self.start(&self.locking, usize::MAX)
-    }
-
-    /// Takes the rows of the awaited query. Returns the next step if they decide it.
-    fn take(&mut self, mut rows: Rows) -> Option<Stop> {
-        let lacks_rows = rows.len() < self.key_count;
-        match std::mem::replace(&mut self.awaited, Awaited::Listing) {
-            Awaited::Listing => self.listed = Some(rows),
-            Awaited::Locking => {
-                self.rows.append(rows);
-                self.rebinds = 0;
-                let existing =
-                    self.cursor.existing.as_ref().filter(|_| lacks_rows && !self.has_lost_key)?;
-                self.awaited = Awaited::Existing;
-                return Some(self.start(existing, usize::MAX));
-            }
-            Awaited::Existing => self.has_lost_key = lacks_rows,
-            Awaited::SecondListing => {
-                self.has_lost_key = false;
-                if std::iter::from_fn(|| rows.pop())
-                    .any(|row| !self.passed.contains(&self.key_of(&row)))
-                {
-                    let message = "could not serialize access: another transaction may have changed the primary key of a cursor's row";
-                    return Some(Stop::Fail(Error::new(sqlstate::SERIALIZATION_FAILURE, message)));
-                }
-            }
-        }
-        None
-    }
-
-    /// The encoded key of a listed row.
-    fn key_of(&self, row: &[Datum]) -> Vec<u8> {
-        let mut key = Vec::new();
-        for value in &row[row.len() - self.cursor.arrays.len()..] {
-            encode_column(value, &mut key);
-        }
-        key
     }
 
     /// Runs a locking query that was bound again, unless its names have changed their meaning.

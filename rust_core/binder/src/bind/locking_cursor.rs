@@ -129,24 +129,12 @@ fn parts(
     let names: Vec<String> = (0..keys.len()).map(|at| format!("?keys {at}?")).collect();
     environment.names.extend(names.iter().cloned().zip((first_array..).map(Some)));
     environment.shapes.extend(arrays.iter().copied().map(Shape::of));
-    let mut existing = None;
-    if query.locks.iter().any(|it| it.taken != WaitPolicy::Skip) {
-        environment.cursor_part = Some(CursorPart::Locking { has_keys: false });
-        let all = SelectStmt {
-            target_list: Vec::new(),
-            where_clause: None,
-            sort_clause: Vec::new(),
-            locking_clause: Vec::new(),
-            ..select.clone()
-        };
-        existing = Some(bind(&locking_text(&all, &keys, &names)?, &environment)?);
-    }
     environment.cursor_part =
         Some(CursorPart::Locking { has_keys: binder.routines.is_named_cursor });
     let text = locking_text(select, &keys, &names)?;
     let locking = bind(&text, &environment)?;
     let binding = Arc::new(Binding::Sql(text.into(), Usage::Statement, environment));
-    Some(LockingCursor { listing, locking, existing, binding, first_array, arrays })
+    Some(LockingCursor { listing, locking, binding, first_array, arrays })
 }
 
 /// The query with its keys as last columns.

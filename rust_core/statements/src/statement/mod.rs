@@ -3,6 +3,7 @@
 pub mod cluster_calls;
 pub mod described;
 pub mod internal_requests;
+mod key_changes;
 mod literals;
 pub mod partition_choice;
 pub mod routine;
@@ -224,8 +225,6 @@ pub struct LockingCursor {
     pub listing: Arc<Prepared>,
     /// The query with its locks, for some keys. It reads an array for each key column.
     pub locking: Arc<Prepared>,
-    /// The query for those of these keys that still exist. `None` with SKIP LOCKED, which may skip any changed row.
-    pub existing: Option<Arc<Prepared>>,
     /// The request that binds `locking` again.
     pub binding: Arc<routine::Binding>,
     /// The slot of the first array. The others follow.
@@ -250,6 +249,8 @@ pub struct Planned {
     pub short_runs: Arc<phantom_exec::ShortRuns>,
     /// The row locks of the query and its subqueries.
     pub locks: Vec<RowLock>,
+    /// The tables in which it may change primary keys. Its commit must tell their locking cursors.
+    pub rekeyed: Vec<Arc<Table>>,
     /// The CBOR form of the query.
     pub encoded: Arc<[u8]>,
     /// A hash of that form, by which nodes identify the query to each other.
@@ -328,6 +329,7 @@ impl Planned {
         let has_application_sql = query.has_application_sql();
         let additions = query.additions();
         Self {
+            rekeyed: key_changes::rekeyed_tables(&query, &tables),
             short_runs: Arc::new(phantom_exec::ShortRuns::new(&query, &tables)),
             shared: asks.session.then(|| SharedPlan::of(&query, &tables)).flatten(),
             query,
@@ -673,6 +675,7 @@ impl Prepared {
             Body::Schema(change) => change.adds_rules() || change.takes_first(),
             Body::Query(planned) => {
                 planned.has_internal_requests && locks_for_transaction(&planned.query)
+                    || !planned.rekeyed.is_empty()
             }
             Body::Lock(_) | Body::Staged(_) => true,
             _ => false,

@@ -106,7 +106,9 @@ pub(crate) use storage::{GroupStorage, TakenRows, whole_span};
 use transactions::advisory::lost_advisory_locks;
 pub use transactions::commits::Commits;
 use transactions::commits::Ended;
-pub use transactions::exclusive::{UnlockedReads, changed_since_use, mark_key, readers_key};
+pub use transactions::exclusive::{
+    UnlockedReads, changed_since_use, mark_key, of_key_changes, readers_key,
+};
 use transactions::gates::Gates;
 use transactions::intents::AbandonedIntents;
 pub(crate) use transactions::locks::{lost_locks, mode_of};

@@ -5,6 +5,7 @@ use crate::session::decisions::replication;
 use crate::session::slow::Wait;
 use crate::session::state::{PendingStatement, Running, Session};
 use crate::session::transaction::IMPORT_CHECK;
+use crate::session::transaction::key_changes::lists_keys;
 use crate::session::{SessionId, Sessions, TxnServices, plans, progress};
 use phantom_base::sync::Arc;
 use phantom_sql::schema::StepKind;
@@ -102,6 +103,10 @@ fn begin_checked(
             session.unlocked.add(planned, &committed, running.number, services.leaders.hlc())
     {
         return sessions.fail_running(services, id, error);
+    }
+    if let Some(planned) = runs.query().filter(|it| lists_keys(it)) {
+        let now = services.leaders.hlc();
+        session.transaction(services).key_changes.note_listing(planned, now);
     }
     match &runs.body {
         Body::Query(_) if session.has_internal_requests(runs) => {

@@ -73,6 +73,7 @@ impl Transaction {
         if ReleaseLevel::of(features) < ReleaseLevel(1) || !self.has_written() {
             return;
         }
+        super::key_changes::add_marks(self);
         let mut locked = std::mem::take(&mut self.exclusive);
         locked.extend(self.altered_relations(committed));
         for table in locked.iter().filter_map(|it| committed.table_by_oid(*it)) {
@@ -149,7 +150,7 @@ fn check_published_writes(catalogs: &mut SessionCatalogs, session: &mut Session)
         .try_for_each(|it| own.check_published_writes(it))
 }
 
-/// A group that must check the transaction's plain reads before the commit, because it takes no part in that.
+/// A group whose checks need a request before the commit: it takes no part in that, or must wait for a lock.
 pub(super) fn group_to_check(
     sessions: &mut Sessions,
     services: &TxnServices<'_>,
@@ -164,21 +165,25 @@ pub(super) fn group_to_check(
         .then(|| sessions.catalogs.of(session));
     let committed = sessions.catalogs.committed(session);
     let Some(transaction) = &mut session.transaction else { return Ok(None) };
-    if session.unlocked.is_empty() && transaction.read_checks.is_empty()
-        || transaction.has_written_only(RelationId::is_outcome)
-        || ReleaseLevel::of(services.leaders.common_features()) < ReleaseLevel(1)
-    {
+    if ReleaseLevel::of(services.leaders.common_features()) < ReleaseLevel(1) {
+        return Ok(None);
+    }
+    let uses = std::mem::take(&mut session.unlocked);
+    if !uses.is_empty() && !transaction.has_written_only(RelationId::is_outcome) {
+        let participants = transaction.participants(services.gateway, held);
+        transaction.read_checks = uses.into_checks(&participants, &committed, own.as_deref())?;
+    }
+    super::key_changes::add_checks(transaction, &committed);
+    if transaction.read_checks.is_empty() {
         return Ok(None);
     }
 
     let participants = transaction.participants(services.gateway, held);
-    let uses = std::mem::take(&mut session.unlocked);
-    transaction.read_checks.append(&mut uses.into_checks(
-        &participants,
-        &committed,
-        own.as_deref(),
-    )?);
-    Ok(transaction.read_checks.keys().find(|it| !participants.contains(it)).copied())
+    let early = transaction
+        .read_checks
+        .iter()
+        .find(|(group, it)| !participants.contains(group) || !it.closed.is_empty());
+    Ok(early.map(|(group, _)| *group))
 }
 
 impl Sessions {
@@ -217,7 +222,12 @@ impl Sessions {
         let participants = transaction.participants(services.gateway, held);
         session.end_outside(services, &transaction, &participants);
         if participants.is_empty() {
-            return self.resume(id, done);
+            // A check has run as a statement.
+            return if transaction.checked_groups.is_empty() {
+                self.resume(id, done)
+            } else {
+                self.end_running(services, id, done)
+            };
         }
 
         // The commit runs as the session's next statement.

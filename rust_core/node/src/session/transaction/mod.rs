@@ -9,11 +9,13 @@
 //! exports snapshots that other sessions import         flush   a full buffer becomes intents
 //! views   the states that running statements read      two_phase  PREPARE TRANSACTION
 //! unlocked  the relations that it has used without a lock
+//! key_changes  the changed primary keys that locking cursors must learn of
 //! ```
 
 mod commit;
 mod exports;
 mod flush;
+pub(super) mod key_changes;
 mod repeated_locks;
 pub(super) mod two_phase;
 mod unlocked;
@@ -139,6 +141,9 @@ impl Session {
                 .iter()
                 .filter(|table| running.query().is_some_and(|it| it.may_change(table)));
             transaction.modified.extend(changed.map(|it| it.oid));
+            if let Some(planned) = running.query() {
+                transaction.key_changes.note_writes(planned, &kept);
+            }
         }
         if kept.iter().any(|(_, it)| !it.intents.is_empty()) {
             transaction.note_intents(count);

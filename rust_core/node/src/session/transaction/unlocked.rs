@@ -81,7 +81,7 @@ pub fn sets_with_readers(relation: &Table) -> Set<u32> {
     relation.sets().chain([relation.colocation]).filter(|_| is_shared).collect()
 }
 
-fn checks_of(checks: &mut ReadChecks, group: GroupId) -> &mut UnlockedReads {
+pub(super) fn checks_of(checks: &mut ReadChecks, group: GroupId) -> &mut UnlockedReads {
     let empty = || Arc::new(UnlockedReads { set: set_of_group(group), ..UnlockedReads::default() });
     Arc::make_mut(checks.entry(group).or_insert_with(empty))
 }

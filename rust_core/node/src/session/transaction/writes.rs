@@ -49,6 +49,8 @@ pub struct Transaction {
     pub(super) read_checks: super::unlocked::ReadChecks,
     /// The groups that have checked the others, and hold their tables for it.
     pub(super) checked_groups: Vec<GroupId>,
+    /// The primary keys that it has changed, or that its cursors rely on.
+    pub key_changes: super::key_changes::KeyChanges,
     /// The transaction-level advisory locks.
     pub locks: OwnLocks,
     /// The session-level ones of its running statements.
@@ -143,6 +145,7 @@ impl Transaction {
             exclusive: Vec::new(),
             read_checks: Map::new(),
             checked_groups: Vec::new(),
+            key_changes: super::key_changes::KeyChanges::default(),
             repeated_locks: RepeatedLocks::default(),
             changes_catalog: false,
             uses_temporary: false,

@@ -16,6 +16,22 @@ pub fn mark_key(set: u32, table: u32) -> Vec<u8> {
     RelationId::outcomes(set).key(&[&[0xFF, 0], &table.to_be_bytes()[..]].concat())
 }
 
+/// The bit that `of_key_changes` sets in an OID.
+const KEY_CHANGES: u32 = 1 << 31;
+
+/// The number under which the changes of a table's primary keys are marked and locked, like a table of their own.
+pub fn of_key_changes(table: u32) -> u32 {
+    table | KEY_CHANGES
+}
+
+fn conflict(marked: u32) -> Error {
+    if marked & KEY_CHANGES == 0 {
+        return changed_since_use("a table or sequence");
+    }
+    Error::new(sqlstate::SERIALIZATION_FAILURE, "could not serialize access: another transaction has updated primary keys in the table of a locking cursor")
+.with_hint("Retry the transaction. The cursor may have missed a row.")
+}
+
 /// The whole key that committing readers of a table lock. Its schema key would conflict with CREATE INDEX too.
 ///
 /// An exclusive holder takes this key after the schema keys, so the table's writers never find it taken.
@@ -40,8 +56,11 @@ pub struct UnlockedReads {
 impl UnlockedReads {
     /// The locks on the readers' keys.
     pub(in crate::leader) fn locks(&self) -> impl Iterator<Item = (Vec<u8>, Mode)> {
-        let read =
-            self.read.iter().map(|(table, _)| (readers_key(self.set, *table), Mode::KeyShare));
+        let read = self
+            .read
+            .iter()
+            .filter(|(table, _)| !self.closed.contains(table))
+            .map(|(table, _)| (readers_key(self.set, *table), Mode::KeyShare));
         read.chain(self.closed.iter().map(|table| (readers_key(self.set, *table), Mode::Update)))
     }
 
@@ -54,7 +73,7 @@ impl UnlockedReads {
         let is_closed = |(table, _): &(u32, u64)| {
             admissions.is_taken(owner, &readers_key(self.set, *table), Mode::KeyShare)
         };
-        if self.read.iter().any(is_closed) { Err(changed_since_use("a table")) } else { Ok(()) }
+        self.read.iter().find(|it| is_closed(it)).map_or(Ok(()), |(table, _)| Err(conflict(*table)))
     }
 
     /// The keys of the marks that may conflict.
@@ -74,7 +93,7 @@ impl UnlockedReads {
     pub(in crate::leader) fn check(&self, newest: &View) -> Result<()> {
         for (table, since) in &self.read {
             if newest.get(&mark_key(self.set, *table))?.is_some_and(|it| it.version().0 > *since) {
-                return Err(changed_since_use("a table or sequence"));
+                return Err(conflict(*table));
             }
         }
         Ok(())
