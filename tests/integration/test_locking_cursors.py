@@ -250,6 +250,9 @@ def test_a_cursor_commits_if_only_its_own_transaction_has_moved_rows(sessions):
     other.execute(KEY_CHANGES[0])
     own.execute("DECLARE c CURSOR FOR TABLE parts FOR UPDATE")
     other.execute("UPDATE parts SET name = 'a' WHERE (job, name) = (1, 'a')")
+    other.execute(
+        "INSERT INTO parts TABLE parts ON CONFLICT (job, name) DO UPDATE SET name = excluded.name"
+    )
     other.execute("DELETE FROM parts WHERE name = 'c'; INSERT INTO parts VALUES (3, 'a')")
     assert len(ids(own, "FETCH ALL FROM c")) == 3
     own.execute(f"{KEY_CHANGES[-1]}; COMMIT")

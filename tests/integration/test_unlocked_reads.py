@@ -170,6 +170,16 @@ def test_an_exchanged_partition_is_not_overwritten(sessions):
     assert outcome(own, "UPDATE p SET v = 101; COMMIT") == "40001"
 
 
+def test_a_write_of_a_partition_counts_for_its_altered_parent(sessions):
+    own, other = sessions
+    own.execute("""
+        CREATE TABLE p (v int) PARTITION BY LIST (v); CREATE TABLE p1 PARTITION OF p DEFAULT;
+        INSERT INTO p VALUES (100)""")
+    own.execute("BEGIN; SELECT v FROM p")
+    other.execute("CREATE TABLE p2 PARTITION OF p FOR VALUES IN (0); UPDATE p1 SET v = 110")
+    assert outcome(own, "UPDATE p SET v = 101; COMMIT") == "40001"
+
+
 def test_values_from_before_and_after_a_restart_are_not_stored_together(sessions):
     own, other = sessions
     insert = "INSERT INTO t VALUES (nextval('s'))"

@@ -29,6 +29,14 @@ SELECT count(*) FROM json_to_recordset('[{"a": -1}]') r(a positive)
 
 SELECT (json_populate_recordset(NULL::pairs, '[{"a": -1}]')).*
 
+ALTER DOMAIN positive SET NOT NULL
+
+UPDATE documents SET j = NULL
+
+SELECT (json_populate_record(NULL::pairs, j)).a, json_populate_record(NULL::pairs, j)::text FROM documents
+
+SELECT b FROM json_populate_record(NULL::pairs, NULL)
+
 PREPARE first_of(pair) AS SELECT ($1).a
 
 EXECUTE first_of('(1,1)')

@@ -51,7 +51,7 @@ fn assigned_columns(write: &Query, target: &Table) -> Vec<u16> {
         Command::Insert(Insert { update: Some(update), arbiters, .. }) => {
             // After a conflict on the primary key, `id = excluded.id` changes nothing.
             let is_kept = |(attnum, value): &(u16, Expr)| {
-                *arbiters == [0]
+                matches!(arbiters[..], [] | [0])
                     && target.triggers.is_empty()
                     && target.primary_key.contains(attnum)
                     && value.kind == ExprKind::Column { relation: update.excluded, attnum: *attnum }

@@ -7,6 +7,8 @@ use phantom_types::{Datum, TypeId};
 
 use crate::bind::Binder;
 use crate::bind::calls::builtin::call_by_name;
+use crate::bind::expr::is_null_test;
+use crate::bind::routines::presence::PRESENCE;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::domain_rules::checked_input;
 use crate::bind::stored::nested_domains::{is_constrained, may_add_checks};
@@ -31,11 +33,40 @@ pub(in crate::bind) fn checked(
         return Ok(rows);
     }
 
+    // Without a source, the result is the base row as it is.
+    let source = match &rows {
+        Rows::Calls { of, .. } if of.len() == 1 && of[0].procedure == POPULATE_ROW => {
+            Some(&of[0].arguments[1])
+        }
+        _ => None,
+    };
+    let source = source.map(|it| match &it.kind {
+        // `mark_populated` has added a substitute.
+        ExprKind::Coalesce(of)
+            if columns.last().is_some_and(|it| it.name == PRESENCE)
+                && matches!(of[..], [_, Expr { kind: ExprKind::Case { .. }, .. }]) =>
+        {
+            &of[0]
+        }
+        _ => it,
+    });
+    let is_absent = source
+        .filter(|it| !it.draws() && !it.has_subquery() && !it.has_call())
+        .cloned()
+        .map(is_null_test);
+
     let derived = binder.derived("", rows, columns.to_vec());
     let mut targets = Vec::with_capacity(columns.len());
     for (attnum, column) in (1..).zip(columns) {
         let value = binder.ranges[&derived.relation].column(derived.relation, attnum);
-        targets.push(Target::of(checked_input(binder, value, column.known_domain())?));
+        let mut checked = checked_input(binder, value.clone(), column.known_domain())?;
+        if let Some(is_absent) = is_absent.as_ref().filter(|_| checked != value) {
+            checked.kind = ExprKind::Case {
+                whens: vec![(is_absent.clone(), value)],
+                otherwise: Some(Box::new(checked.clone())),
+            };
+        }
+        targets.push(Target::of(checked));
     }
     binder.assign_each(targets.iter_mut().map(|it| &mut it.expr))?;
 

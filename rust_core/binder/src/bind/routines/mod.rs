@@ -26,7 +26,7 @@ pub(super) mod load;
 pub(super) mod nested;
 pub(super) mod once;
 mod pauses;
-mod presence;
+pub(super) mod presence;
 pub(super) mod pure;
 mod resolve;
 mod rows;

@@ -20,7 +20,7 @@ use crate::bind::query::rows::column;
 use crate::bind::scope::{RangeColumn, Visible};
 
 /// The name of the presence column.
-const PRESENCE: &str = "........pg.presence........";
+pub(in crate::bind) const PRESENCE: &str = "........pg.presence........";
 
 /// Changes a call so that its result shows NULL. `base` is the first argument of `json_populate_record`
 /// and related functions.

@@ -102,7 +102,8 @@ impl Transaction {
                         || it.storage_id != old.storage_id && it.home() == old.home()
                 });
             }
-            self.modified.contains(&old.oid) && excludes_readers(old, new.map(Arc::as_ref))
+            committed.family(old).iter().any(|it| self.modified.contains(&it.oid))
+                && excludes_readers(old, new.map(Arc::as_ref))
         };
         let descriptors = rows
             .iter()
