@@ -12,6 +12,7 @@ NAMES = {
     "phantomdb.caching.scripts.evaluation",
     "phantomdb.caching.service",
     "phantomdb.caching.space.settings",
+    "phantomdb.catalog",
     "phantomdb.cluster.activity",
     "phantomdb.cluster.availability.event_history",
     "phantomdb.cluster.control",

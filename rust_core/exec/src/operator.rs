@@ -7,7 +7,6 @@ use phantom_types::{Batch, Datum, EvalContext};
 
 use crate::errors::concurrent_update;
 use crate::memory::Memory;
-use crate::op::Loops;
 use crate::run::SortedRun;
 use crate::storage::{RowWrite, SinceView, Storage, StoredRow};
 
@@ -133,6 +132,12 @@ impl<'a> StepContext<'a> {
     }
 }
 
+/// The operator that reads the rows of a rewound plan.
+pub(crate) trait RewoundSource {
+    /// Sets the parameters and the budget of its next run.
+    fn bind(&mut self, parameters: &[Datum], reads_max: u32);
+}
+
 /// A source of batches.
 pub(crate) trait Operator: Send {
     /// Runs until it has a batch, the budget is spent, or it finishes.
@@ -141,9 +146,9 @@ pub(crate) trait Operator: Send {
     /// Errors from expressions and storage; `53200` if it exceeds its memory.
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress>;
 
-    /// Drops its rows and its progress, so that it can run again under a new memory account. Returns the loops
+    /// Drops its rows and its progress, so that it can run again under a new memory account. Returns the source
     /// below it, or `None` if it cannot.
-    fn rewind(&mut self) -> Option<&mut Loops> {
+    fn rewind(&mut self) -> Option<&mut dyn RewoundSource> {
         None
     }
 

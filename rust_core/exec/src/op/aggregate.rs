@@ -12,11 +12,10 @@ use phantom_base::Result;
 use phantom_query::bound::SortKey;
 use phantom_types::{BATCH_ROWS, Batch, Column, Nulls, Selection, TypeId, Values};
 
-use super::Loops;
 use super::ordered::OrderedRows;
 use crate::key_table::{KeyTable, repeats, row_key};
 use crate::memory::Reservation;
-use crate::operator::{Operator, Progress, StepContext};
+use crate::operator::{Operator, Progress, RewoundSource, StepContext};
 use crate::program::Program;
 use crate::row_store::value_bytes;
 use crate::spill::{Partitions, Run, SeenRows};
@@ -377,7 +376,7 @@ impl HashAggregate {
 }
 
 impl Operator for HashAggregate {
-    fn rewind(&mut self) -> Option<&mut Loops> {
+    fn rewind(&mut self) -> Option<&mut dyn RewoundSource> {
         if self.aggregates.iter().any(|it| it.seen.is_some() || it.ordered.is_some()) {
             return None;
         }

@@ -3,8 +3,7 @@
 use phantom_base::Result;
 use phantom_types::{Batch, Column};
 
-use super::Loops;
-use crate::operator::{Operator, Progress, StepContext};
+use crate::operator::{Operator, Progress, RewoundSource, StepContext};
 use crate::program::{Program, narrow};
 
 /// WHERE above a join, and HAVING.
@@ -21,7 +20,7 @@ impl Filter {
 }
 
 impl Operator for Filter {
-    fn rewind(&mut self) -> Option<&mut Loops> {
+    fn rewind(&mut self) -> Option<&mut dyn RewoundSource> {
         self.input.rewind()
     }
 
@@ -68,7 +67,7 @@ impl Project {
 }
 
 impl Operator for Project {
-    fn rewind(&mut self) -> Option<&mut Loops> {
+    fn rewind(&mut self) -> Option<&mut dyn RewoundSource> {
         self.input.rewind()
     }
 

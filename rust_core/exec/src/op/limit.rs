@@ -4,8 +4,7 @@ use phantom_base::Result;
 use phantom_query::bound::SortKey;
 use phantom_types::{Batch, Column};
 
-use super::Loops;
-use crate::operator::{Operator, Progress, StepContext};
+use crate::operator::{Operator, Progress, RewoundSource, StepContext};
 use crate::row_store::compare_across;
 
 /// The rows after the first `skip`, at most `left` of them.
@@ -50,7 +49,7 @@ impl Limit {
 }
 
 impl Operator for Limit {
-    fn rewind(&mut self) -> Option<&mut Loops> {
+    fn rewind(&mut self) -> Option<&mut dyn RewoundSource> {
         self.skip = self.offset;
         self.left = self.count;
         self.last = None;

@@ -8,7 +8,7 @@ use phantom_types::codec::row::Row;
 use phantom_types::{Batch, Datum, EvalContext};
 
 use super::Cursor;
-use crate::operator::{Operator, Progress, StepContext};
+use crate::operator::{Operator, Progress, RewoundSource, StepContext};
 use crate::plan::kept::{KeptPlan, Loop};
 use crate::program::Source;
 use crate::storage::ScannedRow;
@@ -54,12 +54,6 @@ impl Loops {
             wanted,
             reads_left,
         }
-    }
-
-    /// Gives rewound loops the parameters and the budget of their next run.
-    pub fn bind(&mut self, parameters: &[Datum], reads_max: u32) {
-        self.values[..self.output.start].clone_from_slice(parameters);
-        self.reads_left.store(reads_max, Ordering::Relaxed);
     }
 
     fn has_enough(&self) -> bool {
@@ -171,8 +165,15 @@ impl Loops {
     }
 }
 
+impl RewoundSource for Loops {
+    fn bind(&mut self, parameters: &[Datum], reads_max: u32) {
+        self.values[..self.output.start].clone_from_slice(parameters);
+        self.reads_left.store(reads_max, Ordering::Relaxed);
+    }
+}
+
 impl Operator for Loops {
-    fn rewind(&mut self) -> Option<&mut Loops> {
+    fn rewind(&mut self) -> Option<&mut dyn RewoundSource> {
         self.has_run = false;
         self.values.fill(Datum::Null);
         Some(self)

@@ -12,10 +12,9 @@ use phantom_base::Result;
 use phantom_query::bound::SortKey;
 use phantom_types::{BATCH_ROWS, Batch, Column, TypeId};
 
-use super::Loops;
 use crate::memory::Reservation;
 use crate::merge_sort::MergeSort;
-use crate::operator::{Operator, Progress, StepContext};
+use crate::operator::{Operator, Progress, RewoundSource, StepContext};
 use crate::row_store::{RowStore, compare_across};
 use crate::spill::SortedRuns;
 
@@ -158,7 +157,7 @@ impl Sort {
 }
 
 impl Operator for Sort {
-    fn rewind(&mut self) -> Option<&mut Loops> {
+    fn rewind(&mut self) -> Option<&mut dyn RewoundSource> {
         if self.rows.len() > 0 {
             self.rows = RowStore::new(&self.rows.types());
         }

@@ -10,6 +10,7 @@ pub mod routine;
 mod session_calls;
 mod settings_read;
 mod shared_plan;
+mod table_locks;
 mod utility;
 
 use std::borrow::Cow;
@@ -24,7 +25,7 @@ use phantom_query::bound::{
 use phantom_query::catalog::system::LOCKS;
 use phantom_query::catalog::{LAST_VALUE, NEXTVAL, SETVAL, STATE, Table, UserType};
 use phantom_types::catalog::asks_catalog;
-use phantom_types::{Datum, Right, TypeId, is_temporary};
+use phantom_types::{Datum, TypeId, is_temporary};
 
 use crate::copy::{Copy, CopyWith};
 use crate::needs::{Need, SchemaUsage};
@@ -42,6 +43,7 @@ pub use session_calls::{Fact, SessionRequest};
 pub use session_calls::{RAW, SessionUse, is_asked};
 pub use settings_read::SettingsRead;
 pub use shared_plan::SharedPlan;
+pub use table_locks::{LockTables, TableLockMode};
 pub use utility::{Direction, Discard, FetchRows, TransactionVerb, TwoPhaseVerb, Utility};
 
 /// The OID of `pg_blocking_pids`, which needs the holders of locks.
@@ -154,53 +156,6 @@ pub enum Body {
     Lock(LockTables),
     /// Affects only the session.
     Utility(Utility),
-}
-
-/// Tables to lock until the end of the transaction.
-#[derive(Clone, Debug)]
-pub struct LockTables {
-    /// The tables, in the order in which they are locked.
-    pub tables: Vec<Arc<Table>>,
-    /// The relations that need a privilege, which partitions and children do not. The mode decides their `rights`.
-    pub checked: Vec<Need>,
-    /// The mode of all locks.
-    pub mode: TableLockMode,
-    /// False for NOWAIT.
-    pub waits: bool,
-}
-
-impl LockTables {
-    /// The privileges that LOCK TABLE needs on each table; any one of them is enough.
-    pub fn needs(&self) -> Vec<Need> {
-        let changes = Right::Update as u16 | Right::Delete as u16 | Right::Truncate as u16;
-        let rights = match self.mode {
-            TableLockMode::AccessShare => Right::Select as u16,
-            TableLockMode::RowExclusive => changes | Right::Insert as u16,
-            _ => changes,
-        } | Right::Maintain as u16;
-        self.checked.iter().map(|it| Need { rights, ..*it }).collect()
-    }
-}
-
-/// PostgreSQL's table lock modes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TableLockMode {
-    /// ACCESS SHARE
-    AccessShare,
-    /// ROW SHARE
-    RowShare,
-    /// ROW EXCLUSIVE
-    RowExclusive,
-    /// SHARE UPDATE EXCLUSIVE
-    ShareUpdateExclusive,
-    /// SHARE
-    Share,
-    /// SHARE ROW EXCLUSIVE
-    ShareRowExclusive,
-    /// EXCLUSIVE
-    Exclusive,
-    /// ACCESS EXCLUSIVE
-    AccessExclusive,
 }
 
 /// A declared cursor.

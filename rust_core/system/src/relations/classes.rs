@@ -2,7 +2,6 @@
 //! keys and indexes.
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
 use std::sync::OnceLock;
 
 use phantom_base::{Result, Set};
@@ -11,7 +10,7 @@ use phantom_query::catalog::system::numbers::{BTREE, HEAP, constraint_of, index_
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{
     CatalogSnapshot, Check, Collation, Column, Deferral, ForeignKey, Formula, Hint, Hnsw, Identity,
-    IndexKey, KeyExpression, Method, NamedClass, Referential, Table, system,
+    IndexKey, KeyExpression, Method, NamedClass, Table, system,
 };
 use phantom_types::{SessionFormat, TEMPORARY, TypeId, is_temporary, quoted};
 
@@ -337,43 +336,6 @@ pub(super) fn referenced_index<'t>(key: &ForeignKey, parent: &'t Table) -> Optio
             && index.keys.iter().map(|(key, _)| key.column).collect::<Set<u16>>() == wanted
     };
     indexes_of(parent).into_iter().find(is_meant)
-}
-
-/// The SQL words of a referential action.
-pub(super) fn rule(of: Referential) -> &'static str {
-    match of {
-        Referential::NoAction => "NO ACTION",
-        Referential::Restrict => "RESTRICT",
-        Referential::Cascade => "CASCADE",
-        Referential::SetNull => "SET NULL",
-        Referential::SetDefault => "SET DEFAULT",
-    }
-}
-
-/// A foreign key's definition, as `pg_get_constraintdef` returns it.
-pub fn foreign_key_definition(
-    table: &Table,
-    key: &ForeignKey,
-    (parent, called): (&Table, &str),
-) -> String {
-    let names = |of: &Table, columns: &[u16]| {
-        let columns = columns.iter().filter_map(|column| of.column(*column));
-        columns.map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ")
-    };
-    let (own, other) = (names(table, &key.columns), names(parent, &key.parent_columns));
-    let mut text = format!("FOREIGN KEY ({own}) REFERENCES {called}({other})");
-    text += if key.is_full { " MATCH FULL" } else { "" };
-    for (event, action) in [("UPDATE", key.on_update), ("DELETE", key.on_delete)] {
-        if action != Referential::NoAction {
-            let _ = write!(text, " ON {event} {}", rule(action));
-        }
-    }
-    if !key.set_columns.is_empty() {
-        let _ = write!(text, " ({})", names(table, &key.set_columns));
-    }
-    text += key.deferral.clause();
-    text += if key.is_not_valid { " NOT VALID" } else { "" };
-    text
 }
 
 /// The name of a table's owner.

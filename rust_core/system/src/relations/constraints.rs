@@ -1,11 +1,14 @@
 //! The constraints of tables in `pg_constraint`.
 
+use std::fmt::Write as _;
+
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::numbers::constraint_of;
 use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS};
 use phantom_query::catalog::system::rows::{Cell, Rows};
-use phantom_query::catalog::{CatalogSnapshot, Deferral, Referential, Table};
+use phantom_query::catalog::{CatalogSnapshot, Deferral, ForeignKey, Referential, Table};
+use phantom_types::quoted;
 
 use super::classes::{checks, indexes_of, referenced_index, schema};
 use super::partitions::inheritance;
@@ -170,4 +173,41 @@ pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Resu
         }
     }
     Ok(())
+}
+
+/// The SQL words of a referential action.
+pub(super) fn rule(of: Referential) -> &'static str {
+    match of {
+        Referential::NoAction => "NO ACTION",
+        Referential::Restrict => "RESTRICT",
+        Referential::Cascade => "CASCADE",
+        Referential::SetNull => "SET NULL",
+        Referential::SetDefault => "SET DEFAULT",
+    }
+}
+
+/// A foreign key's definition, as `pg_get_constraintdef` returns it.
+pub fn foreign_key_definition(
+    table: &Table,
+    key: &ForeignKey,
+    (parent, called): (&Table, &str),
+) -> String {
+    let names = |of: &Table, columns: &[u16]| {
+        let columns = columns.iter().filter_map(|column| of.column(*column));
+        columns.map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ")
+    };
+    let (own, other) = (names(table, &key.columns), names(parent, &key.parent_columns));
+    let mut text = format!("FOREIGN KEY ({own}) REFERENCES {called}({other})");
+    text += if key.is_full { " MATCH FULL" } else { "" };
+    for (event, action) in [("UPDATE", key.on_update), ("DELETE", key.on_delete)] {
+        if action != Referential::NoAction {
+            let _ = write!(text, " ON {event} {}", rule(action));
+        }
+    }
+    if !key.set_columns.is_empty() {
+        let _ = write!(text, " ({})", names(table, &key.set_columns));
+    }
+    text += key.deferral.clause();
+    text += if key.is_not_valid { " NOT VALID" } else { "" };
+    text
 }

@@ -61,7 +61,7 @@ fn actions(catalog: &CatalogSnapshot, child: &Table, key: &ForeignKey) -> [KeyTr
     let both = [(0, DELETE, "del", key.on_delete), (1, UPDATE, "upd", key.on_update)];
     both.map(|(number, events, end, action)| {
         let oid = constraint | (FIRST_ACTION + number) << NUMBER_SHIFT;
-        let word = super::classes::rule(action).to_lowercase().replace(' ', "");
+        let word = super::constraints::rule(action).to_lowercase().replace(' ', "");
         KeyTrigger {
             oid,
             name: format!("RI_ConstraintTrigger_a_{oid}"),

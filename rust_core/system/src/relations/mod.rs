@@ -240,7 +240,7 @@ fn constraint_definition(
     if let Some((table, key)) = catalog.foreign_key_by_oid(oid) {
         let parent = catalog.table_by_oid(key.parent)?;
         let called = names.relation_name(parent.oid)?;
-        return Some(classes::foreign_key_definition(table, key, (parent, &called)));
+        return Some(constraints::foreign_key_definition(table, key, (parent, &called)));
     }
     let of = numbers::table_of_constraint(oid)?;
     if let Some((_, trigger)) = catalog.trigger_by_oid(of) {
