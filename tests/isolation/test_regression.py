@@ -1,7 +1,7 @@
 """PostgreSQL's regression statements run beside PostgreSQL, and no script's results get worse.
 
 `ci/isolation` downloads them. `regression.toml` has each script's counts, and `REWRITE=1` renews
-them. `explained.toml` lists the other values that cannot be mended, which are not counted as wrong.
+them. `explained.toml` lists the other values that have a reason, which are not counted as wrong.
 The statements that differ are written to `test-results/regression`.
 """
 

@@ -98,6 +98,6 @@ def _kind(sql: str, ours: Result, theirs: Result, shadowed: Result) -> str:
 
 
 def _varies(*results: Result) -> bool:
-    """Whether each result is a single value of its own, and none is NULL."""
+    """Whether each result is a single value of its own, and none is NULL or 0."""
     values = {it.rows[0] for it in results if len(it.rows) == 1 and len(it.rows[0]) == 1}
-    return len(values - {(None,)}) == len(results)
+    return len(values - {(None,), (b"0",)}) == len(results)
