@@ -21,7 +21,7 @@ def are_reworded(postgres: Session, ours: Result, theirs: Result) -> bool:
         return False
     wanted = {cell for row in theirs.rows for cell in row}
     reworded: dict[bytes | None, bytes | None] = {}
-    for cell, row in {it: row for row in ours.rows for it in row if it not in wanted}.items():
+    for cell, row in {it: of for of in ours.rows for it in of if it not in wanted}.items():
         found = wanted & _printed(postgres, cell or b"", row)
         if not found:
             return False
