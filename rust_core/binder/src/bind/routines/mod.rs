@@ -263,8 +263,7 @@ impl Binder<'_> {
         let selected =
             |(at, name): (usize, _)| Visible { name, value: query.targets[at].expr.clone() };
         let value = combined(names.into_iter().map(selected).collect());
-        query.targets =
-            vec![Target { expr: value, name: String::new(), hidden: false, origin: (0, 0) }];
+        query.targets = vec![Target::of(value)];
         let (ty, typmod) = (query.targets[0].expr.ty, query.targets[0].expr.typmod);
         let mut nested = Nested::of(query);
         for outer in &mut nested.outer {

@@ -18,7 +18,7 @@ use phantom_txn::leader::work::Shown;
 use phantom_types::{EvalContext, SignalTargets, VolatileState};
 
 use crate::health::time_of;
-use crate::session::census::Census;
+use crate::session::census::{Census, CountedSession};
 use crate::session::decisions::replication::view_rows;
 use crate::session::roles::rights::role_of;
 use crate::session::signals::interruption;
@@ -120,12 +120,10 @@ impl Sessions {
                 system::GSSAPI => {
                     system::gssapi(census.sessions.iter().map(|it| it.activity(false).pid))?
                 }
-                system::SSL => system::ssl(
-                    census
-                        .sessions
-                        .iter()
-                        .filter_map(|it| it.encryption().filter(|_| is_open(&it.role))),
-                )?,
+                system::SSL => {
+                    let open = census.sessions.iter().filter(|it| is_open(&it.role));
+                    system::ssl(open.filter_map(CountedSession::encryption))?
+                }
                 system::NOTIFICATION_QUEUES => census.notification_queues()?,
                 system::CURSORS => phantom_wire::pg::cursor_rows(&session.pg)?,
                 system::PREPARED_STATEMENTS => phantom_wire::pg::statement_rows(&session.pg)?,

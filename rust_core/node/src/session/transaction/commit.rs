@@ -210,12 +210,10 @@ impl Sessions {
             return self.resume(id, done);
         };
         transaction.leave_unused_keys();
-        transaction
-            .add_marks(&self.catalogs.committed(session), services.leaders.common_features());
+        let committed = self.catalogs.committed(session);
+        transaction.add_marks(&committed, services.leaders.common_features());
         if transaction.changes_catalog {
-            transaction.list_modified_tables(
-                &self.catalog.of_database(session.pg.settings().other_database()),
-            );
+            transaction.list_modified_tables(&committed);
         }
 
         // Find the participants, and end the transaction in all other groups.
@@ -224,11 +222,10 @@ impl Sessions {
         session.end_outside(services, &transaction, &participants);
         if participants.is_empty() {
             // A check has run as a statement.
-            return if transaction.checked_groups.is_empty() {
-                self.resume(id, done)
-            } else {
-                self.end_running(services, id, done)
-            };
+            if !transaction.checked_groups.is_empty() {
+                return self.end_running(services, id, done);
+            }
+            return self.resume(id, done);
         }
 
         // The commit runs as the session's next statement.
