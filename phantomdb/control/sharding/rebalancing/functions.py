@@ -20,11 +20,11 @@ from phantomdb.base.world import Address
 from phantomdb.control.catalog.decisions import SUCCESS, WARNING
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import AUDIT, SHARD_ID_FACTOR
-from phantomdb.control.catalog.large_objects import prepare_tables
 from phantomdb.control.cluster.activity.citus import CitusActivity
 from phantomdb.control.cluster.activity.statements import Statements
 from phantomdb.control.cluster.availability.configuration import check_parameters
 from phantomdb.control.cluster.journal import Journal
+from phantomdb.control.cluster.large_objects import prepare_tables
 from phantomdb.control.sharding.jobs import ClusterState, Progress
 from phantomdb.control.sharding.planner import THRESHOLD, Kind, Move, Rules
 from phantomdb.control.sharding.rebalancing.display import describe_job, describe_move

@@ -5,7 +5,7 @@ import logging
 from phantomdb.base.errors import PhantomError
 from phantomdb.core import Node
 
-logger = logging.getLogger("phantomdb.catalog")
+logger = logging.getLogger("phantomdb.large_objects")
 
 
 async def prepare_tables(node: Node, database: str) -> None:
