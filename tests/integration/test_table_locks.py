@@ -224,3 +224,13 @@ def test_analyze_warns_of_a_table_that_was_dropped_meanwhile(three):
     b.execute("DROP TABLE other; COMMIT")
     assert analysis() == "ANALYZE"
     assert warnings == ['skipping analyze of "other" --- relation no longer exists']
+
+
+def test_a_waiting_drop_lets_the_holder_of_its_table_reserve_sequence_values(shared_node):
+    with connections(shared_node, shared_node) as (holder, dropper):
+        holder.execute("CREATE TABLE a (k int); CREATE TABLE b (k serial)")
+        holder.execute("BEGIN; SET LOCAL statement_timeout = '10s'; INSERT INTO a VALUES (1)")
+        dropped = blocked(dropper, "DROP TABLE a, b", observer=holder)
+        inserted = result(holder, "INSERT INTO b DEFAULT VALUES RETURNING k")
+        holder.execute("COMMIT")
+        assert (inserted, dropped()) == ([(1,)], "DROP TABLE")

@@ -450,6 +450,7 @@ impl GroupLeader {
             return;
         }
 
+        let is_partial = active.postpone_positions(self.group, &self.admissions, &mut wanted);
         active.expect_rows(&self.admissions, &mut wanted);
         wanted.extend(tables);
         if active.prepare.as_ref().is_some_and(|it| !it.is_held) {
@@ -464,6 +465,7 @@ impl GroupLeader {
         }
         self.freed.extend(self.admissions.overtaking.drain(..));
         match asked {
+            LockOutcome::Held if is_partial => self.freed.push_back(request),
             LockOutcome::Held => self.latched(context, request),
             LockOutcome::Waits if is_prepare => self.fail(context, request, lost_registration()),
             LockOutcome::Waits => self.begin_to_wait(context, request),

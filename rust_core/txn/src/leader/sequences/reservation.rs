@@ -9,6 +9,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, NodeId, Result, sqlstate};
 use phantom_exec::{StepBudget, StoredRow};
 use phantom_mvcc::key::{RelationId, set_of_group};
+use phantom_mvcc::{Admissions, Mode};
 use phantom_query::catalog::{Position, Table};
 use phantom_types::{SequenceValues, Share};
 
@@ -56,6 +57,28 @@ impl Active {
                 format!("could not open relation with OID {oid}"),
             )),
         }
+    }
+
+    /// Removes the positions of sequences from the locks of a schema change that must wait for others, and returns whether
+    /// it has. A table's holder may need a reservation meanwhile, and its wait for that is in no wait graph.
+    pub(in crate::leader) fn postpone_positions(
+        &mut self,
+        group: GroupId,
+        admissions: &Admissions,
+        wanted: &mut Vec<(Vec<u8>, Mode)>,
+    ) -> bool {
+        let positions = RelationId::sequences(set_of_group(group)).prefix();
+        let is_position = |key: &[u8]| key.starts_with(&positions);
+        let is_partial = matches!(self.job, Job::WriteRows(_))
+            && wanted.iter().any(|(key, _)| is_position(key))
+            && wanted.iter().any(|(key, mode)| {
+                !is_position(key) && admissions.is_taken(self.scope.owner, key, *mode)
+            });
+        if is_partial {
+            wanted.retain(|(key, _)| !is_position(key));
+            self.stage = Stage::Tables;
+        }
+        is_partial
     }
 
     /// Updates the reservations after a request has committed: adds the values that it reserved, or
