@@ -5,13 +5,17 @@ from pathlib import Path
 
 import pytest
 from kit.shop import shop
+from psycopg.errors import FeatureNotSupported
 from psycopg.sql import quote
 
 RELATIONS = Path(__file__).parents[2] / "rust_core/query/src/catalog/system/relations.txt"
+#: These have no rows. Their lookup decides whether a query is refused.
+REFUSING = ["pg_stats_ext", "pg_stats_ext_exprs"]
 LOOKUPS = [
     (relation, column)
     for relation, rest in re.findall(r"(?m)^pg_catalog (\w+) (.*)", RELATIONS.read_text())
     for column in re.findall(r"=(\w+)", rest)
+    if relation not in REFUSING
 ]
 #: Only the last values are tried, which are those of users' objects.
 VALUES_MAX = 60
@@ -33,6 +37,18 @@ def test_each_value_of_a_lookup_column_finds_its_rows(db, relation, column):
     for value in {values[0], *values[-VALUES_MAX:]}:
         found = db.execute(f"{query} WHERE {column} = {quote(str(value))}").fetchall()
         assert found == [row for row in rows if row[0] == value]
+
+
+@pytest.mark.parametrize("relation", REFUSING)
+def test_extended_statistics_are_refused_only_for_their_analysed_table(db, relation):
+    query = f"SELECT * FROM {relation} WHERE tablename = %s"
+    with db.transaction(force_rollback=True):
+        db.execute("""
+            CREATE TABLE shop.measured AS SELECT 1 k;
+            CREATE STATISTICS shop.halves ON (k / 2) FROM shop.measured; ANALYZE shop.measured""")
+        assert db.execute(query, ["early"]).fetchall() == []
+        with pytest.raises(FeatureNotSupported):
+            db.execute(query, ["measured"])
 
 
 JOINED = "SELECT relname, conname FROM pg_class c {} JOIN pg_constraint k ON conrelid = c.oid {}"

@@ -96,7 +96,7 @@ def test_a_routine_that_asks_for_types_changes_no_other(database):
         padded = "SELECT same(n), type_of(n) FROM t LEFT JOIN checked ON false"
         assert db.execute(padded).fetchall() == [(None, "given")]
         beside = "SELECT array_agg(v), type_of(min(k)), type_of(ARRAY[v, 1]) FROM t GROUP BY v"
-        assert db.execute(beside).fetchall() == [([1], "integer", "integer[]")]
+        assert db.execute(beside).fetchall() == [("{1}", "integer", "integer[]")]
         db.execute("CREATE TABLE copied AS SELECT lag(v) OVER () FROM t; ROLLBACK")
 
 
