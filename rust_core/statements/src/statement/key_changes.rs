@@ -4,7 +4,7 @@ use phantom_base::sync::Arc;
 use phantom_query::bound::{Command, Expr, ExprKind, Insert, Query};
 use phantom_query::catalog::{ForeignKey, Referential, Table};
 
-/// Those of a query's tables whose keys it may change.
+/// The tables whose primary keys a query may change.
 pub(super) fn rekeyed_tables(query: &Query, tables: &[Arc<Table>]) -> Vec<Arc<Table>> {
     let mut found = Vec::new();
     for write in query.writes() {

@@ -22,7 +22,7 @@ use super::unlocked::checks_of;
 pub struct KeyChanges {
     /// The tables whose rows it may have moved, with the groups that it wrote then.
     made: Set<(GroupId, u32)>,
-    /// Those of them whose marks its commit has locked.
+    /// The entries of `made` whose marks the commit has locked.
     locked: Vec<(GroupId, u32)>,
     /// The tables whose keys its cursors have listed, each with a time from before the first listing.
     listed: Map<u32, Timestamp>,
