@@ -16,6 +16,7 @@ from kit.gauges import metric
 from kit.marks import slow_except
 from kit.rebalancing import local_groups
 from kit.rebalancing import run as run_command
+from kit.servers import postgres
 from kit.sqlfile import brief, compare, differences, statements
 
 from phantomdb.tools.processes import Cluster, NodeProcess
@@ -49,6 +50,16 @@ def file_node(name: str, node: NodeProcess, tmp_path: Path) -> Iterator[NodeProc
         return
     with running_cluster(tmp_path, nodes=1) as cluster:
         yield cluster.nodes[0]
+
+
+@pytest.fixture
+def file_oracle(name: str, oracle: int) -> Iterator[int]:
+    """Give the peer of `file_node`: a new node lacks what other tests left on the shared one."""
+    if not _LISTS_ROLES.search((HERE / name).read_text()):
+        yield oracle
+        return
+    with postgres() as port:
+        yield port
 
 
 def run_file(name, protocol, wanted, found, *, spread=None, disguise=Disguise, pinned=()):
@@ -100,17 +111,17 @@ def run_file(name, protocol, wanted, found, *, spread=None, disguise=Disguise, p
 @pytest.mark.parametrize("protocol", ["simple", "text", "binary"])
 @pytest.mark.parametrize("name", FILES)
 def test_a_statement_has_postgresqls_answer(
-    oracle: int, file_node: NodeProcess, name: str, protocol: str
+    file_oracle: int, file_node: NodeProcess, name: str, protocol: str
 ) -> None:
-    with Frontend.connect(oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
+    with Frontend.connect(file_oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
         run_file(name, protocol, wanted, found)
 
 
 @pytest.mark.parametrize("disguise", DISGUISES)
 @pytest.mark.parametrize("name", slow_except(FILES, QUICK_IN_DISGUISE))
-def test_a_disguise_changes_no_answer(oracle, file_node, name, disguise, record_property):
+def test_a_disguise_changes_no_answer(file_oracle, file_node, name, disguise, record_property):
     pinned = pinned_differences(PARTITIONED, name) if disguise == "partitions" else ()
-    with Frontend.connect(oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
+    with Frontend.connect(file_oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
         counts = run_file(
             name, "simple", wanted, found, disguise=DISGUISES[disguise], pinned=pinned
         )
@@ -157,9 +168,9 @@ def test_a_follower_has_postgresqls_answer(oracle: int, follower: NodeProcess, n
 
 @pytest.mark.parametrize("name", FILES)
 def test_distributed_tables_have_postgresqls_answer(
-    oracle: int, file_node: NodeProcess, name: str
+    file_oracle: int, file_node: NodeProcess, name: str
 ) -> None:
-    with Frontend.connect(oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
+    with Frontend.connect(file_oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
         run_file(name, "simple", wanted, found, spread=Distributor)
 
 
@@ -175,25 +186,25 @@ def test_distributed_tables_on_three_nodes_have_postgresqls_answer(
 
 
 @pytest.mark.parametrize("name", slow_except(FILES, QUICK_IN_DISGUISE))
-def test_tables_in_a_home_have_postgresqls_answer(oracle, file_node, name):
+def test_tables_in_a_home_have_postgresqls_answer(file_oracle, file_node, name):
     with (
-        fresh_database(oracle, "homed"),
+        fresh_database(file_oracle, "homed"),
         fresh_database(file_node.pg.port, "homed", has_home=True),
-        Frontend.connect(oracle, database="homed") as wanted,
+        Frontend.connect(file_oracle, database="homed") as wanted,
         Frontend.connect(file_node.pg.port, database="homed") as found,
     ):
         run_file(name, "simple", wanted, found)
 
 
 @pytest.mark.parametrize("name", slow_except(FILES, {"languages.sql", "select.sql"}))
-def test_a_database_with_a_language_has_postgresqls_answer(oracle, file_node, name):
+def test_a_database_with_a_language_has_postgresqls_answer(file_oracle, file_node, name):
     start, answer = IN_ENGLISH.get(name, ((), ""))
     pinned = [(it.sql, answer) for it in statements(HERE / name) if it.sql.startswith(start)]
     english = "TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US'"
     with (
-        fresh_database(oracle, "english", options=english),
+        fresh_database(file_oracle, "english", options=english),
         fresh_database(file_node.pg.port, "english", options=english),
-        Frontend.connect(oracle, database="english") as wanted,
+        Frontend.connect(file_oracle, database="english") as wanted,
         Frontend.connect(file_node.pg.port, database="english") as found,
     ):
         run_file(name, "simple", wanted, found, pinned=pinned)
@@ -201,8 +212,8 @@ def test_a_database_with_a_language_has_postgresqls_answer(oracle, file_node, na
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", FILES)
-def test_tables_with_split_shards_have_postgresqls_answer(oracle, file_node, name):
-    with Frontend.connect(oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
+def test_tables_with_split_shards_have_postgresqls_answer(file_oracle, file_node, name):
+    with Frontend.connect(file_oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
         run_file(name, "simple", wanted, found, spread=Splitter)
 
 

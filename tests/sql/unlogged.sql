@@ -36,3 +36,5 @@ ALTER SEQUENCE unlogged_s SET LOGGED
 SELECT relpersistence FROM pg_class WHERE relname = 'unlogged_s'
 
 DROP SEQUENCE unlogged_s
+
+DROP TABLE unlogged_e
