@@ -9,6 +9,7 @@ Cancelling a wait discards the reply. A cancelled write may still be applied.
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import Any, cast
 
 import cbor2
@@ -188,15 +189,17 @@ class Node:
 
     def group(self, number: int) -> GroupStatus:
         """Return the status of one group."""
-        return self._status.groups()[number]
+        if (group := self._status.find(number)) is None:
+            raise KeyError(number)
+        return group
 
     def find_group(self, number: int) -> GroupStatus | None:
         """Return the status of one group, or `None` if this node has no replica of it."""
-        return self._status.groups().get(number)
+        return self._status.find(number)
 
     def stats(self) -> dict[str, int]:
         """Return counters and sizes by name."""
-        return dict(cbor2.loads(self._core.stats())) | self._core.counters()
+        return _decoded_stats(self._core.stats()) | self._core.counters()
 
     def distributions(self) -> Distributions:
         """Return the latency histograms and the error counts."""
@@ -501,3 +504,9 @@ def _fields(what: PhantomError | Notice) -> list[str | int]:
     if isinstance(what, PhantomError) and (what.position or what.context):
         return [what.sqlstate, what.message, what.hint, what.detail, what.position, what.context]
     return [what.sqlstate, what.message, what.hint, *([what.detail] if what.detail else [])]
+
+
+@lru_cache(maxsize=1)
+def _decoded_stats(encoded: bytes) -> dict[str, int]:
+    """Decode a snapshot's counters, which one task often reads several times."""
+    return dict(cbor2.loads(encoded))

@@ -1,6 +1,6 @@
 """The member lists and the status of the core's Raft groups, and lock waits.
 
-The core encodes the status (`encode_status` in `rust_core/node/src/control.rs`). The fields have
+The core encodes the status (`append_status` in `rust_core/node/src/control.rs`). The fields have
 the same names and order there, here, and in the report that an operator requests with a signal.
 """
 
@@ -190,23 +190,41 @@ class LockWait:
 
 
 class StatusCache:
-    """The decoded status of all groups. A call decodes only those that have changed."""
+    """The status of all groups. Each is built when it is first read after a change."""
 
     def __init__(self, changes_since: Callable[[int], bytes]) -> None:
         self._changes_since = changes_since
         self._version = 0
         self._groups: dict[int, GroupStatus] = {}
+        #: The fields of the groups that have changed since they were last read.
+        self._unread: dict[int, dict[str, Any]] = {}
 
     def groups(self) -> Mapping[int, GroupStatus]:
         """Return the groups by id, in ascending order. The next call may change the mapping."""
+        self._take_changes()
+        self._build_all()
+        return self._groups
+
+    def find(self, number: int) -> GroupStatus | None:
+        """Return one group, if this node has a replica of it."""
+        self._take_changes()
+        if fields := self._unread.pop(number, None):
+            self._groups[number] = _group(fields)
+        return self._groups.get(number)
+
+    def _take_changes(self) -> None:
         self._version, changed, dropped = cbor2.loads(self._changes_since(self._version))
         for group in dropped:
             self._groups.pop(group, None)
-        has_new = any(fields["id"] not in self._groups for fields in changed)
-        self._groups.update((fields["id"], _group(fields)) for fields in changed)
-        if has_new:
+            self._unread.pop(group, None)
+        self._unread.update((fields["id"], fields) for fields in changed)
+        if any(fields["id"] not in self._groups for fields in changed):
+            self._build_all()
             self._groups = dict(sorted(self._groups.items()))
-        return self._groups
+
+    def _build_all(self) -> None:
+        self._groups.update((number, _group(fields)) for number, fields in self._unread.items())
+        self._unread.clear()
 
 
 def _group(fields: dict[str, Any]) -> GroupStatus:

@@ -46,3 +46,13 @@ def test_only_the_groups_that_have_changed_are_decoded() -> None:
     after = cache.groups()
     assert (list(before), list(after), after[1].term) == ([1, 2, 3], [1, 3], 4)
     assert after[3] is before[3]
+
+
+def test_a_lookup_keeps_the_changes_of_other_groups():
+    def groups(term, *numbers):
+        return [GROUP | {"id": number, "term": term} for number in numbers]
+
+    answers = [[1, groups(1, 3, 1, 2), []], [2, groups(2, 1, 2, 3), []], [3, [], [3]], [3, [], []]]
+    cache = StatusCache(lambda since: cbor2.dumps(answers[since]))
+    assert [cache.find(2).term, cache.find(2).term, cache.find(3)] == [1, 2, None]
+    assert [(it.id, it.term) for it in cache.groups().values()] == [(1, 2), (2, 2)]
