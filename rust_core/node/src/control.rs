@@ -133,10 +133,9 @@ pub fn encode_identity(replication: &Replication) -> Vec<u8> {
     bytes
 }
 
-/// Writes the status of a group, as a map.
-pub fn encode_status(status: &Status) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut out = Encoder::new(&mut bytes);
+/// Appends the status of a group, as a map.
+pub fn append_status(status: &Status, bytes: &mut Vec<u8>) {
+    let mut out = Encoder::new(bytes);
     let mut write = || -> Written {
         let group = &status.group;
         out.map(17)?;
@@ -177,7 +176,6 @@ pub fn encode_status(status: &Status) -> Vec<u8> {
         Ok(())
     };
     write().expect(WRITES);
-    bytes
 }
 
 /// Writes [index, additions, [voter's replica id..], [learner's replica id..]].

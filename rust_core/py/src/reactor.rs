@@ -124,11 +124,11 @@ impl Reactor {
     }
 
     fn stats<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
-        Ok(PyBytes::new(py, &self.view()?.stats))
+        Ok(PyBytes::new(py, &self.view()?.metrics.stats()))
     }
 
     fn distributions<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
-        Ok(PyBytes::new(py, &self.view()?.distributions))
+        Ok(PyBytes::new(py, &self.view()?.metrics.distributions()))
     }
 
     fn counters<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use phantom_base::sync::Mutex;
 use phantom_base::{Nanos, Timestamp};
-use phantom_node::core::{NodeCore, StatusBoard};
+use phantom_node::core::{Metrics, NodeCore, StatusBoard};
 
 use crate::connections::Endings;
 
@@ -31,10 +31,8 @@ pub struct Counters {
 pub struct View {
     /// All groups, as of this snapshot or a later one.
     pub status: StatusBoard,
-    /// Counters and sizes of the core, as CBOR.
-    pub stats: Vec<u8>,
-    /// The core's latency and error distributions, as CBOR.
-    pub distributions: Vec<u8>,
+    /// The core's counters and histograms.
+    pub metrics: Metrics,
     /// The reactor's counters.
     pub counters: Counters,
     /// The hybrid clock.
@@ -46,8 +44,7 @@ impl View {
     pub fn of(core: &mut NodeCore, counters: Counters) -> Self {
         Self {
             status: core.status(),
-            stats: core.stats(),
-            distributions: core.distributions(),
+            metrics: core.metrics(),
             counters,
             hlc: core.replication().hlc(),
         }

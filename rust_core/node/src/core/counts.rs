@@ -1,6 +1,6 @@
 //! The node's counters and histograms, for `/metrics` and the control plane.
 
-use phantom_base::{Histogram, Map, Nanos};
+use phantom_base::{Histogram, Map, Nanos, SqlState};
 use phantom_lsm::Stats;
 use phantom_raft::ElectionCause;
 use phantom_replication::write_queue::WriteQueue;
@@ -58,9 +58,39 @@ fn engine_numbers(engine: &Stats, writes: &WriteQueue) -> Vec<(&'static str, u64
     numbers
 }
 
+/// The node's counters and histograms at one moment. Most are never read, so their readers encode them.
+#[derive(Clone, Debug)]
+pub struct Metrics {
+    numbers: Vec<(&'static str, u64)>,
+    statements: Histogram,
+    syncs: Histogram,
+    errors: Map<SqlState, u64>,
+}
+
+impl Metrics {
+    /// Counters and sizes as CBOR.
+    pub fn stats(&self) -> Vec<u8> {
+        control::encode_numbers(&self.numbers)
+    }
+
+    /// Histograms and error counts as CBOR: [statement latency, log sync latency, {SQLSTATE:
+    /// errors}]. A latency is [[[bound in ns or null, count at or below it]..], sum in ns].
+    pub fn distributions(&self) -> Vec<u8> {
+        let shown = |it: &Histogram| (it.buckets().collect::<Vec<_>>(), it.sum_ns());
+        let errors: Map<_, _> =
+            self.errors.iter().map(|(it, count)| (it.as_str(), count)).collect();
+        minicbor::to_vec((shown(&self.statements), shown(&self.syncs), errors)).expect(WRITES)
+    }
+}
+
 impl NodeCore {
     /// Counters and sizes as CBOR.
     pub fn stats(&self) -> Vec<u8> {
+        self.metrics().stats()
+    }
+
+    /// Reads all counters and histograms.
+    pub fn metrics(&self) -> Metrics {
         let engine = self.replication.engine().stats();
         let (requests, repeats) = self.leaders.counts();
         let mut fronts = self.front_counts();
@@ -112,9 +142,12 @@ impl NodeCore {
             ("catalog_version", self.catalog.snapshot().version()),
         ];
         let storage = engine_numbers(&engine, self.leaders.writes());
-        control::encode_numbers(
-            &[&storage[..], &numbers, &fronts.numbers, &self.resource_stats()].concat(),
-        )
+        Metrics {
+            numbers: [&storage[..], &numbers, &fronts.numbers, &self.resource_stats()].concat(),
+            statements: fronts.tally.statements,
+            syncs: self.replication.engine().log().syncs(),
+            errors: fronts.tally.errors,
+        }
     }
 
     fn front_counts(&self) -> Counts {
@@ -145,15 +178,5 @@ impl NodeCore {
             ("bulk_pause_ms", self.disk.pacer.pause_ns() / MS),
             ("bulk_pauses", self.disk.pacer.pauses()),
         ]
-    }
-
-    /// Histograms and error counts as CBOR: [statement latency, log sync latency, {SQLSTATE:
-    /// errors}]. A latency is [[[bound in ns or null, count at or below it]..], sum in ns].
-    pub fn distributions(&self) -> Vec<u8> {
-        let shown = |it: &Histogram| (it.buckets().collect::<Vec<_>>(), it.sum_ns());
-        let (tally, syncs) = (self.front_counts().tally, self.replication.engine().log().syncs());
-        let errors: Map<_, _> =
-            tally.errors.iter().map(|(it, count)| (it.as_str(), count)).collect();
-        minicbor::to_vec((shown(&tally.statements), shown(&syncs), errors)).expect(WRITES)
     }
 }

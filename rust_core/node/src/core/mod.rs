@@ -60,6 +60,7 @@ use phantom_vfs::{Pending, Vfs, WatchedFs};
 
 use self::barriers::{ASK_AGAIN_NS, OwnBarriers, Purpose};
 use self::collection::Collection;
+pub use self::counts::Metrics;
 use self::fronts::Fronts;
 use self::replicas::Current;
 pub use self::status::StatusBoard;

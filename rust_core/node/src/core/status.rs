@@ -1,12 +1,13 @@
 //! The status of this node's replicas, for readers on other threads.
 //!
-//! A refresh encodes only the groups that have handled an input, and a reader takes only those that have
+//! A refresh copies only the groups that have handled an input, and a reader encodes only those that have
 //! changed since it last looked. So neither pays for idle shards. Some fields change by time alone, such as
 //! whether a member is heard, so all groups are compared twice a second.
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{GroupId, Map, Nanos, Set};
 use phantom_raft::Event;
+use phantom_replication::Status;
 use phantom_txn::cbor::WRITES;
 
 use super::NodeCore;
@@ -14,48 +15,64 @@ use crate::control;
 
 const COMPARE_ALL_NS: Nanos = 500_000_000;
 
-#[derive(Debug, Default)]
-struct Entries {
+/// The newest value of each group, in the order of their changes.
+#[derive(Debug)]
+struct Entries<T> {
     /// The number of changes so far.
     version: u64,
     /// The version of each group's last change.
     versions: Map<GroupId, u64>,
-    /// Each group by that version, with its encoded status. That is empty once the replica is dropped.
-    changes: Map<u64, (GroupId, Vec<u8>)>,
+    /// Each group by that version. It has no value once its replica is dropped.
+    changes: Map<u64, (GroupId, Option<Arc<T>>)>,
+}
+
+impl<T> Default for Entries<T> {
+    fn default() -> Self {
+        Self { version: 0, versions: Map::new(), changes: Map::new() }
+    }
+}
+
+impl<T: PartialEq> Entries<T> {
+    /// The newest version, with the values that have changed and the groups that were dropped after another.
+    fn since(&self, version: u64) -> (u64, Vec<Arc<T>>, Vec<u64>) {
+        let (mut changed, mut dropped) = (Vec::new(), Vec::new());
+        for (_, (group, value)) in self.changes.range(version.saturating_add(1)..) {
+            match value {
+                Some(value) => changed.push(Arc::clone(value)),
+                None => dropped.push(group.0),
+            }
+        }
+        (self.version, changed, dropped)
+    }
+
+    fn set(&mut self, group: GroupId, value: Option<T>) {
+        if let Some(last) = self.versions.get(&group) {
+            if self.changes.get(last).is_some_and(|(_, known)| known.as_deref() == value.as_ref()) {
+                return;
+            }
+            self.changes.remove(last);
+        }
+        self.version += 1;
+        self.versions.insert(group, self.version);
+        self.changes.insert(self.version, (group, value.map(Arc::new)));
+    }
 }
 
 /// The newest status of each group. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct StatusBoard(Arc<Mutex<Entries>>);
+pub struct StatusBoard(Arc<Mutex<Entries<Status>>>);
 
 impl StatusBoard {
     /// Writes [version, [status..], [dropped group..]] for the groups that have changed after a version.
     pub fn since(&self, version: u64) -> Vec<u8> {
-        let entries = self.0.lock();
-        let newer = entries.changes.range(version.saturating_add(1)..).map(|(_, change)| change);
-        let (dropped, changed): (Vec<_>, Vec<_>) = newer.partition(|(_, it)| it.is_empty());
+        let (version, changed, dropped) = self.0.lock().since(version);
         let mut out = minicbor::Encoder::new(Vec::new());
-        let head =
-            out.array(3).and_then(|out| out.u64(entries.version)?.array(changed.len() as u64));
-        head.expect(WRITES);
-        for (_, status) in changed {
-            out.writer_mut().extend_from_slice(status);
+        out.array(3).and_then(|out| out.u64(version)?.array(changed.len() as u64)).expect(WRITES);
+        for status in changed {
+            control::append_status(&status, out.writer_mut());
         }
-        out.encode(dropped.iter().map(|(group, _)| group.0).collect::<Vec<_>>()).expect(WRITES);
+        out.encode(dropped).expect(WRITES);
         out.into_writer()
-    }
-
-    fn set(&self, group: GroupId, status: Vec<u8>) {
-        let Entries { version, versions, changes } = &mut *self.0.lock();
-        if let Some(last) = versions.get(&group) {
-            if changes.get(last).is_some_and(|(_, known)| *known == status) {
-                return;
-            }
-            changes.remove(last);
-        }
-        *version += 1;
-        versions.insert(group, *version);
-        changes.insert(*version, (group, status));
     }
 }
 
@@ -99,9 +116,7 @@ impl NodeCore {
         }
         for group in groups {
             let status = self.replication.status(group);
-            writer
-                .board
-                .set(group, status.as_ref().map(control::encode_status).unwrap_or_default());
+            writer.board.0.lock().set(group, status);
         }
         writer.board.clone()
     }
@@ -113,16 +128,15 @@ mod tests {
 
     #[test]
     fn a_reader_gets_only_the_groups_that_have_changed() {
-        let board = StatusBoard::default();
-        let since = |version| minicbor::decode::<(u64, Vec<u8>, Vec<u64>)>(&board.since(version));
+        let mut entries = Entries::default();
         for round in [1, 1, 2] {
             for group in 0..1_024 {
-                board.set(GroupId(group), vec![if group == 7 { round } else { 1 }]);
+                entries.set(GroupId(group), Some(if group == 7 { round } else { 1 }));
             }
         }
-        board.set(GroupId(9), Vec::new());
-        assert_eq!(since(1_024).unwrap(), (1_026, vec![2], vec![9]));
-        assert_eq!(since(1_026).unwrap(), (1_026, vec![], vec![]));
-        assert_eq!(since(0).unwrap().1.len(), 1_023);
+        entries.set(GroupId(9), None);
+        assert_eq!(entries.since(1_024), (1_026, vec![Arc::new(2)], vec![9]));
+        assert_eq!(entries.since(1_026), (1_026, vec![], vec![]));
+        assert_eq!(entries.since(0).1.len(), 1_023);
     }
 }

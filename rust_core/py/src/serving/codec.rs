@@ -41,7 +41,7 @@ impl Batch {
                 "configure" => batch.commands.push(resp.configured(input.bool()?, input.bool()?)),
                 "uses" => _ = out.encode(resp.uses_of(&byte_strings(input)?)).expect(WRITES),
                 "counters" => _ = out.encode(resp.counters()).expect(WRITES),
-                "stats" => _ = out.bytes(&view()?.stats).expect(WRITES),
+                "stats" => _ = out.bytes(&view()?.metrics.stats()).expect(WRITES),
                 "status" => _ = out.bytes(&view()?.status.since(input.u64()?)).expect(WRITES),
                 name => batch.commands.push(command(name, input)?),
             }

@@ -24,12 +24,13 @@ pub struct FrameBuilder {
 impl FrameBuilder {
     /// An empty frame.
     pub fn new(route: &Route, hlc: Timestamp) -> Self {
-        Self::behind(Vec::with_capacity(CAPACITY), route, hlc)
+        Self::behind(Vec::new(), route, hlc)
     }
 
     /// Starts an empty frame after those already in `bytes`.
     pub fn behind(mut bytes: Vec<u8>, route: &Route, hlc: Timestamp) -> Self {
         let start = bytes.len();
+        bytes.reserve(CAPACITY);
         bytes.extend_from_slice(&MAGIC.to_le_bytes());
         bytes.extend_from_slice(&[VERSION, KIND_SECTIONS]);
         for number in [route.cluster, route.from.0, route.to.0, route.incarnation] {

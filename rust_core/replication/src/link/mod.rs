@@ -22,6 +22,7 @@ use phantom_raft::Parcel;
 use crate::frame::{Decoder, Route, Section};
 use incoming::Assembly;
 use outgoing::{Heartbeats, OutQueue};
+pub use parts::PART_TRAILER_BYTES;
 use parts::PartOrder;
 use pieces::Pieces;
 

@@ -143,6 +143,9 @@ impl Link {
     /// Writes a frame of the pending liveness messages and the `clock` report, if any. None of them
     /// depends on `hlc`, which is the minimum while the clock issues no timestamps.
     pub fn take_beats(&mut self, into: &mut Vec<u8>, clock: Option<Vec<u8>>, hlc: Timestamp) {
+        if clock.is_none() && !self.has_beats() {
+            return;
+        }
         let mut builder = FrameBuilder::behind(std::mem::take(into), &self.out_route, hlc);
         if let Some(clock) = clock {
             builder.add(Section::Clock, &clock);

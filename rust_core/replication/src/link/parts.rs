@@ -14,6 +14,8 @@ use phantom_base::{Map, Nanos, mark, mutant};
 use super::{Inbound, Link, QueueFull, STREAM_BULK, STREAM_CONTROL};
 use crate::frame::{BadFrame, Section};
 
+/// What a link appends to a part. A sender that leaves room for it saves a copy.
+pub const PART_TRAILER_BYTES: usize = size_of::<u64>() + 1;
 /// A larger part takes stream 1.
 const SMALL_BYTES_MAX: usize = 16 << 10;
 /// All parts take stream 1 while this many bytes are queued on stream 0.
@@ -91,7 +93,7 @@ impl Link {
         let is_free = control.bytes < QUEUED_BYTES_MAX && bulk.waiting.is_empty();
         let is_small = bytes.len() <= SMALL_BYTES_MAX;
         let stream = if is_small && is_free { STREAM_CONTROL } else { STREAM_BULK };
-        bytes.reserve_exact(size_of::<u64>() + 1);
+        bytes.reserve_exact(PART_TRAILER_BYTES);
         bytes.extend_from_slice(&number.to_le_bytes());
         bytes.push(section.code());
         self.send_by(stream, Section::Part, bytes, due_at)?;

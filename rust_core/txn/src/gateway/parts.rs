@@ -18,6 +18,7 @@ use std::collections::VecDeque;
 use phantom_base::release::ReleaseLevel;
 use phantom_base::{Map, NodeId, Set, Timestamp};
 use phantom_replication::frame::Section;
+use phantom_replication::link::PART_TRAILER_BYTES;
 use phantom_types::Share;
 
 use super::flows::too_large;
@@ -86,7 +87,7 @@ impl Outgoing {
         let first = if self.sent_bytes == 0 { FIRST } else { 0 };
         let last = if end == self.bytes.len() { LAST } else { 0 };
 
-        let mut part = Vec::with_capacity(1 + head_bytes + chunk.len());
+        let mut part = Vec::with_capacity(1 + head_bytes + chunk.len() + PART_TRAILER_BYTES);
         part.push(first | last);
         wire::envelope::begin(stamp, &mut part);
         part.extend_from_slice(chunk);

@@ -72,6 +72,26 @@ fn transfers_stay_within_their_budgets() {
 }
 
 #[test]
+fn a_read_through_another_node_takes_one_frame_each_way() {
+    const READS: u64 = 100;
+    let mut bank = bank();
+    let mut client = connected(&mut bank.cluster, GATEWAY);
+    let read = bank.read(0);
+    let mut run = |bank: &mut Bank| {
+        for _ in 0..READS {
+            client.query(&read);
+            assert_eq!(balances(&small_steps(&mut bank.cluster, &mut client, 100).unwrap()), [100]);
+        }
+        counts(bank)
+    };
+    let (before, after) = (run(&mut bank), run(&mut bank));
+    // The division drops the heartbeats. The parts are the request, its rows and its end.
+    let costs: Vec<_> =
+        before.iter().zip(after).map(|(before, after)| (after - before) / READS).collect();
+    assert_eq!(costs, [0, 0, 3, 2, 0, 0]);
+}
+
+#[test]
 fn a_read_by_key_of_own_writes_needs_no_request() {
     let mut bank = bank();
     let mut client = bank.session(GATEWAY, &format!("BEGIN; {}", bank.add(0, 5)));

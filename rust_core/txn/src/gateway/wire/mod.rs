@@ -89,9 +89,12 @@ pub use work::encode_values;
 pub use shards::{read_changes, read_range, write_range, write_rest, write_waits};
 pub(crate) use shards::{read_request, write_request};
 
+/// Room for the usual fields of a request, apart from its values.
+const REQUEST_HEAD_BYTES: usize = 256;
+
 /// Encodes a message for a leader. A bound query's plan is included if `has_tree`.
 pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
-    let mut bytes = Vec::new();
+    let mut bytes = Vec::with_capacity(REQUEST_HEAD_BYTES);
     let mut out = Encoder::new(&mut bytes);
     match message {
         ToLeader::Run(fragment) => encode_run(
@@ -141,7 +144,7 @@ pub fn encode_work(fragment: &Fragment, flow: FlowId, along: RequestParts) -> Ve
         Work::Shard(ShardWork::Apply(apply, _)) => apply.size_bytes(),
         work => work.size_bytes(),
     };
-    let mut bytes = Vec::with_capacity(size + size / 8);
+    let mut bytes = Vec::with_capacity(REQUEST_HEAD_BYTES + size + size / 8);
     encode_run(fragment, flow, along, &mut Encoder::new(&mut bytes)).expect(WRITES);
     bytes
 }
