@@ -99,5 +99,7 @@ def test_tpch(
         verdict("tpch", f"geometric mean {'below' if float(SCALE) < 1 else 'from'} scale 1", mean)
     )
     print(verdict("tpch", "worst query", ratios[worst]))
+    if shards:
+        print(verdict("tpch", "Q22 on shards", ratios["Q22"]))
     print(verdict("tpch", "index builds", indexes_ms / peer_indexes_ms))
     benchmark.extra_info.update(ratios, mean=mean, indexes=indexes_ms / peer_indexes_ms)
