@@ -5,6 +5,7 @@ from kit.search import ids, new_name, ok, refusal, wait_green
 from kit.search_extras import IN_SHOP, NOON, OFFERS, create
 
 from phantomdb.server.search.indexes.mapping import Definition
+from phantomdb.server.search.indexes.templates import INDEX, Templates
 
 NANOS = "strict_date_optional_time_nanos"
 REPEATED = OFFERS | {"filter": {"nested": OFFERS | {"query": IN_SHOP["filter"]}}}
@@ -157,6 +158,7 @@ def test_a_replacement_that_would_skip_an_empty_match_is_refused(search_node, ki
         for request in (
             ("POST", "/_analyze", {"text": "ab", kind: [_replacing(pattern)]}),
             ("PUT", f"/{new_name()}", {"settings": {"analysis": analysis}}),
+            ("PUT", "/_component_template/own", {"template": {"settings": {"analysis": analysis}}}),
         ):
             status, reason = refusal(search_node, *request)
             assert (status, "empty match" in reason) == (400, True), (pattern, reason)
@@ -166,6 +168,12 @@ def test_a_replacement_that_would_skip_an_empty_match_is_refused(search_node, ki
     settings["analysis.normalizer.own.char_filter"] = "own"
     mappings = {"properties": {"it": {"type": "keyword", "normalizer": "own"}}}
     assert "it" in Definition.empty(settings).with_mappings(mappings).fields
+
+    # A template of that release still defines indexes.
+    stored = Templates()
+    parts = {"settings": settings, "mappings": mappings}
+    stored.of[INDEX]["old"] = {"index_patterns": ["*"], "template": parts}
+    assert "it" in stored.define("next-day", {}).fields
 
 
 @pytest.mark.parametrize("kind", ["filter", "char_filter"])

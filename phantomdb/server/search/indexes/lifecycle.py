@@ -106,7 +106,6 @@ class Lifecycle:
         """Return the definition that a new index would get. Raises a 400."""
         check_name("index", name)
         definition = (await self.templates.load()).define(name, parts)
-        definition.analysis.check_new()
         self.check_readable(definition)
         await self._catalog.confirm()
         if name in self._catalog.aliases:

@@ -77,7 +77,11 @@ class Templates:
         else:
             legacy = sorted(self._matching(LEGACY, index), key=lambda it: it["order"])
             layers = [it["template"] for it in legacy]
-        return _define(index, [*layers, own])
+        definition = _define(index, [*layers, own])
+        # A template is checked when it is stored, so that one of an earlier release keeps working.
+        if any(it.startswith("analysis.") for it in own.get("settings", ())):
+            definition.analysis.check_new()
+        return definition
 
     def definition_of(self, template: Json) -> Definition:
         """Return the definition that one template and its components give. Raises a 400."""
@@ -121,7 +125,9 @@ class Templates:
             self._check_priority(name, template)
         users = [self.of[INDEX][it] for it in self._users(name)] if kind == COMPONENT else []
         for it in (template, *users):
-            for alias in changed.definition_of(it).aliases:
+            definition = changed.definition_of(it)
+            definition.analysis.check_new()
+            for alias in definition.aliases:
                 check_name("alias", alias)
         return changed
 
