@@ -347,7 +347,9 @@ class Items:
         rows = ItemRows(self._transaction, self._number, (entry.id, generation), entry.version)
         rows.prefix_bytes = 0 if entry.kind is Kind.LIST else entry.head
         self.rows = rows
-        self._ranks = Ranks(rows, entry.value, self._draw()) if entry.kind is Kind.ZSET else None
+        self._ranks = None
+        if entry.kind is Kind.ZSET:
+            self._ranks = Ranks(rows, entry.value, self._draw() if self._transaction.writes else 0)
         return rows
 
     def _has_long(self, fields: dict[bytes, bool]) -> bool:
