@@ -7,6 +7,7 @@ from itertools import product
 
 import pytest
 from kit.cluster import running_cluster, session, wait_until
+from kit.gauges import metric
 from kit.resp import login_role
 from kit.search import cluster_setting, new_name, ok, refusal, send
 
@@ -263,3 +264,32 @@ def test_indexes_that_share_groups_keep_their_own_documents_and_owners(tmp_path)
         assert ok(node, "DELETE", "/_pit", point)["num_freed"] == 4 * 32
         ok(node, "DELETE", "/day-0")
         assert ok(node, "GET", "/day-2/_stats")["_all"]["primaries"]["docs"]["count"] == 29
+
+
+def test_shards_outside_a_range_are_skipped_until_a_write_reaches_it(tmp_path):
+    recent = {"range": {"at": {"gte": 31, "lte": 40, "format": "epoch_millis"}}}
+    words = {"match": {"line": "ok"}}
+    with running_cluster(tmp_path, nodes=1, serves_search=True) as cluster:
+        [node] = cluster.nodes
+        for day in range(6):
+            create(node, f"day-{day}", [{"at": 10 * day + it, "line": "ok"} for it in (0, 1)])
+
+        def skipped():
+            return metric(node, "phantomdb_search_skipped_shards_total")
+
+        def check(occur, matches, skips):
+            expected = skipped() + skips
+            body = {
+                "query": {"bool": {"must": words, occur: recent}},
+                "aggs": {"times": {"terms": {"field": "at", "size": 20}}},
+            }
+            reply = ok(node, "POST", "/day-*/_search", body)
+            assert reply["hits"]["total"]["value"] == matches
+            assert len(reply["aggregations"]["times"]["buckets"]) == matches
+            wait_until(node, f"{skips} shards were skipped", lambda: skipped() == expected)
+
+        check("should", 12, 0)
+        check("must_not", 10, 0)
+        check("filter", 2, 4)
+        ok(node, "PUT", "/day-0/_doc/late", {"at": 35, "line": "ok"})
+        check("filter", 3, 3)

@@ -23,6 +23,7 @@ COUNTERS = {
     "node_failures": "Requests for a shard that a replica failed, or did not answer in time.",
     "hedges": "Requests for a shard that were sent to another replica, as the first was slow.",
     "partial_results": "Searches that were answered without some shards.",
+    "skipped_shards": "Shards that answered at once, having no value in a search's range.",
     "cancelled": "Reads that were cancelled because their client had left.",
     "shards_served": "Requests for a shard that a replica on this node answered.",
 }

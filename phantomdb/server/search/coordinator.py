@@ -274,6 +274,7 @@ class Coordinator:
         has_failures = shards["failed"] > 0
         round_.pacer = Pacer()
         replies = [(it.index, it.reply) for it in calls if it.reply is not None]
+        self._metrics.counts["skipped_shards"] += sum(reply.skipped for _, reply in replies)
         hits = await _first_hits(search, compiled, round_, calls, search.skip + search.size)
         skip = 0 if round_.shard_count == 1 else search.skip  # A lone shard has skipped them.
         hits = await _unpacked(hits[skip:], compiled, round_.pacer)

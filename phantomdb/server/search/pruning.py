@@ -1,13 +1,16 @@
 """Fetches a page of many indexes, without fetching a whole page from each.
 
-A *probe* asks every shard for its totals, its aggregations and its first few hits. An index whose
-last such hit is within the page may have more there. Those indexes are then searched in full, in
-the order of those hits, until the next one is behind the page.
-A full reply replaces the probe's, so each shard still answers from one state.
+A *probe* asks every shard for its totals, its aggregations and the keys of its first few hits. An
+index whose last such hit is within the page may have more there. Those indexes are then searched in
+full, in the order of those hits, until the next one is behind the page. A full reply replaces the
+probe's, so each shard still answers from one state.
+
+Then each index sends the documents of its share of the page. If its hits have changed meanwhile,
+it is searched in full again, with its documents.
 """
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby
 from operator import attrgetter
@@ -19,15 +22,17 @@ from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.query.request import Search
 from phantomdb.server.search.query.sorting import Hit
 from phantomdb.server.search.shards.executor import QueryExecutor, ShardCall
+from phantomdb.server.search.shards.replies import ShardHit
+from phantomdb.server.search.values import Json
 
 #: With fewer indexes, or fewer hits from all of them, a second round costs more than it saves.
 _INDEXES_MIN = 4
 _HITS_MIN = 400
-_ONLY_KEYS = {"source": False, "inner": []}
+_ONLY_KEYS: Json = {"source": False, "inner": []}
 #: A probe takes twice an even share of the page, and this many hits more.
 _SPARE_HITS = 4
-#: The share of the time that probes get, so that a slow shard leaves some for the others' hits.
-_PROBE_SHARE = 0.8
+#: A round's share of the remaining time, so that a slow shard leaves some for the others' hits.
+_ROUND_SHARE = 0.8
 
 
 def probe_depth(search: Search, indexes: Sequence[Index]) -> int:
@@ -54,35 +59,96 @@ async def run_pruned(
 
     `page_of` returns so many of the first hits of some calls, in order.
     """
-    # A probe's last hit is never shown, so a lone one needs no document.
-    parts = _ONLY_KEYS if depth == 1 else {}
-    probes = [
-        replace(
-            it, request=it.request | parts | {"size": min(it.request["size"], depth)}, history={}
-        )
-        for it in calls
-    ]
-    now = trio.current_time()
-    await executor.run(probes, now + _PROBE_SHARE * (deadline - now))
-    outcomes = dict(zip(calls, probes, strict=True))
+    rounds = _Rounds(calls, executor, deadline)
     candidates: list[Hit] = []
-    for _, own in groupby(probes, attrgetter("index")):
+    for _, own in groupby(await rounds.probe(depth), attrgetter("index")):
         candidates += await page_of(list(own), depth)
-    await search.order.sort(candidates, Pacer())
 
-    # Each wave takes twice as many indexes, so that small ones cost few rounds.
     end, wave_size = search.skip + search.size, 1
     searched: set[str] = set()
-    while names := set(_exhausted(candidates[:end], depth, searched)[:wave_size]):
-        wave = [it for it in calls if it.index in names and outcomes[it].reply]
-        await executor.run(wave, deadline)
-        outcomes |= {it: it for it in wave}
+    while True:
+        await search.order.sort(candidates, Pacer())
+        if names := set(_exhausted(candidates[:end], depth, searched)[:wave_size]):
+            # In an order by time, the hits of the first index usually are the page.
+            wave = await rounds.search(names, with_documents=depth == 1 and not searched)
+            # Each wave takes twice as many indexes, so that small ones cost few rounds.
+            wave_size *= 2
+        elif names := await rounds.fetch(candidates[:end], search.skip):
+            wave = await rounds.search(names, with_documents=True)
+        else:
+            return list(rounds.outcomes.values())
         searched |= names
         candidates = [it for it in candidates if it.index_name not in names]
         candidates += await page_of(wave, end)
-        await search.order.sort(candidates, Pacer())
-        wave_size *= 2
-    return list(outcomes.values())
+
+
+class _Rounds:
+    """Runs variants of a search's calls, and keeps the outcome that counts for each."""
+
+    def __init__(
+        self, calls: Sequence[ShardCall], executor: QueryExecutor, deadline: float
+    ) -> None:
+        self._executor = executor
+        self._deadline = deadline
+        self.outcomes = {it: it for it in calls}
+        #: The indexes whose hits need documents, and have come without.
+        self._lacking = {it.index for it in calls if it.request["source"] or "inner" in it.request}
+        #: The index and the key of each such hit that has got its document since.
+        self._fetched: set[tuple[str, str]] = set()
+
+    async def probe(self, depth: int) -> list[ShardCall]:
+        """Ask all shards for the keys of so many hits."""
+        self.outcomes = await self._run(
+            {it: _ONLY_KEYS | {"size": min(it.request["size"], depth)} for it in self.outcomes}
+        )
+        return list(self.outcomes.values())
+
+    async def search(self, names: set[str], *, with_documents: bool) -> list[ShardCall]:
+        """Ask some indexes for a whole page."""
+        parts = {} if with_documents else _ONLY_KEYS
+        found = await self._run(dict.fromkeys(self._answered(names), parts))
+        self.outcomes |= found
+        self._fetched = {it for it in self._fetched if it[0] not in names}
+        if with_documents:
+            self._lacking -= names
+        return list(found.values())
+
+    async def fetch(self, first: Sequence[Hit], skip: int) -> set[str]:
+        """Add the documents of the hits behind `skip`. Returns the indexes that lack any."""
+        wanted = {(it.index_name, it.key) for it in first[skip:] if it.index_name in self._lacking}
+        wanted -= self._fetched
+        if not wanted:
+            return set()
+        counts = Counter(it.index_name for it in first)
+        calls = self._answered({name for name, _ in wanted})
+        found = await self._run({it: {"size": counts[it.index], "aggs": []} for it in calls})
+        fetched = {(it.index, hit.key): hit for it in found.values() for hit in _hits_of(it)}
+
+        pacer = Pacer()
+        for call in calls:
+            hits = _hits_of(self.outcomes[call])
+            for at, hit in enumerate(hits):
+                new = fetched.get((call.index, hit.key))
+                if new and hit._replace(source=new.source, inner=new.inner) == new:
+                    hits[at] = new
+                    self._fetched.add((call.index, hit.key))
+            await pacer.pause()
+        return {name for name, _ in wanted - self._fetched}
+
+    def _answered(self, names: set[str]) -> list[ShardCall]:
+        return [it for it, last in self.outcomes.items() if it.index in names and last.reply]
+
+    async def _run(self, changes: Mapping[ShardCall, Json]) -> dict[ShardCall, ShardCall]:
+        variants = {
+            it: replace(it, request=it.request | parts, history={}) for it, parts in changes.items()
+        }
+        now = trio.current_time()
+        await self._executor.run([*variants.values()], now + _ROUND_SHARE * (self._deadline - now))
+        return variants
+
+
+def _hits_of(call: ShardCall) -> list[ShardHit]:
+    return call.reply.hits if call.reply else []
 
 
 def _exhausted(page: Sequence[Hit], depth: int, searched: set[str]) -> list[str]:

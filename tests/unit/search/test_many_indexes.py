@@ -85,20 +85,41 @@ class ScoredDays(Days):
 
     def reply(self, day, request):
         scores = self.scores[day][: request["size"]]
-        self.counts["documents"] += len(scores)
-        hits = [[str(at), it, [it], 1, 1, "{}"] for at, it in enumerate(scores)]
+        self.counts["documents"] += len(scores) * request["source"]
+        hits = [
+            [str(it), it, [it], 1, 1, f'{{"score": {it}}}' if request["source"] else None]
+            for it in scores
+        ]
         return {"total": LINES, "max_score": scores[0], "hits": hits, "aggs": []}
 
 
-@pytest.mark.parametrize(
-    ("bonus", "requests", "documents"), [(0, 3, 1_350), (0.02, 12, 5_350), (1, 4, 1_850)]
-)
-async def test_the_best_lines_take_a_few_pages_of_documents(bonus, requests, documents):
+def assert_has_best(days, result):
+    best = sorted((it for own in days.scores for it in own), reverse=True)[100:500]
+    assert [(it.score, it.source) for it in result.hits] == [
+        (it, f'{{"score": {it}}}') for it in best
+    ]
+
+
+@pytest.mark.parametrize(("bonus", "requests"), [(0, 3 + 3), (0.02, 12 + 3), (1, 4 + 1)])
+async def test_the_best_lines_take_only_their_own_documents(bonus, requests):
     days = ScoredDays(bonus)
-    result = await days.search({"from": 100, "size": 400})
-    best = sorted((it for own in days.scores for it in own), reverse=True)
-    assert [it.score for it in result.hits] == best[100:500]
-    assert days.counts <= Counter(requests=requests, documents=documents)
+    assert_has_best(days, await days.search({"from": 100, "size": 400}))
+    assert days.counts <= Counter(requests=requests, documents=500)
+
+
+@pytest.mark.parametrize("bonus", [0, 0.02, 1])
+@pytest.mark.parametrize("shift", [-5, 0.001, 5])
+async def test_an_index_that_changes_before_its_fetch_is_searched_again(bonus, shift):
+    days = ScoredDays(bonus)
+    reply, changed = days.reply, [it + shift for it in days.scores[-1]]
+
+    def changing(day, request):
+        if request["source"]:
+            days.scores[-1] = changed
+        return reply(day, request)
+
+    days.reply = changing
+    assert_has_best(days, await days.search({"from": 100, "size": 400}))
 
 
 async def test_a_node_with_a_copy_of_every_index_asks_itself_once(autojump_clock):

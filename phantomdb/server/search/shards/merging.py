@@ -30,6 +30,7 @@ async def merge_replies(request: Json, replies: Sequence[ShardReply]) -> ShardRe
         max_score=max((it.max_score for it in replies if it.max_score is not None), default=None),
         hits=hits,
         aggs=await _merge_all(request.get("aggs", ()), [it.aggs or [] for it in replies], pacer),
+        skipped=sum(it.skipped for it in replies),
     )
 
 

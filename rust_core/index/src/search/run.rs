@@ -1,7 +1,7 @@
 //! One request over one generation, a segment at a time.
 //!
 //! ```text
-//! reply  {"total": n, "max_score": score | null, "aggs": [state..],
+//! reply  {"total": n, "max_score": score | null, "aggs": [state..], "skipped": 1 if no segment was searched, else 0,
 //!         "hits": [[id, score | null, [sort value..], version, seq_no, source | null, inner?]..]}
 //! inner  for each of the request's: [[[offset in each level from the outermost..], score]..]
 //! ```
@@ -67,6 +67,7 @@ pub struct Search {
     keys: Vec<Key>,
     aggregations: Aggregations,
     next_part: usize,
+    has_searched: bool,
     total: u64,
     max_score: Option<f32>,
     hits: Vec<Hit>,
@@ -109,6 +110,7 @@ impl Search {
             request,
             has_scores,
             next_part: 0,
+            has_searched: false,
             total: 0,
             max_score: None,
             hits: Vec::new(),
@@ -125,13 +127,19 @@ impl Search {
         Error::new(sqlstate::QUERY_CANCELED, "the search has timed out in a shard")
     }
 
-    /// Searches the next segment. After the last one, returns the reply.
+    /// Searches the next segment that may have a match. After the last one, returns the reply.
     ///
     /// # Errors
     /// `57014` after the deadline, and `54000` or `53200` for a result that is too large.
     pub fn step(&mut self, clock: &dyn Clock, deadline: Nanos) -> Result<Option<Vec<u8>>> {
         let generation = Arc::clone(&self.generation);
+        while let Some(part) = generation.parts.get(self.next_part)
+            && self.query.misses(&part.segment)?
+        {
+            self.next_part += 1;
+        }
         if let Some(part) = generation.parts.get(self.next_part) {
+            self.has_searched = true;
             self.search(part, || clock.monotonic_ns() >= deadline)?;
             self.next_part += 1;
         }
@@ -226,7 +234,9 @@ impl Search {
             hits.push(shown);
         }
 
-        let mut reply = json!({"total": self.total, "max_score": self.max_score});
+        let skipped = u8::from(!self.has_searched);
+        let mut reply =
+            json!({"total": self.total, "max_score": self.max_score, "skipped": skipped});
         (reply["hits"], reply["aggs"]) = (hits.into(), self.aggregations.finish());
         Ok(serde_json::to_vec(&reply).expect("the value is serializable"))
     }

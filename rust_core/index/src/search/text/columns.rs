@@ -160,6 +160,11 @@ impl Column {
         self.values.values_for_doc(doc)
     }
 
+    /// Whether a range lies wholly below the least value, or above the greatest.
+    pub(super) fn misses(&self, range: &std::ops::RangeInclusive<u64>) -> bool {
+        *range.start() > self.values.max_value() || *range.end() < self.values.min_value()
+    }
+
     /// The documents with a value in a range, ascending, perhaps repeated.
     pub(super) fn docs_in(&self, range: std::ops::RangeInclusive<u64>) -> Vec<u32> {
         let mut docs = Vec::new();
@@ -189,9 +194,8 @@ impl Column {
     fn scan(&self, range: std::ops::RangeInclusive<u64>, row_count: usize) -> RowSet {
         let width = range.end().checked_sub(*range.start());
         let is_full = self.values.get_cardinality() == Cardinality::Full;
-        let is_apart =
-            *range.start() > self.values.max_value() || *range.end() < self.values.min_value();
-        let Some(width) = width.filter(|_| is_full && !is_apart) else {
+
+        let Some(width) = width.filter(|_| is_full && !self.misses(&range)) else {
             let mut set = RowSet::new(row_count);
             set.insert_all(self.docs_in(range));
             return set;

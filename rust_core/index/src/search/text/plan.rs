@@ -155,6 +155,25 @@ impl Node {
         })
     }
 
+    /// See `Plan::misses`.
+    fn misses(&self, level: &Level) -> Result<bool> {
+        match self {
+            Self::Column(field, ranges) => Ok(level
+                .column(*field)?
+                .is_none_or(|column| ranges.iter().all(|it| column.misses(it)))),
+            Self::Constant(node, _) | Self::Boost(node, _) => node.misses(level),
+            Self::Bool(clauses, _) => {
+                for (occur, node) in clauses {
+                    if *occur == Occur::Must && node.misses(level)? {
+                        return Ok(true);
+                    }
+                }
+                Ok(false)
+            }
+            _ => Ok(false),
+        }
+    }
+
     /// Whether every match must lie in a range of a column, so that the whole column is read anyway.
     fn scans_a_column(&self) -> bool {
         match self {
@@ -206,6 +225,11 @@ impl Node {
 }
 
 impl Plan {
+    /// Whether the least and greatest values of a segment's columns rule out any match.
+    pub fn misses(&self, segment: &Segment<TextBody>) -> Result<bool> {
+        segment.body().level(self.level).map_or(Ok(true), |level| self.node.misses(level))
+    }
+
     /// The matching documents of its level in a segment, live or not. `scores` requires a plan with scores.
     pub fn matches(&self, segment: &Segment<TextBody>, scores: bool) -> Result<Matches> {
         match segment.body().level(self.level) {
