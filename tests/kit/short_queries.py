@@ -34,3 +34,11 @@ STATEMENTS = BY_KEY | {
         JOIN author a ON a.id = author JOIN topic t ON t.id = topic
         WHERE author = $1 ORDER BY day DESC LIMIT 5""",
 }
+WRITES = {
+    "update": "UPDATE post SET title = 'new' WHERE author = $1 AND day < 600 RETURNING id > 0",
+    "delete": "DELETE FROM post WHERE author = $1 AND day < 0 RETURNING id",
+    "upsert": """INSERT INTO author VALUES (0, $1, 'new')
+        ON CONFLICT (number) DO UPDATE SET name = excluded.name RETURNING id""",
+    "all columns": """UPDATE post SET author = 500, topic = 1, day = $1::int, title = 'all'
+        WHERE id = 499 RETURNING day""",
+}

@@ -11,20 +11,12 @@ from kit.databases import fresh_database
 from kit.gauges import metric
 from kit.marks import slow_except
 from kit.plans import is_same_answer
-from kit.short_queries import BY_KEY, SCHEMA, STATEMENTS, WARM_UP_RUNS
+from kit.short_queries import BY_KEY, SCHEMA, STATEMENTS, WARM_UP_RUNS, WRITES
 from psycopg import RawCursor
 
 RUNS = 40
 #: Background work adds a few queries and keys to a node's counts.
 BACKGROUND = 5
-WRITES = [
-    "UPDATE post SET title = 'new' WHERE author = $1 AND day < 600 RETURNING id > 0",
-    "DELETE FROM post WHERE author = $1 AND day < 0 RETURNING id",
-    """INSERT INTO author VALUES (0, $1, 'new')
-        ON CONFLICT (number) DO UPDATE SET name = excluded.name RETURNING id""",
-    """UPDATE post SET author = 500, topic = 1, day = $1::int, title = 'all' WHERE id = 499
-        RETURNING day""",
-]
 
 
 class Both:
@@ -88,13 +80,42 @@ def test_a_warm_statement_needs_no_planning_and_no_worker(both, quiet_node, name
         assert counts["kept_plan_queries"] >= RUNS
 
 
-@pytest.mark.parametrize("sql", WRITES, ids=["update", "delete", "upsert", "all columns"])
-def test_a_warm_write_needs_no_worker(both, quiet_node, sql):
-    both.warm_up(sql, 1)
+@pytest.mark.parametrize("name", WRITES)
+def test_a_warm_write_needs_no_planning_and_no_worker(both, quiet_node, name):
+    both.warm_up(WRITES[name], 1)
     with counting(quiet_node) as counts:
         for value in range(1, RUNS + 1):
-            both.compare(sql, value)
+            both.compare(WRITES[name], value)
     assert counts["worker_queries"] <= BACKGROUND
+    assert counts["kept_plan_queries"] >= RUNS
+    assert counts["keys_read"] <= 20 * RUNS
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "UPDATE item SET n = n + $1::int, note = $1 || HOUR WHERE id = $1 % 3 RETURNING *, $1",
+        "UPDATE item SET id = id + 100, topic = $1::int WHERE id = $1 RETURNING *, n IN ($1, 2)",
+        "DELETE FROM item WHERE code = $1 RETURNING *, $1, HOUR",
+        """INSERT INTO item VALUES (100 + $1::int, 5 * $1, $1) ON CONFLICT (code)
+            DO UPDATE SET n = excluded.id + $1, note = HOUR WHERE $1 % 2 = 0 RETURNING *, $1""",
+        "INSERT INTO part SELECT id, $1::int || HOUR FROM item WHERE id = $1 RETURNING *",
+    ],
+)
+def test_reused_writers_forget_their_last_execution(both, sql):
+    both.execute("""
+        DROP TABLE IF EXISTS item, part;
+        CREATE TABLE item (id int PRIMARY KEY, code int UNIQUE, topic int REFERENCES topic,
+            n int DEFAULT 7, twice int GENERATED ALWAYS AS (2 * n) STORED, note varchar(9),
+            UNIQUE (code, note));
+        CREATE TABLE part (item int REFERENCES item ON UPDATE CASCADE ON DELETE CASCADE, note text);
+        INSERT INTO item SELECT k, k, k FROM generate_series(0, 40) k;
+        INSERT INTO part SELECT id FROM item""")
+    for value in range(1, 14):
+        both.execute(f"SET TIME ZONE {value}")
+        both.compare(sql.replace("HOUR", "to_char(to_timestamp(0), 'HH24')"), value)
+    both.execute("RESET TIME ZONE")
+    both.compare("SELECT * FROM item FULL JOIN part ON item = id")
 
 
 @pytest.mark.parametrize("rows", slow_except([1_000, 100_000], {1_000}))

@@ -2,7 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Error, Map, Result};
-use phantom_query::bound::{Expr, ExprKind, Query, SubqueryKind};
+use phantom_query::bound::{Expr, ExprKind, IndexFormulas, Query, SubqueryKind};
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_query::membership::membership;
 use phantom_query::statistics::Known;
@@ -20,7 +20,7 @@ use crate::foreign::ForeignKeyChecks;
 use crate::lowering::lowered;
 use crate::memory::{Memory, Reservation};
 use crate::op::{Chunk, LockedRows, References};
-use crate::operator::{Operator, Progress, StepContext, Writer};
+use crate::operator::{IdleWriter, NextRun, Operator, Progress, StepContext, Writer};
 use crate::pause::{CallQueue, CallRequest, CallResults, Pause};
 use crate::program::Compiler;
 use crate::program::Failures;
@@ -144,11 +144,24 @@ pub struct Fragment {
     has_ended: bool,
     /// Whether its programs hold memory for computed constants.
     has_constants: bool,
+    kept_write: Option<Box<KeptWrite>>,
 }
 
-/// The rewound operators of a read by a kept plan, with their compiled expressions and buffers.
+/// What a kept writer was built for. Its foreign keys are enforced by a new operator each time.
+struct KeptWrite {
+    query: Arc<Query>,
+    tables: Arc<[Arc<Table>]>,
+    formulas: Arc<[IndexFormulas]>,
+}
+
+enum IdleRoot {
+    Read(Box<dyn Operator>),
+    Write(Box<dyn IdleWriter>, Box<KeptWrite>),
+}
+
+/// The rewound operators of a statement with a kept plan, with their compiled expressions and buffers.
 pub(crate) struct IdleFragment {
-    root: Box<dyn Operator>,
+    root: IdleRoot,
     visible: Option<Vec<usize>>,
     locked: LockedRows,
     earlier: EarlierWrites,
@@ -157,35 +170,53 @@ pub(crate) struct IdleFragment {
 impl IdleFragment {
     /// `None` if the operators of this finished fragment cannot run again.
     pub fn of(fragment: Fragment) -> Option<Self> {
-        let Fragment {
-            root: Root::Read(mut root),
-            visible,
-            locked,
-            earlier,
-            has_constants: false,
-            ..
-        } = fragment
-        else {
-            return None;
+        let Fragment { root, visible, locked, earlier, has_constants, kept_write, .. } = fragment;
+        let root = match root {
+            Root::Read(_) if has_constants => return None,
+            Root::Read(mut root) => {
+                root.rewind()?;
+                IdleRoot::Read(root)
+            }
+            Root::Write(root) => {
+                let mut writer = root.into_idle()?;
+                writer.rewind().then_some(IdleRoot::Write(writer, kept_write?))?
+            }
         };
-        root.rewind()?;
         Some(Self { root, visible, locked, earlier })
     }
 
+    /// Whether it can run over these descriptors. A writer maintains the indexes of those that it was built for.
+    pub fn fits(&self, tables: &[Arc<Table>]) -> bool {
+        let IdleRoot::Write(_, kept) = &self.root else { return true };
+        kept.tables.iter().map(Arc::as_ptr).eq(tables.iter().map(Arc::as_ptr))
+    }
+
     /// Begins another execution of the same statement.
-    pub fn start(self, input: FragmentInput, reads_max: u32) -> Fragment {
-        let Self { mut root, visible, locked, earlier } = self;
-        root.rewind().expect("idle operators can be rewound").bind(&input.parameters, reads_max);
-        Fragment {
-            visible,
-            ..Fragment::of(
-                Root::Read(root),
-                input.eval,
-                Memory::new(&input.memory),
-                locked,
-                earlier,
-            )
-        }
+    pub fn start(self, input: FragmentInput, reads_max: u32) -> Result<Fragment> {
+        let Self { root, visible, locked, earlier } = self;
+        let FragmentInput { parameters, eval, hidden_keys, .. } = input;
+        let mut memory = Memory::new(&input.memory);
+        let (root, kept_write) = match root {
+            IdleRoot::Read(mut root) => {
+                root.rewind().expect("idle operators can be rewound").bind(&parameters, reads_max);
+                (Root::Read(root), None)
+            }
+            IdleRoot::Write(idle, kept) => {
+                eval.meter.begin(memory.free());
+                let mut writer =
+                    idle.start(NextRun { parameters, eval: &eval, hidden_keys, reads_max })?;
+                memory.resize(&mut Reservation::new("Constants"), eval.meter.held())?;
+
+                let KeptWrite { query, tables, formulas } = &*kept;
+                if ForeignKeyChecks::of_statement(query, tables).any() {
+                    let how = (locked.clone(), input.defers);
+                    writer =
+                        Box::new(References::new(Some(writer), query, (tables, formulas), how));
+                }
+                (Root::Write(writer), Some(kept))
+            }
+        };
+        Ok(Fragment { visible, kept_write, ..Fragment::of(root, eval, memory, locked, earlier) })
     }
 }
 
@@ -270,8 +301,12 @@ impl Fragment {
         }
         // The constants of its programs live as long as it does.
         memory.resize(&mut Reservation::new("Constants"), eval.meter.held())?;
+        let kept_write = builder.keeps_writer().then(|| {
+            Box::new(KeptWrite { query, tables: inputs.tables, formulas: inputs.formulas })
+        });
         Ok(Self {
             system,
+            kept_write,
             visible,
             session: inputs.session,
             analyzed,
@@ -305,6 +340,7 @@ impl Fragment {
             analyzed: None,
             has_ended: false,
             has_constants: false,
+            kept_write: None,
         }
     }
 

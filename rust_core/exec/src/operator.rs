@@ -163,6 +163,24 @@ pub(crate) trait Operator: Send {
     }
 }
 
+/// The inputs in which the executions of a kept writer differ.
+pub(crate) struct NextRun<'a> {
+    pub parameters: Arc<[Datum]>,
+    pub eval: &'a EvalContext,
+    pub hidden_keys: Vec<[u8; 12]>,
+    /// The budget of its source.
+    pub reads_max: u32,
+}
+
+/// The configuration of a finished writer, without any of its state.
+pub(crate) trait IdleWriter: Send {
+    /// Drops the values of its last execution. Returns false if it cannot run again.
+    fn rewind(&mut self) -> bool;
+
+    /// Creates the writer of another execution, after `rewind`.
+    fn start(self: Box<Self>, run: NextRun<'_>) -> Result<Box<dyn Writer>>;
+}
+
 /// An operator that collects writes. Its batches are those of RETURNING.
 pub(crate) trait Writer: Operator {
     /// The size of the writes so far.
@@ -183,6 +201,11 @@ pub(crate) trait Writer: Operator {
 
     /// After the end: the number of rows that the statement writes, and the remaining writes.
     fn finish(&mut self) -> (u64, Vec<RowWrite>);
+
+    /// After `finish`: its configuration, if that was built to be kept.
+    fn into_idle(self: Box<Self>) -> Option<Box<dyn IdleWriter>> {
+        None
+    }
 
     /// The old keys of the rows that have moved, by table and new key.
     fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {

@@ -34,6 +34,7 @@ const IDLE_MAX: usize = 4;
 /// The history of a statement's executions on this node, and its kept plan.
 pub struct ShortRuns {
     is_eligible: bool,
+    is_nested: bool,
     /// The parameters that its operators compile as constants; `None` if each execution needs new operators.
     compiled_parameters: Option<Vec<usize>>,
     attempts: Credit,
@@ -110,6 +111,7 @@ impl ShortRuns {
             && query.scanned().len() <= SCANS_MAX;
         Self {
             is_eligible,
+            is_nested: query.is_nested(),
             compiled_parameters: is_eligible.then(|| compiled_parameters(query)).flatten(),
             attempts: Credit::after(2),
             kept_uses: Credit::after(0),
@@ -149,8 +151,10 @@ impl ShortRuns {
         input.eval.meter = Meter::brief();
         let slot = self.kept_uses.is_enough().then(|| self.plan_slot(catalog_version));
         let has_plan = || slot.as_ref().is_some_and(|it| it.plans.has_any());
-        let has_reused_plan = has_plan();
-        if !has_reused_plan || input.query.is_nested() {
+        // An INSERT of values has no plan but its writer.
+        let has_reused_plan =
+            has_plan() || slot.as_ref().is_some_and(|it| !it.idle.lock().is_empty());
+        if !has_reused_plan || self.is_nested {
             input.known = known();
         }
 
@@ -182,14 +186,18 @@ impl ShortRuns {
             .compiled_parameters
             .as_ref()
             .and_then(|all| all.iter().map(|at| input.parameters.get(*at).cloned()).collect());
-        let idle = constants
-            .as_ref()
-            .and_then(|wanted| reused.idle.lock().pop().filter(|(own, _)| own == wanted));
+        let idle = constants.as_ref().and_then(|wanted| {
+            reused.idle.lock().pop().filter(|(own, idle)| own == wanted && idle.fits(&input.tables))
+        });
         let mut fragment = if let Some((_, idle)) = idle {
-            idle.start(input, reads_max)
+            idle.start(input, reads_max)?
         } else {
             let reads_left = Arc::new(AtomicU32::new(reads_max));
-            Fragment::kept(input, KeptUse { plans: Arc::clone(&reused.plans), reads_left })?
+            let keeps_writer = constants.is_some() && input.query.is_write();
+            Fragment::kept(
+                input,
+                KeptUse { plans: Arc::clone(&reused.plans), reads_left, keeps_writer },
+            )?
         };
 
         let result = run_whole(&mut fragment, storage)?;
@@ -258,8 +266,12 @@ fn is_metered(query: &Query) -> bool {
 
 /// See `ShortRuns::compiled_parameters`. Compiling also evaluates stable calls such as `now()`, which do not last.
 fn compiled_parameters(query: &Query) -> Option<Vec<usize>> {
-    if query.is_write() || query.is_nested() {
+    if query.is_nested() {
         return None;
+    }
+    if query.is_write() {
+        // A writer compiles such expressions again by itself.
+        return (query.with.is_empty() && !query.is_merge()).then(Vec::new);
     }
     let above = Query { from: Vec::new(), filter: None, ..query.clone() };
     let mut parameters = Vec::new();

@@ -82,6 +82,8 @@ pub(crate) struct KeptUse {
     pub plans: Arc<KeptPlans>,
     /// The rows and look-ups after which they fail.
     pub reads_left: Arc<AtomicU32>,
+    /// Whether the statement is a single write, whose writer may be kept too.
+    pub keeps_writer: bool,
 }
 
 /// The rows of the builder's query, and whether they are in the order of its ORDER BY. `bound` is the sum of LIMIT and OFFSET.

@@ -4,9 +4,10 @@ use std::borrow::Cow;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
-use phantom_query::bound::{Checked, Command, Event, Expr, Insert, Query, Upsert};
+use phantom_query::bound::{Checked, Command, Event, Expr, ExprKind, Insert, Query, Upsert};
 use phantom_query::catalog::Table;
 use phantom_query::equality::same_form;
+use phantom_types::TypeId;
 
 use super::pipeline::{Pipeline, all_columns, over_relation};
 use super::{Builder, Built, Inputs};
@@ -55,6 +56,32 @@ impl Builder<'_> {
         }
         let how = (locked.clone(), *defers);
         Ok(Box::new(References::new(Some(writer), query, (tables, formulas), how)))
+    }
+
+    /// See `KeptUse::keeps_writer`.
+    pub fn keeps_writer(&self) -> bool {
+        self.inputs.kept.as_ref().is_some_and(|it| it.keeps_writer)
+    }
+
+    /// Compiles an expression of the writer. Compiling evaluates parameters and stable calls, which do not last.
+    fn writer_program(&self, expr: &Expr, shape: &Shape) -> Result<Program> {
+        let held = self.eval.meter.held();
+        let program = self.compiler().compile(expr, shape)?;
+        let mut may_change = |it: &Expr| {
+            matches!(it.kind, ExprKind::Param(_) | ExprKind::CastByText(_)) || it.is_mutable_node()
+        };
+        // No account would cover the computed constants of an idle writer.
+        let is_transient =
+            self.keeps_writer() && (self.eval.meter.held() > held || expr.any(&mut may_change));
+        Ok(if is_transient { program.transient(expr, shape) } else { program })
+    }
+
+    fn writer_programs<'e>(
+        &self,
+        exprs: impl IntoIterator<Item = &'e Expr>,
+        shape: &Shape,
+    ) -> Result<Vec<Program>> {
+        exprs.into_iter().map(|expr| self.writer_program(expr, shape)).collect()
     }
 
     /// See `EarlierWrites`.
@@ -137,7 +164,7 @@ impl Builder<'_> {
             [row] if !query.from.is_empty() => {
                 let built = self.source_rows(&Source::of_all(row))?;
                 let (input, shape) = self.with_subqueries(row, built)?;
-                NewRows::Found { input, row: self.compiler().compile_all(row, &shape)? }
+                NewRows::Found { input, row: self.writer_programs(row, &shape)? }
             }
             _ if query.from.is_empty() && query.filter.is_none() => {
                 let (query, parameters) = (query.clone(), self.inputs.parameters.clone());
@@ -193,10 +220,8 @@ impl Builder<'_> {
         };
         let marks_updates = query.targets.iter().any(|it| it.expr.reads_is_updated());
         if marks_updates {
-            shape.push(
-                Source::Column(query.target, phantom_query::bound::IS_UPDATED),
-                phantom_types::TypeId::BOOL,
-            );
+            shape
+                .push(Source::Column(query.target, phantom_query::bound::IS_UPDATED), TypeId::BOOL);
         }
         let returning = self.returning(&shape)?;
 
@@ -205,6 +230,7 @@ impl Builder<'_> {
         let indexes = Indexes::of(&table, &self.inputs.formulas, |_| true);
         let writer = InsertRows::new(InsertParts {
             is_watched: query.watched.contains(&table.oid),
+            is_kept: self.keeps_writer() && !pipeline.is_needed(Event::Insert),
             table,
             indexes,
             rows,
@@ -246,11 +272,14 @@ impl Builder<'_> {
             });
         }
 
+        if filter.iter().any(|it| !same_form(it.ty, TypeId::BOOL)) {
+            return Err(Error::internal("the condition of DO UPDATE is not boolean"));
+        }
         let (subqueries, shape) = self.subquery_values(&exprs, shape)?;
         Ok(ConflictAction::Update {
             subqueries,
             assignments: self.assignments(table, &update.assignments, &shape)?,
-            filter: self.conditions(&filter, &shape)?,
+            filter: self.writer_programs(filter, &shape)?,
         })
     }
 
@@ -325,6 +354,7 @@ impl Builder<'_> {
                 .collect::<Result<_>>()?,
             change,
             is_watched,
+            is_kept: self.keeps_writer() && !pipeline.is_needed(event),
             rule,
             leaving: queue.cloned(),
             checks: pipeline.plain_checks(),
@@ -373,7 +403,7 @@ impl Builder<'_> {
         if has_later_steps(self) {
             return Ok(all_columns(shape));
         }
-        self.compiler().compile_all(self.query.visible_targets().map(|target| &target.expr), shape)
+        self.writer_programs(self.query.visible_targets().map(|target| &target.expr), shape)
     }
 
     fn assignments(
@@ -389,7 +419,7 @@ impl Builder<'_> {
             if !column.is_some_and(|column| same_form(column.ty, value.ty)) {
                 return Err(Error::internal(format!("invalid assignment to column {attnum}")));
             }
-            programs.push((usize::from(*attnum) - 1, self.compiler().compile(value, shape)?));
+            programs.push((usize::from(*attnum) - 1, self.writer_program(value, shape)?));
         }
         Ok(programs)
     }

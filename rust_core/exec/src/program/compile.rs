@@ -57,6 +57,7 @@ impl Compiler<'_> {
             grown: vec![0; builder.registers.made],
             selections: vec![Vec::new(); builder.selections.made - 1],
             truths: vec![Vec::new(); builder.truths.made],
+            origin: None,
         })
     }
 

@@ -24,7 +24,7 @@ pub(crate) use shape::{Shape, Source};
 
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Error, Result};
-use phantom_query::bound::Test;
+use phantom_query::bound::{Expr, Test};
 use phantom_types::catalog::Procedure;
 use phantom_types::{Column, Datum, EvalContext, Selection, TypeId};
 
@@ -165,6 +165,8 @@ pub(crate) struct Program {
     /// Slots from 1; slot 0 is the caller's.
     selections: Vec<Vec<u32>>,
     truths: Vec<Vec<Truth>>,
+    /// Its source, if each execution of a kept writer must compile it again.
+    origin: Option<Box<(Expr, Shape)>>,
 }
 
 impl Program {
@@ -180,7 +182,31 @@ impl Program {
             grown: Vec::new(),
             selections: Vec::new(),
             truths: Vec::new(),
+            origin: None,
         }
+    }
+
+    /// Marks it as valid for one execution only.
+    pub fn transient(self, expr: &Expr, shape: &Shape) -> Self {
+        Self { origin: Some(Box::new((expr.clone(), shape.clone()))), ..self }
+    }
+
+    /// Frees the values that it has compiled in, if it is transient.
+    pub fn expire(&mut self) {
+        if self.origin.is_some() {
+            self.constants.clear();
+            self.sets.clear();
+        }
+    }
+
+    /// Compiles it for another execution, if it is transient.
+    pub fn renew(&mut self, compiler: Compiler<'_>) -> Result<()> {
+        if let Some(origin) = self.origin.take() {
+            let (expr, shape) = &*origin;
+            *self = compiler.compile(expr, shape)?;
+            self.origin = Some(origin);
+        }
+        Ok(())
     }
 
     /// Whether it only returns the column at this position.

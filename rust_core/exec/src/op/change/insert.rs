@@ -22,7 +22,7 @@ use crate::keys::{key_of, updated_key};
 use crate::memory::Reservation;
 use crate::op::derived::values;
 use crate::op::{LoadedRows, SubqueryValues};
-use crate::operator::{Operator, Progress, RowState, StepContext, TableKey, Writer};
+use crate::operator::{IdleWriter, Operator, Progress, RowState, StepContext, TableKey, Writer};
 use crate::program::{Program, narrow};
 use crate::storage::{LockedRow, RowWrite, Seen, StoredRow};
 
@@ -78,6 +78,8 @@ pub(crate) struct InsertParts {
     pub locked: super::LockedRows,
     /// Whether changed rows are reported to the session.
     pub is_watched: bool,
+    /// Whether later executions may reuse these parts.
+    pub is_kept: bool,
     /// RETURNING, over all columns of the table in order.
     pub returning: Vec<Program>,
     /// Whether `IS_UPDATED` follows those columns.
@@ -583,6 +585,10 @@ impl Writer for InsertRows {
         let mut writes = self.take_writes();
         writes.extend(self.entries.finish());
         (self.taken, writes)
+    }
+
+    fn into_idle(self: Box<Self>) -> Option<Box<dyn IdleWriter>> {
+        if self.parts.is_kept { Some(Box::new(self.parts)) } else { None }
     }
 
     fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {

@@ -5,6 +5,7 @@ mod analyze;
 mod claim;
 mod enforce;
 mod fetch;
+mod idle;
 mod insert;
 mod loaded;
 mod lock;

@@ -21,7 +21,7 @@ use crate::events::event;
 use crate::key_table::KeyTable;
 use crate::keys::updated_key;
 use crate::memory::Reservation;
-use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
+use crate::operator::{IdleWriter, Operator, Progress, StepContext, TableKey, Writer};
 use crate::path::Place;
 use crate::program::Program;
 use crate::storage::{RowWrite, Seen};
@@ -77,6 +77,8 @@ pub(crate) struct ModifyParts {
     pub rule: super::ClaimRule,
     /// Whether changed rows are reported to the session.
     pub is_watched: bool,
+    /// Whether later executions may reuse these parts.
+    pub is_kept: bool,
 
     /// Receives the rows that leave this partition. Without it, they are errors.
     pub leaving: Option<super::RowQueue>,
@@ -506,6 +508,10 @@ impl Writer for Modify {
         let mut writes = self.take_writes();
         writes.extend(self.entries.finish());
         (self.count, writes)
+    }
+
+    fn into_idle(self: Box<Self>) -> Option<Box<dyn IdleWriter>> {
+        if self.parts.is_kept { Some(Box::new(self.parts)) } else { None }
     }
 
     fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {

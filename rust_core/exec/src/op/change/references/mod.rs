@@ -33,7 +33,7 @@ use crate::foreign::{
     ForeignKeyChecks, ParentKey, foreign_key_of, is_deferred, missing_parent, mixed_nulls,
 };
 use crate::memory::Reservation;
-use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
+use crate::operator::{IdleWriter, Operator, Progress, StepContext, TableKey, Writer};
 use crate::parents::ConnectedTables;
 use crate::referring::referenced_key;
 use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
@@ -79,6 +79,8 @@ struct Search {
 pub(crate) struct References {
     /// The statement's own writer, until it has finished.
     writer: Option<Box<dyn Writer>>,
+    /// What is kept of it afterwards.
+    idle: Option<Box<dyn IdleWriter>>,
     tables: ConnectedTables,
     /// Whether the statement can change a referenced key. Only then are the referencing tables bound.
     affects_children: bool,
@@ -169,6 +171,7 @@ impl References {
             .filter(|(oid, deferral)| defers && is_deferred(*oid, *deferral, &query.switched));
         Self {
             writer,
+            idle: None,
             affects_children: ForeignKeyChecks::of_statement(query, tables).children
                 && !query.ignores_children(),
             tables: ConnectedTables::new(tables),
@@ -245,6 +248,7 @@ impl References {
         self.written_bytes = of.written_bytes();
         self.replaced = of.replaced();
         self.departed = of.departed();
+        self.idle = of.into_idle();
         let indexes =
             self.tables.iter().flat_map(|it| it.indexes.iter().map(|index| (index.oid, it.oid)));
         let table_of_index: Map<u32, u32> = indexes.collect();
@@ -574,5 +578,9 @@ impl Writer for References {
             RowWrite { table, key: key.to_vec(), row: None, seen: Seen::Nothing }
         }));
         (self.count, writes)
+    }
+
+    fn into_idle(self: Box<Self>) -> Option<Box<dyn IdleWriter>> {
+        self.idle
     }
 }
