@@ -11,6 +11,7 @@
 //! node's state.
 
 mod coroutine;
+pub mod counting;
 mod inline;
 mod live;
 mod mailbox;

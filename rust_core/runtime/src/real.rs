@@ -7,8 +7,12 @@ use phantom_base::{Clock, Nanos, Spawner};
 
 /// The allocator for all Rust code, chosen because each statement makes dozens of small,
 /// short-lived allocations. The C parser and Python use the system allocator.
+#[cfg(not(debug_assertions))]
 #[global_allocator]
 static MEMORY: MiMalloc = MiMalloc;
+#[cfg(debug_assertions)]
+#[global_allocator]
+static MEMORY: crate::counting::Counting<MiMalloc> = crate::counting::Counting(MiMalloc);
 
 /// The system's wall clock and monotonic clock.
 pub struct RealClock {

@@ -141,9 +141,17 @@ impl NodeCore {
             ("descriptors_visited", phantom_query::catalog::descriptors_visited()),
             ("catalog_version", self.catalog.snapshot().version()),
         ];
+        let of_tests = phantom_runtime::counting::allocations().map(|it| ("allocations", it));
         let storage = engine_numbers(&engine, self.leaders.writes());
         Metrics {
-            numbers: [&storage[..], &numbers, &fronts.numbers, &self.resource_stats()].concat(),
+            numbers: [
+                &storage[..],
+                &numbers,
+                &fronts.numbers,
+                &self.resource_stats(),
+                of_tests.as_slice(),
+            ]
+            .concat(),
             statements: fronts.tally.statements,
             syncs: self.replication.engine().log().syncs(),
             errors: fronts.tally.errors,
