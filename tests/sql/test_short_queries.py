@@ -169,6 +169,19 @@ def test_reused_operators_forget_their_last_execution(both, sql):
     both.execute("RESET TIME ZONE")
 
 
+def test_a_reused_writer_moves_between_shards(both, quiet_node):
+    both.execute("CREATE TABLE tag (k int, id int, v int, PRIMARY KEY (k, id), UNIQUE (k, v))")
+    both.sessions[1].execute("SELECT create_distributed_table('tag', 'k', shard_count => 4)")
+    upsert = "INSERT INTO tag VALUES ($1, $2, $2) ON CONFLICT (k, id) DO UPDATE SET v = tag.v + 10"
+    update = "UPDATE tag SET v = v + 100 * $2::int WHERE k = $1"
+    with counting(quiet_node) as counts:
+        for value in range(RUNS):
+            for sql in upsert, update:
+                both.compare(f"{sql} RETURNING *", value % 7, value % 3)
+    assert counts["kept_plan_queries"] > RUNS
+    both.compare("SELECT * FROM tag")
+
+
 def test_a_warm_deferred_check_needs_no_worker(both, quiet_node):
     both.execute(
         "CREATE TABLE vote (id int PRIMARY KEY, post int REFERENCES post INITIALLY DEFERRED)"
