@@ -4,8 +4,9 @@ import pytest
 from kit.search import ids, new_name, ok, refusal, wait_green
 from kit.search_extras import IN_SHOP, NOON, OFFERS, create
 
+from phantomdb.server.search.errors import SearchError
 from phantomdb.server.search.indexes.mapping import Definition
-from phantomdb.server.search.indexes.templates import INDEX, Templates
+from phantomdb.server.search.indexes.templates import INDEX, LEGACY, Templates
 
 NANOS = "strict_date_optional_time_nanos"
 REPEATED = OFFERS | {"filter": {"nested": OFFERS | {"query": IN_SHOP["filter"]}}}
@@ -173,7 +174,19 @@ def test_a_replacement_that_would_skip_an_empty_match_is_refused(search_node, ki
     stored = Templates()
     parts = {"settings": settings, "mappings": mappings}
     stored.of[INDEX]["old"] = {"index_patterns": ["*"], "template": parts}
-    assert "it" in stored.define("next-day", {}).fields
+    stored = stored.with_template(INDEX, "old", stored.of[INDEX]["old"])
+    own = {"settings": {"analysis.analyzer.other.tokenizer": "keyword"}}
+    assert "it" in stored.define("next-day", own).fields
+
+    # Two templates that pass alone cannot be combined into such a filter.
+    harmless = settings | {"analysis.char_filter.own.pattern": "b+"}
+    unused = {key: it for key, it in settings.items() if "normalizer" not in key}
+    pair = Templates()
+    for order, it in enumerate((harmless, unused)):
+        template = {"index_patterns": ["*"], "order": order, "template": {"settings": it}}
+        pair = pair.with_template(LEGACY, f"part-{order}", template)
+    with pytest.raises(SearchError, match="empty match"):
+        pair.define("next-day", {})
 
 
 @pytest.mark.parametrize("kind", ["filter", "char_filter"])

@@ -1,6 +1,6 @@
 """The analyzers and normalizers of an index: those of its settings, and the built-in ones."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
 
@@ -195,12 +195,18 @@ class Analysis:
             analyzer.tokens("", 0)
         return specs
 
-    def check_new(self) -> None:
-        """Raise a 400 for a definition that only an existing index may have."""
-        for name in self._defined["analyzer"]:
-            check_replacements(self.analyzer(name).spec)
-        for name in self._defined["normalizer"]:
-            check_replacements(self.normalizer(name).spec)
+    def check_new(self, stored: Iterable["Analysis"]) -> None:
+        """Raise a 400 for an analyzer that only an earlier release took, unless it is `stored`."""
+        own = self.defined_specs()
+        known = [spec for it in stored for spec in it.defined_specs()] if own else []
+        for spec in own:
+            if spec not in known:
+                check_replacements(spec)
+
+    def defined_specs(self) -> list[Json]:
+        """Return the core's form of the analyzers and normalizers that it defines."""
+        analyzers = map(self.analyzer, self._defined["analyzer"])
+        return [it.spec for it in (*analyzers, *map(self.normalizer, self._defined["normalizer"]))]
 
     def analyzer(self, name: str) -> Analyzer:
         """Return an analyzer, or raise a 400."""

@@ -73,14 +73,12 @@ class Templates:
     def define(self, index: str, own: Json) -> Definition:
         """Return the definition of a new index, whose request has the parts `own`."""
         if chosen := self._chosen(index):
-            layers = self._layers(chosen)
+            templates = [chosen]
         else:
-            legacy = sorted(self._matching(LEGACY, index), key=lambda it: it["order"])
-            layers = [it["template"] for it in legacy]
+            templates = sorted(self._matching(LEGACY, index), key=lambda it: it["order"])
+        layers = [layer for it in templates for layer in self._layers(it)]
         definition = _define(index, [*layers, own])
-        # A template is checked when it is stored, so that one of an earlier release keeps working.
-        if any(it.startswith("analysis.") for it in own.get("settings", ())):
-            definition.analysis.check_new()
+        definition.analysis.check_new(self.definition_of(it).analysis for it in templates)
         return definition
 
     def definition_of(self, template: Json) -> Definition:
@@ -124,9 +122,10 @@ class Templates:
         if kind == INDEX:
             self._check_priority(name, template)
         users = [self.of[INDEX][it] for it in self._users(name)] if kind == COMPONENT else []
-        for it in (template, *users):
+        replaced = [self.of[kind][name]] if name in self.of[kind] else []
+        for it, stored in [(template, replaced), *((it, [it]) for it in users)]:
             definition = changed.definition_of(it)
-            definition.analysis.check_new()
+            definition.analysis.check_new(self.definition_of(old).analysis for old in stored)
             for alias in definition.aliases:
                 check_name("alias", alias)
         return changed
