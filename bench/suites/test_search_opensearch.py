@@ -24,6 +24,8 @@ pytestmark = pytest.mark.timeout(1_800)
 DOCUMENTS = int(os.environ.get("PHANTOMDB_BENCH_DOCUMENTS", "100000"))
 #: A warm-up ends once so many slices in a row have gained less than a share, or after the most.
 SLICE_S, STEADY_SLICES, SLICES_MAX, GAIN = 2, 3, 20, 0.03
+#: Queries first run so often, since noise can end a warm-up before the JIT compiler has.
+WARM_UP_QUERIES = 30_000
 NAMES = ("PhantomDB", "OpenSearch")
 
 
@@ -56,6 +58,10 @@ def servers(tmp_path_factory, bodies):
 
 
 def warm_up(server, index, body, clients):
+    left = WARM_UP_QUERIES if clients > 1 else 0
+    while left > 0:
+        left -= len(hammer([server], index, body, seconds=SLICE_S, clients=clients).latencies_s)
+
     best, steady = 0, 0
     for _ in range(SLICES_MAX):
         rate = hammer([server], index, body, seconds=SLICE_S, clients=clients).rate
