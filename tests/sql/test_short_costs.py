@@ -49,7 +49,7 @@ def costs(nodes, db, *statements):
 
     totals = [total()]
     if "allocations" not in totals[0]:
-        pytest.skip("needs the test build")
+        pytest.skip("a release build does not count allocations; run ci/wheel for the test build")
     for _ in range(ROUNDS):
         for value in range(1, RUNS + 1):
             for sql in statements:

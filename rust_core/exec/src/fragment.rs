@@ -147,7 +147,7 @@ pub struct Fragment {
     kept_write: Option<Box<KeptWrite>>,
 }
 
-/// What a kept writer was built for. Its foreign keys are enforced by a new operator each time.
+/// The statement and tables of a kept writer. Its foreign keys are enforced by a new operator each time.
 struct KeptWrite {
     query: Arc<Query>,
     tables: Arc<[Arc<Table>]>,

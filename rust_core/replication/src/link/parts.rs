@@ -14,7 +14,7 @@ use phantom_base::{Map, Nanos, mark, mutant};
 use super::{Inbound, Link, QueueFull, STREAM_BULK, STREAM_CONTROL};
 use crate::frame::{BadFrame, Section};
 
-/// What a link appends to a part. A sender that leaves room for it saves a copy.
+/// The size of the number and kind that a link appends to a part. Reserving it saves a copy.
 pub const PART_TRAILER_BYTES: usize = size_of::<u64>() + 1;
 /// A larger part takes stream 1.
 const SMALL_BYTES_MAX: usize = 16 << 10;

@@ -79,7 +79,7 @@ struct Search {
 pub(crate) struct References {
     /// The statement's own writer, until it has finished.
     writer: Option<Box<dyn Writer>>,
-    /// What is kept of it afterwards.
+    /// The finished writer's configuration, if a later execution may reuse it.
     idle: Option<Box<dyn IdleWriter>>,
     tables: ConnectedTables,
     /// Whether the statement can change a referenced key. Only then are the referencing tables bound.
