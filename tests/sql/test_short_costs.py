@@ -3,14 +3,19 @@
 import os
 import re
 import signal
+import sys
 from collections import Counter
 from itertools import pairwise
+from pathlib import Path
 
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 from kit.short_queries import SCHEMA, STATEMENTS, WRITES
 from psycopg import RawCursor
 
+STAMP = Path(sys.prefix) / "wheel.stamp"
+#: A release build counts no allocations, so only the other bounds apply to it.
+IS_TEST_BUILD = STAMP.exists() and STAMP.read_text().startswith("dev\n")
 RUNS = 100
 #: Background work only adds to a count, so the least of so many rounds is the statement's own.
 ROUNDS = 4
@@ -48,15 +53,15 @@ def costs(nodes, db, *statements):
         return sum(map(counts_of, nodes), Counter())
 
     totals = [total()]
-    if "allocations" not in totals[0]:
-        pytest.skip("a release build does not count allocations; run ci/wheel for the test build")
+    assert "allocations" in totals[0] or not IS_TEST_BUILD
     for _ in range(ROUNDS):
         for value in range(1, RUNS + 1):
             for sql in statements:
                 RawCursor(db).execute(sql, [value] if "$1" in sql else [], prepare=True)
         totals.append(total())
     rounds = [after - before for before, after in pairwise(totals)]
-    return {name: min(it[name] for it in rounds) / RUNS for name in ("allocations", "turns")}
+    names = "allocations", "turns", "worker_queries"
+    return {name: min(it[name] for it in rounds) / RUNS for name in names}
 
 
 @pytest.fixture(scope="module")
@@ -70,6 +75,7 @@ def db(quiet_node):
 def test_a_warm_statement_makes_few_allocations(quiet_node, db, name):
     found = costs([quiet_node], db, (STATEMENTS | WRITES)[name])
     assert found["allocations"] <= ALLOCATIONS_MAX[name]
+    assert found["worker_queries"] <= 0.1
 
 
 @pytest.mark.slow
@@ -83,5 +89,5 @@ def test_requests_between_nodes_take_few_allocations_and_turns(tmp_path):
             db.execute("SELECT create_distributed_table('t', 'k', shard_count => 6)")
             updates = [f"UPDATE t SET v = v + 1 WHERE k = {it}" for it in ("$1", "-$1")]
             transfer = costs(cluster.nodes, db, "BEGIN", *updates, "COMMIT")
-    assert Counter(select) <= Counter(allocations=150, turns=6)
-    assert Counter(transfer) <= Counter(allocations=1_400, turns=36)
+    assert Counter(select) <= Counter(allocations=150, turns=6, worker_queries=0.1)
+    assert Counter(transfer) <= Counter(allocations=1_400, turns=36, worker_queries=0.1)
