@@ -99,8 +99,8 @@ def test_drawn_expressions(db, peer):
 
 
 def packed(draw, kind, size):
-    """Return a `halfvec` or a `sparsevec`. -0 is left out, because a `halfvec` stores it as 0."""
-    numbers = draw.choices(["0", "0", "1", "-2.5", "0.1", "7", "300.7", "65504", "70000"], k=size)
+    """Return a `halfvec` or a `sparsevec`."""
+    numbers = draw.choices(["0", "-0", "1", "-2.5", "0.1", "7", "300.7", "65504", "70000"], k=size)
     indexes = draw.sample(range(1, size + 1 + (draw.random() < 0.1)), size)
     pairs = ",".join(f"{at}:{it}" for at, it in zip(indexes, numbers, strict=True) if it != "0")
     dense, sparse = f"'[{','.join(numbers)}]'", f"'{{{pairs}}}/{size}'::sparsevec"

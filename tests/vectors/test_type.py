@@ -28,6 +28,7 @@ ANSWERS = {
     "ruvector_cosine_distance('[1,0]', '[0,1]') + ruvector_inner_product('[2]', '[3]')": "7",
     "pg_typeof(ruvector_l2_distance('[1]', '[1]'))": "real",
     "'[0.1,65519,1e-8]'::halfvec(3)": "[0.099975586,65504,0]",
+    "'[-0,-1e-8]'::halfvec || '[0]'::halfvec * '[-1]'": "[-0,-0,-0]",
     "binary_quantize('[1,0,-2,0.5]'::vector) || binary_quantize('[3]'::halfvec)": "10011",
     "B'111000111' <~> B'101000110'": "2",
     "(B'1100' <%> B'1010') + jaccard_distance('0', '0')": "1.6666666666666667",
@@ -120,6 +121,16 @@ def test_other_kinds_of_vectors_are_keys_and_cross_shards(db, kind):
     assert groups == [("[-1,2]", 10), ("[0,2]", 10), ("[1,2]", 10)]
     assert db.execute("SELECT count(*) FROM t WHERE v > '[-1,2]'::vector").fetchone() == (20,)
     assert refusal(db, "INSERT INTO t VALUES (0, ARRAY[1])").sqlstate == "22000"
+
+
+def test_a_half_vector_keeps_a_negative_zero_and_compares_it_as_zero(db):
+    db.execute("CREATE TABLE t (v halfvec(2) PRIMARY KEY)")
+    db.execute("SELECT create_distributed_table('t', 'v', shard_count => 4)")
+    db.execute("INSERT INTO t VALUES ('[-0,2]'), ('[0,1]')")
+    assert db.execute("SELECT v FROM t ORDER BY v").fetchall() == [("[0,1]",), ("[-0,2]",)]
+    assert db.execute("SELECT v FROM t WHERE v = '[0,2]'").fetchall() == [("[-0,2]",)]
+    assert db.execute("TABLE t EXCEPT SELECT '[0,2]'").fetchall() == [("[0,1]",)]
+    assert refusal(db, "INSERT INTO t VALUES ('[0,2]')").sqlstate == "23505"
 
 
 def test_half_vectors_are_summed_across_shards(db):

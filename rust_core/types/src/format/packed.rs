@@ -119,7 +119,7 @@ const HALFVEC: Forms = Forms {
     write_text: |_, bytes, out| vector::forms::write_text(&half::unpack(bytes), out),
     read_binary: |_, typmod, reader| half::read_binary(reader, typmod),
     write_binary: |_, bytes, out| half::write_binary(bytes, out),
-    sort_key: None,
+    sort_key: Some(half::sort_key),
 };
 
 const SPARSEVEC: Forms = Forms {

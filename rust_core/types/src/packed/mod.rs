@@ -8,7 +8,7 @@
 //! ```
 //!
 //! `halfvec` and `sparsevec` are in `vector`; `tsvector` and `tsquery` are in the crate `text`. A `citext` and a
-//! `jsonpath` are their text, and ranges are in `format`. `citext` and ranges compare by `codec::key::sort_key`.
+//! `jsonpath` are their text, and ranges are in `format`. `citext`, `halfvec` and ranges compare by `codec::key::sort_key`.
 //! `hstore` and `tsquery` compare by `codec::comparison`. `format::packed` lists the forms of each type.
 
 pub(crate) mod address;

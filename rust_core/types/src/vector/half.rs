@@ -3,7 +3,7 @@
 //! ```text
 //! text    as that of `vector`
 //! binary  dimensions u16 | 0 u16 | binary16 ..      big endian
-//! packed  u16 .., big endian                        its bytes sort like the values; -0 is stored as 0
+//! packed  u16 .., big endian                        its bytes sort like the values, except for -0
 //! ```
 
 use std::sync::Arc;
@@ -32,7 +32,7 @@ fn narrow(value: f32) -> Option<u16> {
         ((bits + 0xFFF + (bits >> 13 & 1)) >> 13) - BIAS_DIFFERENCE
     };
     let rounded = u16::try_from(rounded).ok().filter(|it| *it < INFINITY)?;
-    Some(if value < 0.0 && rounded != 0 { rounded | SIGN } else { rounded })
+    Some(if value.is_sign_negative() { rounded | SIGN } else { rounded })
 }
 
 fn widen(half: u16) -> f32 {
@@ -48,6 +48,12 @@ fn widen(half: u16) -> f32 {
 fn halves(packed: &[u8]) -> impl Iterator<Item = u16> {
     let ordered = packed.as_chunks().0.iter().map(|it| u16::from_be_bytes(*it));
     ordered.map(|it| if it & SIGN == 0 { !it } else { it ^ SIGN })
+}
+
+/// Bytes that compare like a packed value: its own, with 0 in place of -0.
+pub(crate) fn sort_key(packed: &[u8]) -> Vec<u8> {
+    let ordered = packed.as_chunks().0.iter().map(|it| u16::from_be_bytes(*it));
+    ordered.flat_map(|it| if it == !SIGN { SIGN } else { it }.to_be_bytes()).collect()
 }
 
 /// The elements of a packed value.

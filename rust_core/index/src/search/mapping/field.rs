@@ -168,7 +168,7 @@ impl Field {
             }
             FieldType::Float if self.is_half => {
                 let single = real()? as f32;
-                let half = converted(single, TypeId::HALFVEC).copysign(single);
+                let half = converted(single, TypeId::HALFVEC);
                 Scalar::Float((half.abs() <= HALF_MAX).then_some(half.into())?)
             }
             FieldType::Float => {
