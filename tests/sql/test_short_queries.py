@@ -169,6 +169,26 @@ def test_reused_operators_forget_their_last_execution(both, sql):
     both.execute("RESET TIME ZONE")
 
 
+@pytest.mark.parametrize(
+    "rest",
+    [
+        "author IN ($1, $2, 7)",
+        "author = ANY (ARRAY[$1::int8, $2::int8])",
+        "author = ANY (CASE WHEN $2::int > 1 THEN ARRAY[$1::int, $2] END)",
+        "author = $1 AND day IN ($2, 500, 1000)",
+        "author IN ($1, $2) AND author IN (1, 3)",
+        "author IN ($1, $2) AND day < 900",
+        "author IN ($1, $2) AND topic < 99",
+        "author IN ($1, $2) ORDER BY author DESC, day DESC LIMIT 3",
+        "id IN ($1, $2, 2.5)",
+        "id IN ($1, $2, 3) AND id > 1",
+    ],
+)
+def test_a_kept_plan_finds_each_row_of_a_list_once(both, rest):
+    for values in (1, 2), (3, 1), (1, 1), (1, None), (None, None), (2, 501):
+        both.warm_up(f"SELECT id, day FROM post WHERE {rest}", *values)
+
+
 def test_a_reused_writer_moves_between_shards(both, quiet_node):
     both.execute("CREATE TABLE tag (k int, id int, v int, PRIMARY KEY (k, id), UNIQUE (k, v))")
     both.sessions[1].execute("SELECT create_distributed_table('tag', 'k', shard_count => 4)")
@@ -224,6 +244,7 @@ def test_a_count_checks_the_entries_of_an_index_with_another_collation(both):
         CREATE TABLE word (v text); CREATE INDEX ON word (v COLLATE any_case);
         INSERT INTO word VALUES ('a'), ('A'), ('b')""")
     both.warm_up("SELECT count(*) FROM word WHERE v = $1", "a")
+    both.warm_up("SELECT v FROM word WHERE v IN ($1, 'B')", "a")
 
 
 @pytest.mark.parametrize(

@@ -15,6 +15,19 @@ pub trait Storage: Send + Sync {
     /// The row of a key, waiting for a disk if need be.
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>>;
 
+    /// Passes the row of a key to `take`, if there is one. Unlike `get`, it need not copy the row.
+    fn visit(
+        &self,
+        table: &Table,
+        key: &[u8],
+        take: &mut dyn FnMut(&ScannedRow<'_>),
+    ) -> Result<()> {
+        if let Some(row) = self.get(table, key)? {
+            take(&ScannedRow { key, bytes: &row.bytes, version: row.version });
+        }
+        Ok(())
+    }
+
     /// The newest state, if this is a snapshot of the past. Uniqueness and references must be
     /// checked against it.
     fn newest(&self) -> Option<&dyn Storage> {

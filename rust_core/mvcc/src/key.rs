@@ -25,6 +25,11 @@ pub const KEY_BYTES_MAX: usize = 8 << 10;
 pub const DATA: u16 = 1;
 
 const RELATION_BYTES: usize = 8;
+/// The length of the relation and the slot, which precede the key columns.
+pub const PREFIX_BYTES: usize = RELATION_BYTES + 2;
+
+/// A key that needs no allocation while it is short.
+pub type InlineKey = smallvec::SmallVec<[u8; 64]>;
 
 /// A relation: a colocation set and a number in it. Numbers below 16,384 are the system's.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -97,9 +102,20 @@ impl RelationId {
 
     /// Builds a key from the relation, the whole-table slot and encoded key columns.
     pub fn key(self, columns: &[u8]) -> Vec<u8> {
-        let mut key = Vec::with_capacity(RELATION_BYTES + 2 + columns.len());
+        let mut key = Vec::with_capacity(PREFIX_BYTES + columns.len());
         key.extend_from_slice(&self.prefix());
         key.extend_from_slice(&SLOT_WHOLE.to_be_bytes());
+        key.extend_from_slice(columns);
+        key
+    }
+
+    /// Like `key`, for a key that is only looked up.
+    #[inline]
+    pub fn inline_key(self, columns: &[u8]) -> InlineKey {
+        let mut head = [0; PREFIX_BYTES];
+        head[..RELATION_BYTES].copy_from_slice(&self.prefix());
+        head[RELATION_BYTES..].copy_from_slice(&SLOT_WHOLE.to_be_bytes());
+        let mut key = InlineKey::from_slice(&head);
         key.extend_from_slice(columns);
         key
     }

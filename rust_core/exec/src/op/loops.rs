@@ -11,7 +11,7 @@ use super::Cursor;
 use crate::operator::{Operator, Progress, RewoundSource, StepContext};
 use crate::plan::kept::{KeptPlan, Loop};
 use crate::program::Source;
-use crate::storage::ScannedRow;
+use crate::storage::{ScannedRow, Storage};
 
 /// The rows for which its batch has room at first.
 const FIRST_ROWS: usize = 8;
@@ -111,19 +111,7 @@ impl Loops {
                 is_match = Some(if own.only_counts() {
                     Ok(true)
                 } else if own.keys.is_index() {
-                    storage.get(&own.table, found.bytes).and_then(|row| {
-                        let row =
-                            row.ok_or_else(|| Error::internal("an index entry has no row"))?;
-                        self.load(
-                            own,
-                            &ScannedRow {
-                                key: found.bytes,
-                                bytes: &row.bytes,
-                                version: row.version,
-                            },
-                            eval,
-                        )
-                    })
+                    self.look_up(own, found.bytes, storage, eval)
                 } else {
                     self.load(own, found, eval)
                 });
@@ -137,11 +125,24 @@ impl Loops {
         Ok(false)
     }
 
+    /// Like `load`, for the row of an index entry.
+    fn look_up(
+        &mut self,
+        own: &Loop,
+        key: &[u8],
+        storage: &dyn Storage,
+        eval: &EvalContext,
+    ) -> Result<bool> {
+        let mut is_match = None;
+        storage.visit(&own.table, key, &mut |row| is_match = Some(self.load(own, row, eval)))?;
+        is_match.ok_or_else(|| Error::internal("an index entry has no row"))?
+    }
+
     /// Fills a loop's slots from a row, if that matches.
     fn load(&mut self, own: &Loop, stored: &ScannedRow<'_>, eval: &EvalContext) -> Result<bool> {
         let row =
             EncodedRow { row: own.layout.open(stored.bytes)?, defaults: own.layout.defaults() };
-        if !self.passes(&own.conditions, &row, eval)? {
+        if !own.keys.is_exact() && !self.passes(&own.conditions, &row, eval)? {
             return Ok(false);
         }
         for (source, slot) in &own.loads {

@@ -3,7 +3,7 @@
 use phantom_base::read_gate::{KeyTable, Version};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_exec::{Fetch, Neighbours, RowSource, Storage, StoredRow, VectorSearch};
+use phantom_exec::{Fetch, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch};
 use phantom_lsm::brief;
 use phantom_mvcc::View;
 use phantom_query::catalog::Table;
@@ -29,7 +29,7 @@ impl<'a> LeasedStorage<'a> {
 
     /// The rows, if they are current under a key. The empty key stands for the whole relation.
     fn current(&self, table: &Table, key: &[u8]) -> Result<&GroupStorage> {
-        if self.keys.is_current(&relation_in(self.set, table).key(key), self.version) {
+        if self.keys.is_current(&relation_in(self.set, table).inline_key(key), self.version) {
             return Ok(&self.rows);
         }
         Err(Error::new(brief::refuse().sqlstate(), "a commit is in flight"))
@@ -39,6 +39,15 @@ impl<'a> LeasedStorage<'a> {
 impl Storage for LeasedStorage<'_> {
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
         self.current(table, key)?.get(table, key)
+    }
+
+    fn visit(
+        &self,
+        table: &Table,
+        key: &[u8],
+        take: &mut dyn FnMut(&ScannedRow<'_>),
+    ) -> Result<()> {
+        self.current(table, key)?.visit(table, key, take)
     }
 
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {

@@ -8,7 +8,7 @@ use phantom_exec::{
 };
 use phantom_lsm::brief;
 use phantom_lsm::{Cached, Direction, PlannedRead, Span, Visibility};
-use phantom_mvcc::key::RelationId;
+use phantom_mvcc::key::{InlineKey, PREFIX_BYTES, RelationId};
 use phantom_mvcc::{Mode, OWN, Seen, View, ViewIter};
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
@@ -136,11 +136,11 @@ impl GroupStorage {
     }
 
     /// The whole key of a row that is being read.
-    fn read_key(&self, table: &Table, key: &[u8]) -> Vec<u8> {
+    fn read_key(&self, table: &Table, key: &[u8]) -> InlineKey {
         if let Some(sampler) = &self.sampler {
             sampler.note(table, table.bits_of_key(key));
         }
-        let key = self.relation(table).key(key);
+        let key = self.relation(table).inline_key(key);
         if let Some(reads) = &self.reads {
             reads.add_key(&key);
         }
@@ -148,6 +148,24 @@ impl GroupStorage {
             keys.add(1);
         }
         key
+    }
+
+    /// The row of a key, in place.
+    fn row(&self, table: &Table, key: &[u8]) -> Result<Option<Seen<'_>>> {
+        let key = self.read_key(table, key);
+        let row = self.view.get(&key)?;
+        if let (Some((snapshot, has_missed)), None) = (&self.earlier, &row)
+            && snapshot.get(&key)?.is_some()
+        {
+            has_missed.store(true, Ordering::Relaxed);
+        }
+        if let (Some((snapshot, has_met)), Some(row)) = (&self.beside, &row)
+            && !self.is_own(row.version())
+            && !snapshot.sees(row.version().0)
+        {
+            has_met.store(true, Ordering::Relaxed);
+        }
+        Ok(row)
     }
 
     /// Whether a deferred constraint check has missed a row that was deleted since the snapshot.
@@ -206,19 +224,31 @@ impl GroupStorage {
         if let Some(sampler) = &self.sampler {
             sampler.note(table, table.bits_of_span(start, end));
         }
-        let (from, to) = whole_span(self.relation(table), (start, end));
-        let prefix = self.relation(table).key(&[]).len();
+        let relation = self.relation(table);
+        let (from, to) = inline_span(relation, (start, end));
         let rows = self.view.scan_towards(direction, &from, &to)?;
-        let rows = Box::new(Scan { rows, prefix, returned: 0, keys: self.keys.clone() });
+        let rows = Box::new(Scan { rows, returned: 0, keys: self.keys.clone() });
         let Some(reads) = &self.reads else { return Ok(rows) };
-        Ok(reads.record(rows, self.relation(table), (from, to), direction == Direction::Backward))
+        Ok(reads.record(
+            rows,
+            relation,
+            (from.into_vec(), to.into_vec()),
+            direction == Direction::Backward,
+        ))
     }
 }
 
 /// The whole keys that bound a span of a relation.
-pub fn whole_span(relation: RelationId, (start, end): KeySpan<'_>) -> (Vec<u8>, Vec<u8>) {
-    let from = start.map_or_else(|| relation.prefix().to_vec(), |key| relation.key(key));
-    (from, end.map_or_else(|| relation.end().to_vec(), |key| relation.key(key)))
+pub fn whole_span(relation: RelationId, span: KeySpan<'_>) -> (Vec<u8>, Vec<u8>) {
+    let (from, to) = inline_span(relation, span);
+    (from.to_vec(), to.to_vec())
+}
+
+fn inline_span(relation: RelationId, (start, end): KeySpan<'_>) -> (InlineKey, InlineKey) {
+    let whole = |key: Option<&[u8]>, bound: &[u8]| {
+        key.map_or_else(|| InlineKey::from_slice(bound), |it| relation.inline_key(it))
+    };
+    (whole(start, &relation.prefix()), whole(end, &relation.end()))
 }
 
 fn stored(row: &Seen<'_>) -> StoredRow {
@@ -227,20 +257,19 @@ fn stored(row: &Seen<'_>) -> StoredRow {
 
 impl Storage for GroupStorage {
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
-        let key = self.read_key(table, key);
-        let row = self.view.get(&key)?;
-        if let (Some((snapshot, has_missed)), None) = (&self.earlier, &row)
-            && snapshot.get(&key)?.is_some()
-        {
-            has_missed.store(true, Ordering::Relaxed);
+        Ok(self.row(table, key)?.as_ref().map(stored))
+    }
+
+    fn visit(
+        &self,
+        table: &Table,
+        key: &[u8],
+        take: &mut dyn FnMut(&ScannedRow<'_>),
+    ) -> Result<()> {
+        if let Some(row) = self.row(table, key)? {
+            take(&ScannedRow { key, bytes: row.bytes(), version: row.version() });
         }
-        if let (Some((snapshot, has_met)), Some(row)) = (&self.beside, &row)
-            && !self.is_own(row.version())
-            && !snapshot.sees(row.version().0)
-        {
-            has_met.store(true, Ordering::Relaxed);
-        }
-        Ok(row.as_ref().map(stored))
+        Ok(())
     }
 
     fn newest(&self) -> Option<&dyn Storage> {
@@ -285,9 +314,8 @@ impl Storage for GroupStorage {
 
     fn written(&self, table: &Table) -> Option<Vec<Vec<u8>>> {
         let relation = self.relation(table);
-        let prefix = relation.key(&[]).len();
         let keys = self.view.written(&relation.prefix(), &relation.end());
-        let keys = keys.map(|key| key.get(prefix..).unwrap_or_default().to_vec());
+        let keys = keys.map(|key| key.get(PREFIX_BYTES..).unwrap_or_default().to_vec());
         self.intents.is_empty().then(|| keys.collect())
     }
 
@@ -324,10 +352,9 @@ impl Storage for GroupStorage {
         pieces: usize,
     ) -> Result<Vec<Vec<u8>>> {
         let (from, to) = whole_span(self.relation(table), span);
-        let prefix = self.relation(table).key(&[]).len();
         let keys = self.view.stored().keys_between((&from, &to), pieces)?;
         // Skip keys shorter than the relation's prefix: they belong to no row.
-        Ok(keys.iter().filter_map(|key| Some(key.get(prefix..)?.to_vec())).collect())
+        Ok(keys.iter().filter_map(|key| Some(key.get(PREFIX_BYTES..)?.to_vec())).collect())
     }
 
     fn scan(
@@ -351,8 +378,6 @@ impl Storage for GroupStorage {
 
 struct Scan {
     rows: ViewIter,
-    /// The length of the table prefix of each key.
-    prefix: usize,
     returned: u64,
     keys: Option<KeyCount>,
 }
@@ -373,7 +398,7 @@ impl RowSource for Scan {
     fn next(&mut self) -> Result<Option<ScannedRow<'_>>> {
         let Some(entry) = self.rows.next()? else { return Ok(None) };
         self.returned += 1;
-        let key = entry.key.get(self.prefix..).unwrap_or_default();
+        let key = entry.key.get(PREFIX_BYTES..).unwrap_or_default();
         Ok(Some(ScannedRow { key, bytes: entry.row, version: entry.version }))
     }
 }

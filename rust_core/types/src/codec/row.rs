@@ -30,6 +30,8 @@ pub const COLUMNS_MAX: usize = 1600;
 
 const WIDE: u8 = 0x80;
 const HEAD_BYTES: usize = 3;
+/// The room for a variable column apart from its heap memory: its end offset, and a small `numeric`.
+const SMALL_VALUE_BYTES: usize = 8;
 
 /// A column's location in a row.
 #[derive(Clone, Copy, Debug)]
@@ -95,39 +97,21 @@ impl RowLayout {
         assert_eq!(values.len(), self.types.len(), "a value for each column");
         let start = out.len();
 
-        // Sort the values into the NULL bitmap, the fixed part and the variable part.
-        let mut variable = Vec::new();
-        let mut ends = Vec::with_capacity(self.sums.last().map_or(0, |sum| sum.1));
-        let mut fixed = Vec::with_capacity(self.sums.last().map_or(0, |sum| sum.0));
-        let mut nulls = vec![0_u8; values.len().div_ceil(8)];
-        for (at, (value, place)) in values.iter().zip(&self.places).enumerate() {
-            assert!(value.fits(self.types[at]), "{value:?} in a column of {}", self.types[at]);
-            if value.is_null() {
-                nulls[at / 8] |= 1 << (at % 8);
-            }
-            match place {
-                Place::Fixed(_, width) => write_fixed(value.into(), *width, &mut fixed),
-                Place::Variable(_) => {
-                    write_variable(value.into(), &mut variable);
-                    ends.push(variable.len());
-                }
-            }
-        }
+        let heap_bytes = values.iter().map(Datum::heap_bytes).sum::<usize>();
+        let (fixed_bytes, variable) = self.sums[values.len()];
+        out.reserve(
+            HEAD_BYTES
+                + values.len().div_ceil(8)
+                + fixed_bytes
+                + variable * SMALL_VALUE_BYTES
+                + heap_bytes,
+        );
 
-        // Write the parts. End offsets take four bytes only if two are not enough.
-        let wide = variable.len() > usize::from(u16::MAX);
-        out.push(FORMAT | if wide { WIDE } else { 0 });
-        out.extend_from_slice(&(values.len() as u16).to_le_bytes());
-        out.extend_from_slice(&nulls);
-        out.extend_from_slice(&fixed);
-        for end in ends {
-            if wide {
-                out.extend_from_slice(&(end as u32).to_le_bytes());
-            } else {
-                out.extend_from_slice(&(end as u16).to_le_bytes());
-            }
+        // End offsets take four bytes only if two are not enough.
+        if !self.write::<2>(values, out) {
+            out.truncate(start);
+            self.write::<4>(values, out);
         }
-        out.extend_from_slice(&variable);
 
         let len = out.len() - start;
         if len > ROW_BYTES_MAX {
@@ -137,6 +121,39 @@ impl RowLayout {
             ));
         }
         Ok(())
+    }
+
+    /// Appends a row whose end offsets take `END_BYTES` each. Stops and returns false if they do not fit.
+    fn write<const END_BYTES: usize>(&self, values: &[Datum], out: &mut Vec<u8>) -> bool {
+        out.push(FORMAT | if END_BYTES > 2 { WIDE } else { 0 });
+        out.extend_from_slice(&(values.len() as u16).to_le_bytes());
+
+        // Write the NULL bitmap and the fixed part.
+        let nulls = out.len();
+        out.resize(nulls + values.len().div_ceil(8), 0);
+        for (at, (value, place)) in values.iter().zip(&self.places).enumerate() {
+            assert!(value.fits(self.types[at]), "{value:?} in a column of {}", self.types[at]);
+            out[nulls + at / 8] |= u8::from(value.is_null()) << (at % 8);
+            if let Place::Fixed(_, width) = place {
+                write_fixed(value.into(), *width, out);
+            }
+        }
+
+        // Write the variable part, and fill in each offset before it.
+        let ends = out.len();
+        let data = ends + self.sums[values.len()].1 * END_BYTES;
+        out.resize(data, 0);
+        for (value, place) in values.iter().zip(&self.places) {
+            let Place::Variable(index) = place else { continue };
+            write_variable(value.into(), out);
+            let end = (out.len() - data) as u64;
+            if end >> (8 * END_BYTES) != 0 {
+                return false;
+            }
+            let at = ends + index * END_BYTES;
+            out[at..at + END_BYTES].copy_from_slice(&end.to_le_bytes()[..END_BYTES]);
+        }
+        true
     }
 
     /// Opens a row for reading. Fails with XX001 if its header is malformed.

@@ -1,18 +1,22 @@
 //! The keys that one loop of a kept plan reads, as a function of the values around it.
 
-use phantom_base::{Error, Result};
+use phantom_base::{Error, Result, Set};
 use phantom_query::bound::{Expr, ExprKind, IndexFormulas, SortKey};
 use phantom_query::catalog::Index;
 use phantom_query::equality::{is_equality, same_keys};
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::codec::key::KEY_BYTES_MAX;
-use phantom_types::{Collator, TypeId, encode_key_column};
+use phantom_types::codec::key::{KEY_BYTES_MAX, after_prefix};
+use phantom_types::{Collator, Datum, TypeId, encode_key_column};
 
 use super::Loop;
 use crate::estimate::Estimator;
 use crate::path::{Finder, Path, Place, Ranges, Span};
 use crate::plan::column_of;
 use crate::program::{Compiler, Source};
+
+const USUAL_KEY_BYTES: usize = 32;
+/// A longer list would exceed the budget of a short statement anyway.
+const LISTED_MAX: usize = 1_024;
 
 /// A chosen index or primary key, and the way to its places.
 #[derive(Debug)]
@@ -22,16 +26,25 @@ pub(crate) struct LoopKeys {
     /// The position of the index among those of its table.
     index: Option<usize>,
     order: Vec<(Expr, SortKey)>,
-    /// Set if equalities alone name the only place. Otherwise the conditions are matched against the key each time.
+    /// Set if equalities and at most one list name the places. Otherwise the conditions are matched against the key each time.
     prefix: Option<Prefix>,
 }
 
 #[derive(Debug)]
 struct Prefix {
     values: Vec<(Expr, Option<&'static Collator>)>,
+    /// The values of the next column.
+    list: Option<(List, Option<&'static Collator>)>,
     is_whole_key: bool,
-    /// Whether the scan has no condition but these equalities.
-    has_all_conditions: bool,
+    /// Whether all rows in its places meet all conditions of the scan.
+    is_exact: bool,
+}
+
+/// The right side of `IN` or `= ANY`.
+#[derive(Debug)]
+enum List {
+    Values(Vec<Expr>),
+    Array(Expr),
 }
 
 impl LoopKeys {
@@ -44,13 +57,19 @@ impl LoopKeys {
             empty: Ranges { places: Vec::new(), ..ranges.clone() },
             index,
             order: order.iter().map(|(expr, key)| (Expr::clone(expr), *key)).collect(),
-            prefix: Prefix::of(scan, index.map(|at| &indexes[at]), path),
+            prefix: Prefix::of(scan, index.map(|at| &indexes[at]), path)
+                .filter(|it| it.list.is_none() || order.is_empty()),
         })
     }
 
     /// Whether it finds at most one row, whatever the values are.
     pub fn is_single(&self) -> bool {
-        self.prefix.as_ref().is_some_and(|it| it.is_whole_key)
+        self.prefix.as_ref().is_some_and(|it| it.is_whole_key && it.list.is_none())
+    }
+
+    /// Whether each key that it finds stands for a matching row.
+    pub fn is_exact(&self) -> bool {
+        self.prefix.as_ref().is_some_and(|it| it.is_exact)
     }
 
     pub fn is_index(&self) -> bool {
@@ -60,7 +79,7 @@ impl LoopKeys {
 
 impl Prefix {
     fn of(scan: &Finder<'_>, index: Option<&Index>, path: &Path) -> Option<Self> {
-        let [place] = &path.ranges[0].places[..] else { return None };
+        let places = &path.ranges[0].places;
         let mut columns: Vec<u16> = index.iter().flat_map(|it| it.columns()).collect();
         if index.is_none_or(|it| !it.is_unique) {
             columns.extend(&scan.table.primary_key);
@@ -69,38 +88,107 @@ impl Prefix {
         let value =
             |attnum: &u16| Some((equated(scan, *attnum)?.clone(), collators.next().flatten()));
         let values: Vec<_> = columns.iter().map_while(value).collect();
+        let list = columns.get(values.len()).and_then(|it| List::of(scan, *it));
+        let list = list.map(|it| (it, collators.next().flatten()));
 
         // The path must rest on nothing else: not on a predicate, an expression, or a condition on the next column.
-        let (fixed, rest) = columns.split_at(values.len());
+        let (fixed, rest) = columns.split_at(values.len() + usize::from(list.is_some()));
         let read = Source::of_all(scan.conditions.iter().copied());
         let is_free =
             |attnum: &u16| *attnum != 0 && !read.contains(&Source::Column(scan.relation, *attnum));
         let is_all = path.columns == fixed
+            && (places.len() == 1 || list.is_some())
             && rest.first().is_none_or(is_free)
             && index.is_none_or(|it| it.condition.is_none());
-        let has_all_conditions =
-            fixed.iter().collect::<phantom_base::Set<_>>().len() == scan.conditions.len();
-        is_all.then_some(Self {
-            values,
-            has_all_conditions,
-            is_whole_key: matches!(place, Place::Key(_)),
-        })
+
+        // Keys of other types, or under a collation, may be equal where the values are not.
+        let is_plain = |attnum: &u16| {
+            let ty = scan.table.column(*attnum).map(|it| it.ty);
+            ty.is_some_and(|it| it.is_integer() || it.is_text() || it == TypeId::UUID)
+        };
+        let is_exact = fixed.iter().collect::<Set<_>>().len() == scan.conditions.len()
+            && fixed.iter().all(is_plain)
+            && values.iter().all(|(_, collator)| collator.is_none())
+            && list.iter().all(|(_, collator)| collator.is_none());
+        let is_whole_key = matches!(places.first()?, Place::Key(_));
+        is_all.then_some(Self { values, list, is_whole_key, is_exact })
     }
 
-    /// `None` if no row can have these values.
-    fn place(&self, scope: Scope<'_>) -> Result<Option<Place>> {
-        let mut key = Vec::with_capacity(32);
+    /// The places for the current values, in key order.
+    fn places(&self, scope: Scope<'_>) -> Result<Vec<Place>> {
+        let mut prefix = Vec::with_capacity(USUAL_KEY_BYTES);
         for (expr, collator) in &self.values {
             let value = scope.value(expr, &NoColumns)?;
             if value.is_null() {
-                return Ok(None);
+                return Ok(Vec::new());
             }
-            encode_key_column(&value, *collator, &mut key);
+            encode_key_column(&value, *collator, &mut prefix);
         }
-        Ok((key.len() <= KEY_BYTES_MAX).then(|| {
-            if self.is_whole_key { Place::Key(key) } else { Place::Span(Span::under(&key)) }
-        }))
+        let Some((list, collator)) = &self.list else {
+            return Ok(self.place(prefix).into_iter().collect());
+        };
+
+        let key_of = |value: &Datum| {
+            let mut key = Vec::with_capacity(USUAL_KEY_BYTES);
+            key.extend_from_slice(&prefix);
+            encode_key_column(value, *collator, &mut key);
+            key
+        };
+        let values = list.values(scope)?;
+        if values.len() > LISTED_MAX || prefix.len() > KEY_BYTES_MAX {
+            return Err(unfit());
+        }
+        let mut keys: Vec<_> = values.iter().filter(|it| !it.is_null()).map(key_of).collect();
+        keys.sort_unstable();
+        keys.dedup();
+        Ok(keys.into_iter().filter_map(|key| self.place(key)).collect())
     }
+
+    /// `None` if no row can have such a key.
+    fn place(&self, key: Vec<u8>) -> Option<Place> {
+        (key.len() <= KEY_BYTES_MAX).then(|| {
+            if self.is_whole_key {
+                return Place::Key(key);
+            }
+            let end = after_prefix(&key);
+            Place::Span(Span { start: key, end })
+        })
+    }
+}
+
+impl List {
+    /// The list in which a condition demands a column to be.
+    fn of(scan: &Finder<'_>, attnum: u16) -> Option<Self> {
+        let own = scan.table.column(attnum)?.ty;
+        let is_column = |it: &Expr| column_of(it, scan.relation) == Some(attnum);
+        scan.conditions.iter().find_map(|condition| match &condition.kind {
+            ExprKind::In { equal, needle, list } if is_column(needle) && is_equality(*equal) => {
+                let are_keys = list.iter().all(|it| same_keys(own, it.ty) && !it.reads_columns());
+                are_keys.then(|| Self::Values(list.clone()))
+            }
+            ExprKind::AnyOf { procedure, all: false, needle, array }
+                if is_column(needle) && is_equality(*procedure) =>
+            {
+                let are_keys = same_keys(own, array.ty.element()?) && !array.reads_columns();
+                are_keys.then(|| Self::Array(Expr::clone(array)))
+            }
+            _ => None,
+        })
+    }
+
+    fn values(&self, scope: Scope<'_>) -> Result<Vec<Datum>> {
+        match self {
+            Self::Values(list) => list.iter().map(|it| scope.value(it, &NoColumns)).collect(),
+            Self::Array(array) => Ok(match scope.value(array, &NoColumns)? {
+                Datum::Array(it) => (0..it.len()).map(|at| it.elements().datum(at)).collect(),
+                _ => Vec::new(),
+            }),
+        }
+    }
+}
+
+fn unfit() -> Error {
+    Error::internal("a kept plan does not fit its parameters")
 }
 
 /// The value that a condition demands of a column.
@@ -126,10 +214,7 @@ impl Loop {
     pub fn ranges(&self, scope: Scope<'_>, formulas: &[IndexFormulas]) -> Result<Ranges> {
         let Self { table, relation, keys, .. } = self;
         if let Some(prefix) = &keys.prefix {
-            return Ok(Ranges {
-                places: prefix.place(scope)?.into_iter().collect(),
-                ..keys.empty.clone()
-            });
+            return Ok(Ranges { places: prefix.places(scope)?, ..keys.empty.clone() });
         }
         let compiler = Compiler { parameters: scope.parameters, eval: scope.eval, failures: None };
         let with = &Estimator {
@@ -151,20 +236,11 @@ impl Loop {
         let path = finder.along(keys.index.map(|at| &table.indexes[at]), &order);
         let ranges =
             path.filter(|it| it.presorted == order.len()).and_then(|mut it| it.ranges.pop());
-        ranges.ok_or_else(|| Error::internal("a kept plan does not fit its parameters"))
+        ranges.ok_or_else(unfit)
     }
 
     /// Whether each key that it finds stands for a matching row, of which nothing is needed.
     pub fn only_counts(&self) -> bool {
-        let is_exact = |(value, collator): &(Expr, Option<&Collator>)| {
-            collator.is_none()
-                && (value.ty.is_integer() || value.ty.is_text() || value.ty == TypeId::UUID)
-        };
-        self.loads.is_empty()
-            && self
-                .keys
-                .prefix
-                .as_ref()
-                .is_some_and(|it| it.has_all_conditions && it.values.iter().all(is_exact))
+        self.loads.is_empty() && self.keys.is_exact()
     }
 }
