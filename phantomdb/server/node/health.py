@@ -129,7 +129,8 @@ class NodeHealth:
         copies = self._survey.uneven_copies()
         # Positions are sums over a node's groups, so they compare only if all have the same.
         base = own.report.position if copies else None
-        others = [self._other(it, base) for it in self._roster.members() if it.node != own.node]
+        views = self._roster.members()
+        others = [self._other(it, base) for it in views if it.node != own.node]
 
         # Describe this node with Patroni's keys.
         if phase == "serving" and self._started is None:
@@ -149,13 +150,13 @@ class NodeHealth:
 
         tags, settings = [*own.report.tags.items()], [*known.parameters.items()]
         described = _described(own.name, self._scope, more)
-        members = [self._shown(seen) for seen in self._roster.members()]
+        members = [self._shown(seen) for seen in views]
         live = self._membership.nodes.live.values()
         shardless = [entry.id for entry in live if entry.state != NodeState.UP]
 
         # No client can log in while the catalog is replaced. An unknown lag sends them elsewhere.
         is_damaged = not own.damaged_groups.isdisjoint((SYSTEM_GROUP, ROWS_GROUP))
-        gives_way = is_damaged and any(it.state == "running" for it in self._roster.members())
+        gives_way = is_damaged and any(it.state == "running" for it in views)
         why = _waiting_for(self.missing)
         if phase == "serving":
             why = json.dumps("its catalog or local tables are damaged") if gives_way else ""
