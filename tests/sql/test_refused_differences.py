@@ -147,6 +147,35 @@ def test_an_overload_that_depends_on_a_lost_domain(database):
             db.execute(query.format(""))
 
 
+@pytest.mark.parametrize(
+    "body",
+    ["x := x / 3; RETURN x = 0.3", "RETURN part(x) = 0.3", "RETURN is_exact(x)"],
+)
+@pytest.mark.parametrize(
+    "definition",
+    [
+        "CREATE UNIQUE INDEX ON rates (fits({}))",
+        "CREATE UNIQUE INDEX ON rates (id) WHERE fits({})",
+        "ALTER TABLE rates ADD CHECK (fits({}))",
+        "CREATE TABLE checked (v rate CHECK (fits({})))",
+    ],
+)
+def test_a_constraint_whose_call_would_compute_in_its_domain(database, definition, body):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute(f"""
+            CREATE DOMAIN rate AS numeric(3, 1); CREATE TABLE rates (id int, v rate);
+            CREATE FUNCTION part(anyelement) RETURNS anyelement IMMUTABLE LANGUAGE sql
+                AS 'SELECT $1 / 3';
+            CREATE FUNCTION is_exact(rate) RETURNS bool IMMUTABLE RETURN false;
+            CREATE FUNCTION is_exact(numeric) RETURNS bool IMMUTABLE RETURN true;
+            CREATE FUNCTION fits(x anyelement) RETURNS bool IMMUTABLE LANGUAGE plpgsql
+                AS 'BEGIN {body}; END'
+        """)
+        with pytest.raises(FeatureNotSupported, match="function fits on a"), db.transaction():
+            db.execute(definition.format("v"))
+        db.execute(definition.format("v::numeric"))
+
+
 def test_a_stored_call_that_would_name_its_domain(database):
     table = "CREATE TEMP TABLE kinds (v small, kind regtype GENERATED ALWAYS AS ({}) STORED)"
     with database.connect() as db:
@@ -310,6 +339,8 @@ LAST_STATEMENTS = {
     '"first" may use': """CREATE TYPE pair AS (a int, b int);
         CREATE FUNCTION first(p pair) RETURNS int RETURN (p).a;
         ALTER TYPE pair RENAME ATTRIBUTE a TO c""",
+    "function age": "SELECT age(datfrozenxid) FROM pg_database",
+    "transaction ID": "CREATE TABLE x (x xid); INSERT INTO x SELECT relfrozenxid FROM pg_class",
     "anyarray": "SELECT to_json(histogram_bounds) FROM pg_stats",
     "bytes of type numeric": "SELECT record_image_lt(ROW(1.0), ROW(2.0))",
     "hash of a JSON value": "SELECT hash_array(ARRAY['1'::jsonb])",

@@ -271,6 +271,8 @@ pub(in crate::bind) fn no_function(
         |types: &[TypeId]| site.shown(types.iter().map(|ty| binder.type_name(*ty)).collect());
     let error = match why {
         Unresolved::Foreign(types) => Error::unsupported(format!("function {}", shown(types))),
+        // The system catalogs show transaction IDs as `oid`.
+        _ if name == "age" && given == [TypeId::OID] => Error::unsupported("function age(xid)"),
         _ => no_overload("function", &shown(given), why == Unresolved::Ambiguous),
     };
     binder.located(site.location, error)

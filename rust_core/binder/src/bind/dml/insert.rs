@@ -410,6 +410,10 @@ impl Binder<'_> {
         let Some((bound, location)) = value else {
             return default_of_target(self, table, attnum);
         };
+        // The system catalogs show transaction IDs as `oid`.
+        if bound.ty == TypeId::OID && column.ty == TypeId::XID {
+            return Err(self.unsupported(location, "storing a catalog's transaction ID as xid"));
+        }
         if !can_coerce(bound.ty, column.ty, Context::Assignment) {
             let message = format!(
                 "column \"{}\" is of type {} but expression is of type {}",

@@ -203,15 +203,19 @@ fn reaches(catalog: &CatalogSnapshot, routine: &Routine, test: impl Fn(&Routine)
 /// Whether a routine may convert a value to the type of a polymorphic parameter: its result, or a variable.
 fn may_convert(routine: &Routine) -> bool {
     let mut results = routine.outputs().map(|it| it.declared).chain([routine.result]);
+    results.any(|it| takes_domain(TypeId(it.oid()))) || has_polymorphic_variable(routine)
+}
+
+/// Whether a routine may assign a variable that has the type of a polymorphic parameter.
+fn has_polymorphic_variable(routine: &Routine) -> bool {
     let is_polymorphic = |slot: usize| {
         routine.parameters.get(slot).is_some_and(|it| takes_domain(TypeId(it.declared.oid())))
     };
-    results.any(|it| takes_domain(TypeId(it.oid())))
-        || program_of(routine).is_ok_and(|program| {
-            let mut assigned = program.code.iter().flat_map(|it| it.op.targets());
-            assigned.any(|it| is_polymorphic(it.slot))
-                || routine.source.to_ascii_lowercase().contains("%type")
-        })
+    program_of(routine).is_ok_and(|program| {
+        let mut assigned = program.code.iter().flat_map(|it| it.op.targets());
+        assigned.any(|it| is_polymorphic(it.slot))
+            || routine.source.to_ascii_lowercase().contains("%type")
+    })
 }
 
 /// Whether a routine takes or returns an array that may have a domain.
@@ -287,23 +291,43 @@ pub(in crate::bind) fn parameter_domains(
 
     // Only the interpreter knows these domains, and it cannot run the expressions that a table stores.
     if binder.is_kept() {
-        let is_new_column =
-            binder.level.no_aggregates_in == Some(generation::CLAUSE) && !is_stored(binder);
-        let is_rounded = (converts || is_polymorphic_array(TypeId(routine.result.oid())))
-            && domains.values().any(|it| rounds(catalog, *it));
-        if is_new_column && (is_rounded || is_asked && !domains.is_empty()) {
-            let reason = if is_rounded { "with a precision" } else { "that pg_typeof would name" };
-            let what = format!(
-                "storing a call of polymorphic function {} on a domain {reason}",
-                routine.name
-            );
-            return Err(
-                Error::unsupported(what).with_hint("Cast the value to its base type first.")
-            );
+        if !is_stored(binder) && !domains.is_empty() {
+            check_base_types_suffice(binder, routine, &domains)?;
         }
         domains.clear();
     }
     Ok(domains)
+}
+
+/// Refuses a new expression of a table, if its call could have another value with the base types of these domains.
+fn check_base_types_suffice(
+    binder: &Binder<'_>,
+    routine: &Routine,
+    domains: &Map<usize, u32>,
+) -> Result<()> {
+    let catalog = binder.context.catalog;
+    // A CHECK converts the result of the outermost routine itself, but not those of recursive calls.
+    let converts_result = binder.level.no_aggregates_in == Some(checks::WHERE)
+        && !names_in(routine).iter().any(|it| *it == routine.name);
+    let converts = |it: &Routine| {
+        let is_converted = converts_result && it.oid == routine.oid;
+        has_polymorphic_variable(it) || may_convert(it) && !is_converted
+    };
+    let may_round =
+        reaches(catalog, routine, converts) || is_polymorphic_array(TypeId(routine.result.oid()));
+
+    let reason = if may_round && domains.values().any(|it| rounds(catalog, *it)) {
+        "with a precision"
+    } else if reaches(catalog, routine, Routine::asks_for_type) {
+        "that pg_typeof would name"
+    } else if reaches(catalog, routine, |it| may_choose_overload(catalog, it)) {
+        "that may choose an overload"
+    } else {
+        return Ok(());
+    };
+    let what =
+        format!("storing a call of polymorphic function {} on a domain {reason}", routine.name);
+    Err(Error::unsupported(what).with_hint("Cast the value to its base type first."))
 }
 
 /// Whether two declared types take the same domain from a call's arguments.
