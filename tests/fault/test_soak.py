@@ -1,4 +1,4 @@
-"""The loads of `kit.soak` together, under drawn kills, pauses, cuts and joins.
+"""The loads of `kit.soak` together, under drawn kills, pauses, cuts, joins and damage.
 
 Each round runs all loads across one fault, and then audits all data. `PHANTOM_SOAK_S` is the least
 length, and `PHANTOM_SEED` draws the faults. `ci/soak MINUTES` sets both.
@@ -12,16 +12,16 @@ from collections.abc import Iterator
 import pytest
 from kit.applications import SagaWorker, eventually
 from kit.bank import Books, Tellers, audit, open_bank
-from kit.damage import verify
+from kit.damage import rows, verify
 from kit.soak import orders
-from kit.soak.faults import faulty_cluster
+from kit.soak.faults import MEMORY_BYTES, faulty_cluster
 from kit.soak.growth import SAMPLES_MIN, Growth
 from kit.soak.loads import PATIENCE_S, running_loads
 from kit.soak.mix import create_loads
 
 SECONDS = float(os.environ.get("PHANTOM_SOAK_S", "60"))
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))
-FAULTS = ("kill", "pause", "cut", "cut_one_link", "join", "kill_worker")
+FAULTS = ("kill", "pause", "cut", "cut_one_link", "join", "damage", "kill_worker")
 
 
 def drawn_faults(draw: random.Random) -> Iterator[str]:
@@ -60,7 +60,7 @@ def test_no_answer_is_wrong_and_nothing_leaks(tmp_path, record_property):
     with faulty_cluster(tmp_path) as cluster:
         first = cluster.nodes[0]
         open_bank(cluster)
-        loads = create_loads(first)
+        loads = create_loads(first, [it.host for it in cluster.places], 4 * MEMORY_BYTES)
         dsn = ",".join(f"{place.host}:{first.pg.port}" for place in cluster.places)
         options = ("--lease", "3", "--concurrency", "4")
         with SagaWorker(orders.__file__, dsn, tmp_path / "worker.log", *options) as worker:
@@ -76,6 +76,8 @@ def test_no_answer_is_wrong_and_nothing_leaks(tmp_path, record_property):
                 print(f"{elapsed_s:5.0f} s  {fault:12}  {counts}; {used}")  # noqa: T201
                 if elapsed_s > SECONDS and rounds >= max(len(FAULTS), SAMPLES_MIN):
                     break
+        assert verify(first) == (0, [])
+        assert rows(first, "SELECT FROM pg_stats WHERE tablename = 'archive'"), "no ANALYZE has run"
         assert not growth.leaks()
     for log in tmp_path.glob("n*.log"):
         assert "Traceback" not in log.read_text(), f"{log} has an exception"

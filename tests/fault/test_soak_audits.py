@@ -9,7 +9,7 @@ from kit.cluster import running_cluster, session
 from kit.gauges import metric
 from kit.resp import client
 from kit.search import ok
-from kit.soak import orders
+from kit.soak import mirror, orders
 from kit.soak.batches import BatchLoad
 from kit.soak.faults import NODE_COMMAND
 from kit.soak.loads import running_loads
@@ -75,6 +75,10 @@ SQL_DAMAGES = [
         f"DELETE FROM readings WHERE {FIRST_BATCH}",
     ),
     ("batches", "SELECT", "is at stage 0", None),
+    ("archived", "UPDATE archive SET stage = 99 WHERE id = 1", "is at stage 99", None),
+    ("archived", "DELETE FROM archive WHERE id = 1", "the archive has", None),
+    ("parcels", "INSERT INTO routes VALUES (0)", "half of a transaction", None),
+    ("parcels", "INSERT INTO depot.parcels VALUES (0)", "contradicts the decisions", None),
     (
         "changes",
         "SELECT alter_distributed_table('accounts', shard_count => 5)",
@@ -92,10 +96,10 @@ def loaded(tmp_path_factory):
     with running_cluster(folder, nodes=1, **options) as cluster:
         [node] = cluster.nodes
         open_bank(cluster)
-        loads = create_loads(node)
+        loads = create_loads(node, [node.pg.host], archive_bytes=1 << 20)
         with SagaWorker(orders.__file__, dsn_of([node]), folder / "worker.log"):
             with running_loads(loads.values(), [node, node], random.Random(1)):
-                eventually(lambda: len(loads["changes"].acknowledged) > 7)
+                eventually(lambda: len(loads["changes"].acknowledged) > 9)
             for load in loads.values():
                 load.audit([node])
             with running_loads(loads.values(), [node, node], random.Random(2)):
@@ -107,6 +111,12 @@ def assert_noticed(loaded, name, complaint):
     node, loads = loaded
     with pytest.raises(AssertionError, match=complaint):
         loads[name].audit([node])
+
+
+def test_the_audit_of_the_subscription_notices_a_lost_row(loaded):
+    with mirror.session_of_copy(loaded[0]) as db:
+        db.execute("DELETE FROM routes; DELETE FROM depot.parcels")
+    assert_noticed(loaded, "mirrored", "the copy has lost")
 
 
 def test_the_audits_of_tables_notice_wrong_rows_triggers_policies_and_shapes(loaded):

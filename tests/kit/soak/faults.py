@@ -7,14 +7,16 @@ node is never ended, so that one process lives long enough to show a leak.
 import random
 import subprocess
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
 
 from kit.applications import eventually
 from kit.cluster import WAIT_S, wait_ready
+from kit.damage import DATA, flip, table_of, verify, wait_healthy
 from kit.far import FarPlace, near_places
+from kit.gauges import metric
 from kit.members import wait_members, wait_voters
 from kit.rebalancing import wait_moved
 
@@ -24,7 +26,7 @@ from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import COMMAND, NodeProcess
 
 #: Small, so that caches are full early and later growth stands out.
-_MEMORY_BYTES = 32 << 20
+MEMORY_BYTES = 32 << 20
 _PEER_PORT = 7400
 #: Sessions run on several threads, so that the soak also finds races between those.
 NODE_COMMAND = ("env", "PHANTOMDB_SESSION_THREADS=2", *COMMAND)
@@ -87,7 +89,7 @@ class FaultyCluster:
             join=join,
             clock=RealWorld.make().clock,
             command=place.command(*self._command, "--insecure"),
-            memory_bytes=_MEMORY_BYTES,
+            memory_bytes=MEMORY_BYTES,
         )
         node.start()
         self._stack.callback(node.wait_stopped, 0)
@@ -131,6 +133,24 @@ class FaultyCluster:
         one, other = draw.sample(self.nodes, 2)
         with _cut(self._place_of[one], [self._place_of[other]], draw):
             yield []
+
+    @contextmanager
+    def damage(self, draw: random.Random) -> Iterator[Sequence[NodeProcess]]:
+        """Change a byte in a file of rows, until the node finds it. It then repairs itself."""
+        victim = draw.choice(self.nodes[1:])
+        found = partial(metric, victim, "phantomdb_damaged_files_found_total")
+        before = found()
+
+        def is_noticed() -> bool:
+            # A compaction may replace the file before the byte is read.
+            with suppress(FileNotFoundError):
+                flip(table_of(victim, DATA))
+            verify(victim, "--only", "files")
+            return found() > before
+
+        eventually(is_noticed, 4 * WAIT_S)
+        yield [victim]
+        wait_healthy(self.nodes)
 
     @contextmanager
     def join(self, draw: random.Random) -> Iterator[Sequence[NodeProcess]]:

@@ -41,10 +41,6 @@ def rises(samples: Sequence[Sample]) -> dict[str, float]:
     }
 
 
-def _last_third_mib(samples: Sequence[Sample]) -> float:
-    return statistics.median(it.memory_mib for it in samples[-(len(samples) // 3) :])
-
-
 class Growth:
     """The samples of each process that has run."""
 
@@ -57,15 +53,9 @@ class Growth:
         return sample
 
     def leaks(self) -> list[str]:
-        """Describe each rise. Memory may rise to the level at which the oldest process settled."""
-        oldest = max(self.samples.values(), key=len)
-        third = len(oldest) // 3
-        # A young process is still filling its caches after the first third of its samples.
-        settled_mib = statistics.median(it.memory_mib for it in oldest[third : -third or None])
         return [
             f"{name} of {node} rose by {rise:.0f}: {[round(getattr(it, name)) for it in samples]}"
             for (node, _), samples in self.samples.items()
             for name, rise in rises(samples).items()
             if rise > RISE_MAX[name]
-            if name != "memory_mib" or _last_third_mib(samples) > settled_mib
         ]

@@ -1,4 +1,4 @@
-"""The soak test's schema changes: it redistributes and indexes the tables that other loads write.
+"""The soak test's schema changes: it moves, splits and indexes the tables that other loads write.
 
 A change that is acknowledged must show through another node, and one that is refused must leave no
 trace. The other loads' checks show whether it has kept their rows.
@@ -44,6 +44,33 @@ class Distribution:
         )
 
 
+class Split(Distribution):
+    """A table with two shards, or with four once a tenant has its own."""
+
+    def statement(self, old, new) -> str:
+        if new > old:
+            return f"SELECT isolate_tenant_to_new_shard('{self.table}', 7)"
+        options = f"shard_count => {new[1]}, colocate_with => 'none'"
+        return f"SELECT alter_distributed_table('{self.table}', {options})"
+
+
+@dataclass
+class Home:
+    """Whether a schema has a home."""
+
+    schema: str
+    load = None
+    choices = (True, False)
+    possible: set = field(default_factory=set)
+
+    def read(self, db):
+        query = f"SELECT FROM citus_schemas WHERE schema_name::text = '{self.schema}'"
+        return db.execute(query).rowcount == 1
+
+    def statement(self, _old, new) -> str:
+        return f"SELECT citus_schema_{'' if new else 'un'}distribute('{self.schema}')"
+
+
 @dataclass
 class Index:
     """Whether an index exists."""
@@ -63,11 +90,13 @@ class Index:
         return f"DROP INDEX {self.name}"
 
 
-def shapes_of(notes: StagedLoad, batches: StagedLoad) -> list[Distribution | Index]:
+def shapes_of(notes: StagedLoad, batches: StagedLoad) -> list[Distribution | Home | Index]:
     """Return all that `ReshapeLoad` changes."""
     return [
         Distribution("notes", (("tenant", 2), ("id", 3), ("id", 4), None), notes),
         Distribution("readings", (("line", 2), ("line", 4), ("batch", 3), None), batches),
+        Split("routes", (("id", 2), ("id", 4))),
+        Home("depot"),
         Distribution("kv.keys0", (("id", 1), ("id", 2)), cascades=True),
         Distribution("accounts", (("id", 4), ("id", 6))),
         Distribution("es.soak", (("_id", 2), ("_id", 3))),

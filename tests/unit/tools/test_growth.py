@@ -18,13 +18,11 @@ def test_only_growth_that_goes_on_is_a_leak():
     assert leaks(lambda _: 100, lambda at: 40 + 2 * at) == ["descriptors"]
 
 
-def test_a_young_process_may_grow_to_the_size_of_an_old_one_and_no_further():
+def test_a_process_leaks_even_if_another_is_larger():
     growth = Growth()
     growth.samples["n1", 1] = [Sample(min(150 + 15 * at, 250), 40) for at in range(40)]
     growth.samples["n2", 2] = [Sample(80 + 20 * at, 40) for at in range(9)]
-    assert growth.leaks() == []
-    growth.samples["n3", 3] = [Sample(150 + 20 * at, 40) for at in range(9)]
-    assert [leak.split()[2] for leak in growth.leaks()] == ["n3"]
+    assert [leak.split()[2] for leak in growth.leaks()] == ["n2"]
 
 
 def test_sockets_and_deleted_files_count_and_live_data_files_do_not(tmp_path):
