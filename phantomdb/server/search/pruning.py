@@ -74,7 +74,10 @@ async def run_pruned(
             # Each wave takes twice as many indexes, so that small ones cost few rounds.
             wave_size *= 2
         elif names := await rounds.fetch(candidates[:end], search.skip):
-            wave = await rounds.search(names, with_documents=True)
+            await rounds.search(names, with_documents=True)
+            # Their former hits may have pushed those of other indexes out of the candidates.
+            names |= searched
+            wave = [it for it in rounds.outcomes.values() if it.index in names]
         else:
             return list(rounds.outcomes.values())
         searched |= names

@@ -122,6 +122,27 @@ async def test_an_index_that_changes_before_its_fetch_is_searched_again(bonus, s
     assert_has_best(days, await days.search({"from": 100, "size": 400}))
 
 
+@pytest.mark.parametrize("has_failed", [False, True])
+async def test_hits_that_move_up_into_the_page_get_their_documents(has_failed, autojump_clock):
+    del autojump_clock
+    days = ScoredDays(0)
+    # Days 1 and 2 are searched in one wave, and day 1 pushes day 2 off the page.
+    days.scores[0][:20] = [9 - it / LINES for it in range(20)]
+    days.scores[1] = [8 - it / LINES for it in range(LINES)]
+    days.scores[2] = [7 - it / LINES for it in range(LINES)]
+    reply, lowered = days.reply, [it - 10 for it in days.scores[1]]
+
+    def changing(day, request):
+        if request["source"] and day == 1:
+            days.scores[1] = lowered
+            if has_failed:
+                raise NoLeader("no leader")
+        return reply(day, request)
+
+    days.reply = changing
+    assert_has_best(days, await days.search({"from": 100, "size": 400}))
+
+
 async def test_a_node_with_a_copy_of_every_index_asks_itself_once(autojump_clock):
     del autojump_clock
     days = Days()
