@@ -201,6 +201,33 @@ def test_other_empty_matches_are_replaced(server, kind):
         assert ok(server, "POST", "/_analyze", body)["tokens"][0]["token"] == expected
 
 
+@pytest.mark.parametrize("pattern", [r"(\d+)\.(?=\w)", r"\s("])
+def test_a_refused_pattern_is_shown_as_it_was_written(search_node, pattern):
+    replacing = _replacing(pattern) | {"flags": "DOTALL"}
+    splitting = {"type": "pattern", "pattern": pattern}
+    analyses = [
+        {"analyzer": {"own": splitting}},
+        {"char_filter": {"own": replacing}, "normalizer": {"own": {"char_filter": "own"}}},
+    ]
+    requests = []
+    for kind, part in {
+        "filter": replacing,
+        "char_filter": replacing,
+        "tokenizer": splitting,
+    }.items():
+        chain = {"tokenizer": "keyword", kind: "own"}
+        analyses.append({kind: {"own": part}, "analyzer": {"own": chain}})
+        requests.append(("POST", "/_analyze", {"text": "ab", kind: part}))
+    for analysis in analyses:
+        body = {"settings": {"analysis": analysis}}
+        requests.append(("PUT", f"/{new_name()}", body))
+        requests.append(("PUT", "/_component_template/own", {"template": body}))
+
+    for request in requests:
+        status, reason = refusal(search_node, *request)
+        assert (status, f"regular expression [{pattern}]" in reason) == (400, True), reason
+
+
 def test_terms_are_rewritten_unless_a_stemmer_must_spare_them(server):
     filters = [
         {"type": "keyword_marker", "keywords": ["12-haeuser"]},

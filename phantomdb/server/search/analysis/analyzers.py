@@ -1,7 +1,7 @@
 """The analyzers and normalizers of an index: those of its settings, and the built-in ones."""
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 
 from phantomdb.core import search as core
@@ -44,12 +44,17 @@ class Analyzer:
     spec: Json
     for_core: object
     name: str = ""
+    #: The `Options.patterns` of all its parts, for error messages.
+    patterns: Mapping[str, str] = field(default_factory=dict)
 
     @cached_property
     def _core(self) -> core.Analyzer:
         try:
             return core.Analyzer(values.dumps(self.spec).decode())
         except ValueError as error:
+            # The core does not report which part is invalid.
+            for translation, written in self.patterns.items():
+                _check_pattern(translation, written)
             raise illegal(str(error)) from None
 
     def tokens(self, text: str, most: int) -> list[core.Token]:
@@ -88,6 +93,14 @@ class Analyzer:
 
 def _spec(steps: list[Json], char_filters: list[Json] | None = None) -> Json:
     return {"char_filters": char_filters or [], "tokenizer": steps[0], "filters": steps[1:]}
+
+
+def _check_pattern(translation: str, written: str) -> None:
+    edit = {"type": "replace", "pattern": translation, "replacement": ""}
+    try:
+        core.Analyzer(values.dumps(_spec([_KEYWORD], [edit])).decode())
+    except ValueError:
+        raise illegal(f"invalid or unsupported regular expression [{written}]") from None
 
 
 def _split(tokenizer: str, options: Options | None = None) -> list[Json]:
@@ -183,7 +196,7 @@ class Analysis:
         """Validate all definitions. Return the analyzers that the core needs for the `used`."""
         for kind in _PARTS:
             for name in self._defined[kind]:
-                self._part(kind, name)
+                self._part(kind, name, {})
         for name in self._defined["normalizer"]:
             self.normalizer(name).tokens("", 0)
         specs, size_bytes = {}, 0
@@ -224,7 +237,9 @@ class Analysis:
                 raise illegal(f"unknown or unsupported analyzer [{values.shown(kind or name)}]")
             options.check_all_read()
             is_named = self.defines(name) or name in CORE_NAMES
-            self._analyzers[name] = Analyzer(spec, name if is_named else spec, name)
+            self._analyzers[name] = Analyzer(
+                spec, name if is_named else spec, name, options.patterns
+            )
         return self._analyzers[name]
 
     def normalizer(self, name: str) -> Analyzer:
@@ -239,23 +254,27 @@ class Analysis:
             options.check_all_read()
             if any(not _is_normalizing(it) or it.get("keeps_original") for it in spec["filters"]):
                 raise illegal(f"the normalizer [{name}] may only have filters of single characters")
-            self._normalizers[name] = Analyzer(spec, spec)
+            self._normalizers[name] = Analyzer(spec, spec, patterns=options.patterns)
         return self._normalizers[name]
 
     def composed(self, given: Json) -> Analyzer:
         """Return the analyzer of a `tokenizer`, `filter` and `char_filter` in a request."""
-        spec = self._chain(Options("analyzer", given), given.get("tokenizer", _KEYWORD))
+        options = Options("analyzer", given)
+        spec = self._chain(options, given.get("tokenizer", _KEYWORD))
+        analyzer = Analyzer(spec, spec, patterns=options.patterns)
+        analyzer.tokens("", 0)  # Validates its patterns.
         check_replacements(spec)
-        return Analyzer(spec, spec)
+        return analyzer
 
     def _chain(self, options: Options, tokenizer: object) -> Json:
         def steps(kind: str) -> list[Json]:
             given = options.get(kind, [])
             listed = options.texts(kind) if isinstance(given, str) else given
             own = values.one_or_many(listed, kind, STEPS_MAX)
-            return [step for it in own for step in self._part(kind, it)]
+            return [step for it in own for step in self._part(kind, it, options.patterns)]
 
-        spec = _spec([*self._part("tokenizer", tokenizer), *steps("filter")], steps("char_filter"))
+        splitting = self._part("tokenizer", tokenizer, options.patterns)
+        spec = _spec([*splitting, *steps("filter")], steps("char_filter"))
         kinds = [it["type"] for it in spec["filters"]]
         if "shingles" in kinds and "synonyms" in kinds[kinds.index("shingles") :]:
             raise illegal("Token filter [shingle] cannot be used to parse synonyms")
@@ -264,8 +283,8 @@ class Analysis:
             raise unsupported("the token filter [shingle] behind [unique]")
         return spec
 
-    def _part(self, kind: str, given: object) -> list[Json]:
-        """Return the steps of a part that is named, or defined in place."""
+    def _part(self, kind: str, given: object, patterns: dict[str, str]) -> list[Json]:
+        """Return the steps of a part that is named, or defined in place. Adds to `patterns`."""
         name = kind if isinstance(given, dict) else values.text(given, kind)
         body = given if isinstance(given, dict) else self._defined[kind].get(name, {"type": name})
         of_type = values.text(values.required(body, "type", name), "type")
@@ -274,6 +293,7 @@ class Analysis:
             raise illegal(f"unknown or unsupported {kind} [{values.shown(of_type)}]")
         options = Options(name, body)
         steps = _PARTS[kind][of_type](options)
+        patterns.update(options.patterns)
         options.check_all_read()
         if (
             of_type == "ngram"

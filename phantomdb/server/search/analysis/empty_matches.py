@@ -21,7 +21,7 @@ _MARK = "found"
 
 
 def check_replacements(spec: Json) -> None:
-    """Raise a 400 if an analyzer could skip an empty match for which it has to insert text."""
+    """Raise a 400 if a valid analyzer could skip an empty match for which it has to insert text."""
     of_terms = (it["stages"][0][0]["edit"] for it in spec["filters"] if it.get("can_expand"))
     for edit in (*spec["char_filters"], *of_terms):
         if edit["type"] != "replace" or _ONLY_GROUPS.fullmatch(edit["replacement"]):
@@ -43,6 +43,6 @@ def _fits(pattern: str, following: int) -> bool:
     try:
         probe = core.Analyzer(values.dumps(spec).decode())
     except ValueError:
-        raise illegal(f"invalid or unsupported regular expression [{pattern}]") from None
+        raise illegal("the [pattern] of a [pattern_replace] is too complex") from None
     texts = map("".join, product(_NEIGHBOURS, repeat=1 + following))
     return any(probe.tokens(it, 1)[0].term == _MARK for it in texts)

@@ -23,6 +23,8 @@ class Options:
         self.name = name
         self._given = given
         self._unread = set(given) - {"type"}
+        #: The patterns read so far, as the client wrote them, by their translations.
+        self.patterns: dict[str, str] = {}
 
     def get(self, key: str, default: object = None) -> object:
         """Return an option as it was given."""
@@ -56,7 +58,9 @@ class Options:
             raise illegal(f"a [pattern] has at most {_PATTERN_LENGTH_MAX} characters")
         names = filter(None, self.text("flags", "").split("|"))
         flags = "".join({_FLAGS[values.choice(it, "flags", _FLAGS)]: 0 for it in names})
-        return f"(?{flags})" * bool(flags) + _JAVA_ESCAPE.sub(_translated, text)
+        translation = f"(?{flags})" * bool(flags) + _JAVA_ESCAPE.sub(_translated, text)
+        self.patterns[translation] = text
+        return translation
 
     def check_all_read(self) -> None:
         """Raise a 400 for an option that has not been read."""
