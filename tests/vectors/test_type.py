@@ -29,6 +29,7 @@ ANSWERS = {
     "pg_typeof(ruvector_l2_distance('[1]', '[1]'))": "real",
     "'[0.1,65519,1e-8]'::halfvec(3)": "[0.099975586,65504,0]",
     "'[-0,-1e-8]'::halfvec || '[0]'::halfvec * '[-1]'": "[-0,-0,-0]",
+    "l2_normalize('[-0,-0]'::halfvec)": "[0,0]",
     "binary_quantize('[1,0,-2,0.5]'::vector) || binary_quantize('[3]'::halfvec)": "10011",
     "B'111000111' <~> B'101000110'": "2",
     "(B'1100' <%> B'1010') + jaccard_distance('0', '0')": "1.6666666666666667",

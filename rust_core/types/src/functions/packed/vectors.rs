@@ -80,8 +80,10 @@ fn norm(value: &Sparse) -> f64 {
 
 fn normalize(value: &Datum) -> Result<Datum> {
     let mut own = listed(value);
-    let norm = norm(&own).max(f64::MIN_POSITIVE);
-    own.elements.iter_mut().for_each(|it| it.1 = (f64::from(it.1) / norm) as f32);
+    let norm = norm(&own);
+    for (_, element) in &mut own.elements {
+        *element = if norm > 0.0 { (f64::from(*element) / norm) as f32 } else { 0.0 };
+    }
     match packed(value).0 {
         TypeId::HALFVEC => half::pack(&own.elements.iter().map(|it| it.1).collect::<Vec<_>>()),
         _ => own.pack(),
