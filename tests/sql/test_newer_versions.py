@@ -25,6 +25,7 @@ SCHEMA = """
     CREATE TABLE note (body text, tags jsonb DEFAULT JSON_ARRAY('new', NULL NULL ON NULL),
         CHECK (JSON_OBJECT(body: tags ABSENT ON NULL WITH UNIQUE KEYS RETURNING jsonb) <> '{}'),
         CHECK (JSON(body WITH UNIQUE KEYS)::text <> JSON_ARRAY(tags, body FORMAT JSON)::text));
+    ALTER TABLE note ADD CHECK (JSON('[]' WITH UNIQUE KEYS)::text <> body);
     CREATE TABLE memo () INHERITS (note);
     ALTER TABLE memo ALTER body SET NOT NULL;
     INSERT INTO guest (name) VALUES ('a'), ('b');

@@ -25,7 +25,12 @@ pub(super) fn syntax_of(printer: &Printer<'_>, name: &str, arguments: &[Expr]) -
         }
         ("phantom.json_extract" | "phantom.json_extract_stable", _) => extraction(arguments, &text),
         ("phantom.with_unique_keys", [value]) => {
-            Some(format!("JSON({} WITH UNIQUE KEYS)", text(value)))
+            // PostgreSQL takes only a string here.
+            let string = match &value.kind {
+                ExprKind::CastByText(of) if of.ty.is_text() || of.ty == TypeId::BPCHAR => text(of),
+                _ => format!("({})::text", text(value)),
+            };
+            Some(format!("JSON({string} WITH UNIQUE KEYS)"))
         }
         ("phantom.json_array_of", [values, omits_nulls]) => {
             let elements = parts(values, &text)?;
