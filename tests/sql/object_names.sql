@@ -70,3 +70,9 @@ DROP FUNCTION "Named".f
 DROP DOMAIN "Named".small
 
 DROP SCHEMA "Named"
+
+CREATE TABLE "Listed" (a int)
+
+SELECT to_regtype(name)::text FROM unnest(ARRAY['"_Listed"', 'public."_Listed"', '_listed', '"__Listed"']) name
+
+DROP TABLE "Listed"

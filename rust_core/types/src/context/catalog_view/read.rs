@@ -39,7 +39,8 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
                 let table =
                     row_type(element, catalog_view).filter(|it| *it >= crate::FIRST_USER_OID)?;
                 Some(if element == text.trim_end() { table } else { crate::row_array::of(table) })
-            });
+            })
+            .or_else(|| row_array_type(text, catalog_view));
         return found.ok_or_else(|| missing_type(text, catalog_view));
     }
     if ty == TypeId::REGPROCEDURE {
@@ -140,6 +141,17 @@ pub(super) fn qualified(
 fn row_type(text: &str, catalog_view: &CatalogView) -> Option<u32> {
     let oid = read(TypeId::REGCLASS, text, catalog_view).ok()?;
     matches!(catalog_view.kind(oid), "table" | "view" | "materialized view").then_some(oid)
+}
+
+/// The array of a table's row type, by its own name: that of the table after an underscore.
+fn row_array_type(text: &str, catalog_view: &CatalogView) -> Option<u32> {
+    let words = names(text).ok()?;
+    let (name, schema) = words.split_last()?;
+    let table = name.strip_prefix('_').filter(|it| !it.starts_with('_'))?;
+    let parts: Vec<_> =
+        schema.iter().map(String::as_str).chain([table]).map(crate::quoted).collect();
+    let table = row_type(&parts.join("."), catalog_view)?;
+    (table >= crate::FIRST_USER_OID).then(|| crate::row_array::of(table))
 }
 
 /// The error for an unknown type. The row types of system relations cannot be named.
