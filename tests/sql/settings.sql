@@ -2,11 +2,11 @@
 
 SHOW statement_timeout
 
-SET statement_timeout = 1000
+SET statement_timeout = 100000
 
 SHOW statement_timeout
 
-SET statement_timeout = '2s'
+SET statement_timeout = '200s'
 
 SHOW statement_timeout
 
@@ -188,7 +188,7 @@ SHOW my.variable
 
 SET server_version = '1'
 
-SET LOCAL statement_timeout = 5
+SET LOCAL statement_timeout = 500000
 
 SET SESSION statement_timeout = 0
 
@@ -406,45 +406,45 @@ SELECT date_trunc('day', timestamptz '2020-07-01 12:00', '-05:30:15'), date_trun
 
 RESET timezone
 
-# Units, fractions, and numbers in other bases.
+# Units, fractions, and numbers in other bases. So short a `statement_timeout` would cancel the next statement.
 
-SET statement_timeout = '600us'
+SET lock_timeout = '600us'
 
-SHOW statement_timeout
+SHOW lock_timeout
 
-SET statement_timeout = '1.5s'
+SET lock_timeout = '1.5s'
 
-SHOW statement_timeout
+SHOW lock_timeout
 
-SET statement_timeout = 1.5
+SET lock_timeout = 1.5
 
-SHOW statement_timeout
+SHOW lock_timeout
 
-SET statement_timeout = '0x10'
+SET lock_timeout = '0x10'
 
-SHOW statement_timeout
+SHOW lock_timeout
 
-SET statement_timeout = '010'
+SET lock_timeout = '010'
 
-SHOW statement_timeout
+SHOW lock_timeout
 
-SET statement_timeout = '1e3'
+SET lock_timeout = '1e3'
 
-SHOW statement_timeout
+SHOW lock_timeout
 
-SET statement_timeout = ' 1.7 min '
+SET lock_timeout = ' 1.7 min '
 
-SHOW statement_timeout
+SHOW lock_timeout
 
-SET statement_timeout = '0.4'
+SET lock_timeout = '0.4'
 
-SHOW statement_timeout
+SHOW lock_timeout
 
-SET statement_timeout = '99999999999'
+SET lock_timeout = '99999999999'
 
-SET statement_timeout = '1 ms x'
+SET lock_timeout = '1 ms x'
 
-RESET statement_timeout
+RESET lock_timeout
 
 SET work_mem = '100000B'
 
