@@ -100,19 +100,6 @@ def test_a_routine_that_asks_for_types_changes_no_other(database):
         db.execute("CREATE TABLE copied AS SELECT lag(v) OVER () FROM t; ROLLBACK")
 
 
-def test_a_stored_call_that_would_round_to_its_domain(database):
-    table = "CREATE TEMP TABLE goods (cost price, part numeric GENERATED ALWAYS AS ({}) STORED)"
-    with database.connect() as db:
-        db.execute("""
-            CREATE DOMAIN price AS numeric(5, 2);
-            CREATE FUNCTION third(anyelement) RETURNS anyelement IMMUTABLE LANGUAGE sql
-                AS 'SELECT $1 / 3'
-        """)
-        with pytest.raises(FeatureNotSupported, match="polymorphic function third"):
-            db.execute(table.format("third(cost)"))
-        db.execute(table.format("third(cost::numeric)"))
-
-
 @pytest.mark.parametrize(
     "query",
     [
@@ -147,45 +134,84 @@ def test_an_overload_that_depends_on_a_lost_domain(database):
             db.execute(query.format(""))
 
 
-@pytest.mark.parametrize(
+RATES = """
+CREATE DOMAIN rate AS numeric(3, 1); CREATE TABLE rates (id int PRIMARY KEY, v {column});
+CREATE FUNCTION part(anyelement) RETURNS anyelement IMMUTABLE LANGUAGE sql AS 'SELECT $1 / 3';
+CREATE FUNCTION is_exact(rate) RETURNS bool IMMUTABLE RETURN false;
+CREATE FUNCTION is_exact(numeric) RETURNS bool IMMUTABLE RETURN true
+"""
+FITS = """
+CREATE OR REPLACE FUNCTION fits(x anyelement) RETURNS bool IMMUTABLE LANGUAGE plpgsql
+    AS 'BEGIN {body}; END'
+"""
+# Each is false for NULL. For 1, it depends on whether the argument has its domain.
+in_each_body = pytest.mark.parametrize(
     "body",
-    ["x := x / 3; RETURN x = 0.3", "RETURN part(x) = 0.3", "RETURN is_exact(x)"],
+    [
+        "x := x / 3; RETURN (x = 0.3) IS TRUE",
+        "RETURN (part(x) = 0.3) IS TRUE",
+        "RETURN x IS NOT NULL AND is_exact(x)",
+        "RETURN x IS NOT NULL AND pg_typeof(x) = 1700",
+    ],
 )
-@pytest.mark.parametrize(
+in_each_key = pytest.mark.parametrize(
     "definition",
     [
         "CREATE UNIQUE INDEX ON rates (fits({}))",
         "CREATE UNIQUE INDEX ON rates (id) WHERE fits({})",
-        "ALTER TABLE rates ADD CHECK (fits({}))",
-        "CREATE TABLE checked (v rate CHECK (fits({})))",
+        "ALTER TABLE rates ADD EXCLUDE (fits({}) WITH =) WHERE (id > 0)",
     ],
 )
-def test_a_constraint_whose_call_would_compute_in_its_domain(database, definition, body):
+
+
+@in_each_body
+@in_each_key
+def test_an_index_whose_call_would_compute_in_its_domain(database, definition, body):
     with database.connect() as db, db.transaction(force_rollback=True):
-        db.execute(f"""
-            CREATE DOMAIN rate AS numeric(3, 1); CREATE TABLE rates (id int, v rate);
-            CREATE FUNCTION part(anyelement) RETURNS anyelement IMMUTABLE LANGUAGE sql
-                AS 'SELECT $1 / 3';
-            CREATE FUNCTION is_exact(rate) RETURNS bool IMMUTABLE RETURN false;
-            CREATE FUNCTION is_exact(numeric) RETURNS bool IMMUTABLE RETURN true;
-            CREATE FUNCTION fits(x anyelement) RETURNS bool IMMUTABLE LANGUAGE plpgsql
-                AS 'BEGIN {body}; END'
-        """)
+        db.execute(RATES.format(column="rate"))
+        db.execute(FITS.format(body=body))
         with pytest.raises(FeatureNotSupported, match="function fits on a"), db.transaction():
             db.execute(definition.format("v"))
         db.execute(definition.format("v::numeric"))
 
 
-def test_a_stored_call_that_would_name_its_domain(database):
-    table = "CREATE TEMP TABLE kinds (v small, kind regtype GENERATED ALWAYS AS ({}) STORED)"
-    with database.connect() as db:
-        db.execute("""
-            CREATE FUNCTION kind_of(anyelement) RETURNS regtype IMMUTABLE LANGUAGE sql
-                AS 'SELECT pg_typeof($1)'
-        """)
-        with pytest.raises(FeatureNotSupported, match="polymorphic function kind_of"):
-            db.execute(table.format("kind_of(v)"))
-        db.execute(table.format("kind_of(v + 0)"))
+@in_each_body
+@in_each_key
+@pytest.mark.parametrize("column", ["numeric", "numeric(3, 1)"])
+def test_a_change_of_type_that_an_index_would_ignore(database, column, definition, body):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute(RATES.format(column=column))
+        db.execute(FITS.format(body=body))
+        db.execute(definition.format("v"))
+        with pytest.raises(FeatureNotSupported, match="function fits on a"):
+            db.execute("ALTER TABLE rates ALTER v TYPE rate")
+
+
+@in_each_body
+@pytest.mark.parametrize("definition", ["(fits(v))", "(id) WHERE fits(v)"])
+def test_a_new_body_whose_domain_an_index_would_ignore(database, definition, body):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute(RATES.format(column="rate"))
+        db.execute(FITS.format(body="RETURN true"))
+        db.execute(f"CREATE UNIQUE INDEX ON rates {definition}")
+        with pytest.raises(FeatureNotSupported, match="function fits on a"):
+            db.execute(FITS.format(body=body))
+
+
+@in_each_key
+def test_a_key_that_a_later_overload_would_change(database, definition):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute(RATES.format(column="rate") + "; DROP FUNCTION is_exact(rate)")
+        db.execute(FITS.format(body="RETURN x IS NOT NULL AND is_exact(x)"))
+        db.execute(definition.format("v"))
+        db.execute("INSERT INTO rates VALUES (1, NULL), (2, 1)")
+        db.execute("CREATE FUNCTION is_exact(rate) RETURNS bool IMMUTABLE RETURN false")
+
+        for write in ("INSERT INTO rates VALUES (3, 1)", "UPDATE rates SET v = 1 WHERE id = 1"):
+            with pytest.raises(FeatureNotSupported, match="a key of index"), db.transaction():
+                db.execute(write)
+        assert db.execute("UPDATE rates SET id = 3 WHERE v IS NULL").rowcount == 1
+        assert db.execute("DELETE FROM rates").rowcount == 2
 
 
 @pytest.mark.parametrize(

@@ -12,6 +12,7 @@ use phantom_query::catalog::{Check, Table, Term};
 use phantom_types::quoted;
 
 use crate::bind::expr::location_of;
+use crate::bind::routines::index_domains::check_retyped_indexes;
 use crate::bind::stored::checks;
 use crate::bind::stored::constants::{keyword, with_keywords};
 use crate::bind::{Binder, inner, words};
@@ -134,25 +135,30 @@ pub(super) fn added_constraint(
 }
 
 /// The steps that look for rows violating the CHECK constraints of an altered table: those that are new,
-/// validated, or read a column whose type changes.
+/// validated, or read a column whose type changes. `former` has the old types.
 ///
 /// # Errors
-/// For a condition that does not fit the new types.
+/// For a condition or an index that does not fit the new types.
 pub(super) fn validating(
     binder: &mut Binder<'_>,
-    table: &Arc<Table>,
+    (former, table): (&Table, &Arc<Table>),
     actions: &[Action],
 ) -> Result<Vec<Step>> {
     let (mut retyped, mut validated) = (Vec::new(), Vec::new());
     for action in actions {
         match action {
-            Action::SetType(new) if !new.keeps_rows => {
-                retyped.extend(table.attnum(&new.column));
+            Action::SetType(new) => {
+                // Polymorphic routines tell a domain from its base type, even if the values stay.
+                let keeps_domain = |at| former.column(at).is_some_and(|it| it.domain == new.domain);
+                let attnum = table.attnum(&new.column);
+                retyped.extend(attnum.filter(|at| !(new.keeps_rows && keeps_domain(*at))));
             }
             Action::ValidateConstraint(name) => validated.push(name),
             _ => {}
         }
     }
+
+    check_retyped_indexes(binder, table, &retyped)?;
 
     let mut steps = Vec::new();
     for check in &table.checks {

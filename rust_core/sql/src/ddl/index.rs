@@ -14,7 +14,7 @@ use phantom_query::catalog::{
     Collation, DeferrableKey, Deferral, Formula, Inverted, InvertedKind, KeyExpression, Method,
     Table,
 };
-use phantom_types::{Datum, TypeId};
+use phantom_types::{Datum, TypeId, kept_calls};
 
 use super::column::Key;
 use super::table::{check_order, check_width};
@@ -55,6 +55,13 @@ pub(super) struct Over {
     pub is_call: bool,
     /// The stored form.
     pub formula: Formula,
+}
+
+impl Over {
+    /// Whether it calls a routine. `expr` may have inlined the present body, which can be replaced.
+    fn may_change(&self) -> bool {
+        !kept_calls(&self.formula.text).is_empty()
+    }
 }
 
 pub(crate) fn create_index(binder: &mut Binder<'_>, create: &protobuf::IndexStmt) -> Result<Body> {
@@ -131,7 +138,7 @@ pub(super) fn add_predicate(
     if let Some(condition) = inner(create.where_clause.as_deref()) {
         let over = index_formula(binder, known(table, name)?, condition, PREDICATES)?;
         // A predicate that is always true is dropped.
-        if over.expr.kind != ExprKind::Const(Datum::Bool(true)) {
+        if over.expr.kind != ExprKind::Const(Datum::Bool(true)) || over.may_change() {
             (index.condition, formulas.condition) = (Some(over.formula), Some(over.expr));
         }
     }
@@ -160,10 +167,7 @@ fn add_key(
         let table = known(table, name)?;
         let over = index_formula(binder, table, node, EXPRESSIONS)?;
         let own = match over.expr.kind {
-            // An inlined function may return its argument, and may be replaced later.
-            ExprKind::Column { attnum, .. } if !over.formula.text.contains("pg_proc.\"") => {
-                table.column(attnum)
-            }
+            ExprKind::Column { attnum, .. } if !over.may_change() => table.column(attnum),
             _ => None,
         };
         of = Some((over.expr.ty, over.collation));

@@ -203,7 +203,7 @@ fn in_passes(
     steps.extend(filling(&kept, &actions));
     steps.extend(hints::persistence_steps(binder, table, &actions));
     steps.extend(super::domain::checking(table, &actions));
-    steps.extend(check::validating(binder, &draft, &actions)?);
+    steps.extend(check::validating(binder, (&kept, &draft), &actions)?);
     for (action, step) in retype::retyped_keys(binder, (&kept, &draft), &actions)? {
         actions.push(action);
         steps.push(step);

@@ -17,8 +17,8 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 use super::domain_arrays::{DomainArray, is_polymorphic_array, may_make_array};
 use crate::bind::Binder;
 use crate::bind::routines::load::program_of;
+use crate::bind::routines::pure::applies_domains;
 use crate::bind::stored::constants::is_stored;
-use crate::bind::stored::{checks, domain_rules, generation};
 use crate::routine::{Callee, Environment, Shape, Source};
 use crate::schema::StepKind;
 
@@ -112,31 +112,11 @@ pub(in crate::bind) fn as_argument(declared: TypeId, value: Expr) -> Expr {
 }
 
 /// Gives a call that the executor runs the domain of its routine's result, instead of that of its body.
-pub(in crate::bind) fn as_result(
-    binder: &mut Binder<'_>,
-    routine: &Routine,
-    call: Expr,
-) -> Result<Expr> {
-    if !matches!(routine.result, Declared::Polymorphic(_)) {
-        return Ok(without_domain(binder, call));
+pub(in crate::bind) fn as_result(binder: &Binder<'_>, routine: &Routine, call: Expr) -> Expr {
+    match routine.result {
+        Declared::Polymorphic(_) | Declared::Domain(_) => call,
+        _ => without_domain(binder, call),
     }
-
-    // The entries of an index must not change with the domain.
-    let is_written =
-        matches!(binder.level.no_aggregates_in, Some(checks::WHERE | generation::CLAUSE));
-    if !is_written || !is_stored(binder) || binder.routines.is_printed || call.draws() {
-        return Ok(call);
-    }
-    // The routine may return its argument, which can be NULL or older than a NOT VALID constraint.
-    let domain =
-        domain_of(binder, &call).and_then(|it| binder.context.catalog.user_type_by_oid(it));
-    let Some(domain) = domain.filter(|it| it.checks.iter().all(|check| !check.is_not_valid)) else {
-        return Ok(call);
-    };
-    let whens = vec![(super::is_null_test(binder.copy(&call)?), binder.copy(&call)?)];
-    let ty = call.ty;
-    let otherwise = Some(Box::new(domain_rules::as_domain(binder, Some(call), domain.oid)?));
-    Ok(Expr { kind: ExprKind::Case { whens, otherwise }, ty, typmod: NO_TYPMOD })
 }
 
 /// The domain of the result of an aggregate or a window function. Only those that return their arguments have one.
@@ -247,7 +227,7 @@ pub(super) fn rounds(catalog: &CatalogSnapshot, domain: u32) -> bool {
 /// The domain of each polymorphic input, by its position, if it can matter to the routine. `given` has the
 /// position, the declared type and the value of each argument.
 pub(in crate::bind) fn parameter_domains(
-    binder: &Binder<'_>,
+    binder: &mut Binder<'_>,
     routine: &Routine,
     given: &[(usize, TypeId, &Expr)],
 ) -> Result<Map<usize, u32>> {
@@ -289,33 +269,26 @@ pub(in crate::bind) fn parameter_domains(
         domains.extend(domain.filter(|_| value.ty != TypeId::UNKNOWN).map(|it| (place, it)));
     }
 
-    // Only the interpreter knows these domains, and it cannot run the expressions that a table stores.
-    if binder.is_kept() {
-        if !is_stored(binder) && !domains.is_empty() {
-            check_base_types_suffice(binder, routine, &domains)?;
+    // The entries of an index must not change with a domain.
+    if binder.is_kept() && !applies_domains(binder) && !domains.is_empty() {
+        match check_base_types_suffice(binder, routine, &domains) {
+            Err(refusal) if is_stored(binder) => binder.routines.ignored_domain = Some(refusal),
+            checked => checked?,
         }
         domains.clear();
     }
     Ok(domains)
 }
 
-/// Refuses a new expression of a table, if its call could have another value with the base types of these domains.
+/// Refuses a new index, if its call could have another value with the base types of these domains.
 fn check_base_types_suffice(
     binder: &Binder<'_>,
     routine: &Routine,
     domains: &Map<usize, u32>,
 ) -> Result<()> {
     let catalog = binder.context.catalog;
-    // A CHECK converts the result of the outermost routine itself, but not those of recursive calls.
-    let converts_result = binder.level.no_aggregates_in == Some(checks::WHERE)
-        && !names_in(routine).iter().any(|it| *it == routine.name);
-    let converts = |it: &Routine| {
-        let is_converted = converts_result && it.oid == routine.oid;
-        has_polymorphic_variable(it) || may_convert(it) && !is_converted
-    };
     let may_round =
-        reaches(catalog, routine, converts) || is_polymorphic_array(TypeId(routine.result.oid()));
-
+        reaches_conversion(catalog, routine) || is_polymorphic_array(TypeId(routine.result.oid()));
     let reason = if may_round && domains.values().any(|it| rounds(catalog, *it)) {
         "with a precision"
     } else if reaches(catalog, routine, Routine::asks_for_type) {
@@ -417,7 +390,11 @@ pub(in crate::bind) fn domain_of(binder: &Binder<'_>, value: &Expr) -> Option<u3
             of_built_in(binder, *number, arguments)
         }
         ExprKind::Pure(pure, arguments) => {
-            carried_by_routine(binder, binder.context.catalog.routine(pure.routine)?, arguments)
+            let routine = binder.context.catalog.routine(pure.routine)?;
+            match routine.result {
+                Declared::Domain(oid) => Some(oid),
+                _ => carried_by_routine(binder, routine, arguments),
+            }
         }
         ExprKind::AggregateRef(_) => {
             // The aggregates of different queries can have the same number.

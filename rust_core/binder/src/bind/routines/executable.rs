@@ -39,8 +39,7 @@ pub(super) fn executable_call(
     {
         return Ok(None);
     }
-    // Only the interpreter knows the domains of polymorphic parameters.
-    if !callee.domains.is_empty() {
+    if !callee.domains.is_empty() && !super::pure::applies_domains(binder) {
         return Ok(None);
     }
     // The session reports better errors, so it runs the calls that a statement makes only once.

@@ -165,11 +165,14 @@ impl Binder<'_> {
         );
         let needed = self.seen.routines.clone();
 
+        // The variables of an inlined body keep the domains of their values, which its calls must not apply.
+        let applies_domains = std::mem::take(&mut self.routines.applies_domains);
         let inlined = self
             .load(callee, None)
             .ok()
             .filter(|it| !it.has_domains())
             .and_then(|loaded| inline(self, &loaded).ok());
+        self.routines.applies_domains = applies_domains;
         self.routines.inlining.pop();
         if inlined.is_none() {
             self.relations.truncate(before.0);

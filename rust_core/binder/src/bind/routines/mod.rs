@@ -13,6 +13,7 @@
 //! cascades   the changes that foreign keys make         subqueries bodies that become subqueries
 //! pure       bodies that the executor runs              zones      the time zone of an IMMUTABLE body
 //! table_rows a view's dependency on the table whose rows a function returns
+//! index_domains  the indexes whose calls would ignore a domain
 //! ```
 
 mod aggregates;
@@ -20,6 +21,7 @@ pub mod bound_names;
 pub mod built_in;
 mod cascades;
 mod executable;
+pub mod index_domains;
 mod inline;
 mod inputs;
 pub(super) mod load;
@@ -77,6 +79,10 @@ pub struct Routines {
     pub pinned: Option<Set<u32>>,
     /// The number of constraints of domains that are being bound inside each other.
     pub domain_depth: usize,
+    /// Whether this is the binder of a pure body that may have domains.
+    applies_domains: bool,
+    /// Set when a call in a stored index ignores a domain that may matter: the error that a new index would get.
+    pub ignored_domain: Option<Error>,
     /// See `Prepared::absent_routines`.
     pub absent: Set<crate::schema::TableName>,
     /// The calls in the statement's own text, by location: the number of words in the name, and the routine's OID.

@@ -354,8 +354,7 @@ impl Binder<'_> {
         }
         let inlined = executable_call(self, &strings_of(&call.funcname), &callee, &arguments);
         let inlined = self.at(call.location, inlined)?;
-        let inlined =
-            inlined.map(|it| domains::as_result(self, &chosen.routine, it)).transpose()?;
+        let inlined = inlined.map(|it| domains::as_result(self, &chosen.routine, it));
         let name = callee.columns[0].name.clone();
         let value = inlined.unwrap_or_else(|| {
             let ty = callee.columns.first().expect("a scalar function has one column").ty;

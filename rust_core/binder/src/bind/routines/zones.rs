@@ -94,15 +94,20 @@ pub(in crate::bind) fn checked_against_writer(
     Ok(Expr { kind, ty, typmod })
 }
 
+/// The condition that two values have different texts.
+pub(super) fn texts_differ(one: Expr, other: Expr) -> Expr {
+    let text_of = |value| {
+        let kind = ExprKind::CastByText(Box::new(value));
+        Box::new(Expr { kind, ty: TypeId::TEXT, typmod: NO_TYPMOD })
+    };
+    Expr::condition(ExprKind::Distinct(TEXT_EQUAL, text_of(one), text_of(other)))
+}
+
 /// A routine that returns the first of two values, and fails if the second has another text.
 fn first_if_same(column: &str, stored: &Expr) -> Pure {
     let ty = stored.ty;
     let argument = |slot| Expr { kind: ExprKind::Param(slot), ty, typmod: NO_TYPMOD };
-    let text_of = |slot| {
-        let kind = ExprKind::CastByText(Box::new(argument(slot)));
-        Box::new(Expr { kind, ty: TypeId::TEXT, typmod: NO_TYPMOD })
-    };
-    let differs = Expr::condition(ExprKind::Distinct(TEXT_EQUAL, text_of(0), text_of(1)));
+    let differs = texts_differ(argument(0), argument(1));
 
     let message = format!(
         "a value of generated column \"{column}\" that depends on the session is not supported"

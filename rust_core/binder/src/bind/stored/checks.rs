@@ -10,6 +10,7 @@ use phantom_types::{Right, TypeId, kept_calls};
 use super::{domain_rules, row_scope};
 use crate::bind::Binder;
 use crate::bind::expr::domains::domain_of;
+use crate::bind::routines::index_domains::key_checks;
 use crate::bind::stored::constants::bind_stored;
 use crate::schema::StepKind;
 
@@ -46,6 +47,7 @@ pub(in crate::bind) fn checks_of(
         let condition = bound_check(binder, table, check)?;
         conditions.push(Checked { name: check.name.clone(), condition });
     }
+    conditions.extend(key_checks(binder, table)?);
     if !conditions.is_empty() {
         let exprs = conditions.iter_mut().map(|check| &mut check.condition);
         row_scope::over_table(binder, table, |binder| binder.assign_each(exprs))?;

@@ -5,7 +5,8 @@ use phantom_base::sync::Arc;
 use phantom_query::bound::{Expr, ExprKind, Pure, PureOp, PureTrigger};
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use super::{Lowering, empty, in_own_binder, not_pure, variable};
+use super::lowering::{Lowering, text};
+use super::{empty, in_own_binder, not_pure, variable};
 use crate::bind::Binder;
 use crate::bind::routines::inline::expression_of;
 use crate::bind::routines::rows::RowValue;
@@ -110,10 +111,8 @@ impl Lowering<'_, '_, '_> {
                 self.set_field(&field.ok_or_else(not_pure)?.1, value)?;
             }
             Op::Return { value } => self.return_row(value.as_ref().ok_or_else(not_pure)?, &new)?,
-            Op::NoReturn => self.fail(
-                *b"2F005",
-                super::text("control reached end of trigger procedure without RETURN"),
-            ),
+            Op::NoReturn => self
+                .fail(*b"2F005", text("control reached end of trigger procedure without RETURN")),
             _ => return Ok(false),
         }
         Ok(true)

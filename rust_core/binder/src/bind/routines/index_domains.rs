@@ -1,0 +1,125 @@
+//! Keeps an index from silently ignoring a domain.
+//!
+//! An index runs polymorphic routines on the base types of domains. A statement that defines one is refused if that
+//! could matter. But an earlier release may have defined it, or an overload may follow. So a write also computes its
+//! unique keys with the domains, as PostgreSQL does, and fails if they differ.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Checked, Expr, Test};
+use phantom_query::catalog::{Formula, Index, Table};
+use phantom_types::kept_calls;
+
+use super::inline::either;
+use super::zones::texts_differ;
+use crate::bind::Binder;
+use crate::bind::stored::constants::bind_stored;
+use crate::bind::stored::formulas::{EXPRESSIONS, PREDICATES, bound_formula, over_row};
+use crate::bind::stored::{checks, row_scope};
+
+/// Refuses the indexes of an altered table that would ignore the new domains of some columns.
+///
+/// # Errors
+/// `0A000`.
+pub fn check_retyped_indexes(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+    retyped: &[u16],
+) -> Result<()> {
+    let has_domain = |attnum: u16| {
+        retyped.contains(&attnum) && table.column(attnum).is_some_and(|it| it.domain.is_some())
+    };
+    for index in &table.indexes {
+        let keys = index.expressions.iter().map(|it| (&it.formula, EXPRESSIONS));
+        for (formula, clause) in keys.chain(index.condition.iter().map(|it| (it, PREDICATES))) {
+            if formula.columns().into_iter().any(has_domain)
+                && let (_, Some(refusal)) = bound_with_refusal(binder, table, formula, clause)?
+            {
+                return Err(refusal);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Binds a formula of an index. Also returns the error that would refuse it as a new one, if there is any.
+fn bound_with_refusal(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+    formula: &Formula,
+    clause: &'static str,
+) -> Result<(Expr, Option<Error>)> {
+    let bodies = binder.routines.inlined;
+    binder.routines.ignored_domain = None;
+    let bound = bound_formula(binder, table, formula, clause)?;
+    binder.routines.inlined = bodies;
+    Ok((bound, binder.routines.ignored_domain.take()))
+}
+
+/// The checks of a table's new rows: one for each unique index or exclusion constraint that ignores a domain.
+pub(in crate::bind) fn key_checks(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+) -> Result<Vec<Checked>> {
+    let mut all = Vec::new();
+    for index in &table.indexes {
+        let is_enforced =
+            index.is_unique || index.deferrable.is_some() || index.exclusion.is_some();
+        if binder.tracks_domains
+            && is_enforced
+            && let Some(differs) = key_differs(binder, table, index)?
+        {
+            let message = format!(
+                "a key of index \"{}\" that depends on the domain of a polymorphic argument is not supported",
+                index.name
+            );
+            let is_same = either(differs, Expr::truth(false), Expr::truth(true));
+            let required = is_same.or_fail(sqlstate::FEATURE_NOT_SUPPORTED, &message, None);
+            // Without the test, it would count as the check of a policy.
+            all.push(Checked { name: index.name.clone(), condition: required.is(Test::True) });
+        }
+    }
+    Ok(all)
+}
+
+/// The condition that domains would give a row another entry; `None` if the index has ignored none.
+fn key_differs(binder: &mut Binder<'_>, table: &Arc<Table>, index: &Index) -> Result<Option<Expr>> {
+    let mut differences = Vec::new();
+    for key in &index.expressions {
+        differences.extend(formula_differs(binder, table, &key.formula, EXPRESSIONS)?);
+    }
+    let mut differs = differences.into_iter().reduce(any);
+    let Some(predicate) = &index.condition else { return Ok(differs) };
+
+    // The keys of a row outside the index are not computed.
+    if let Some(of_keys) = differs {
+        differs = Some(of_keys.only_if(bound_formula(binder, table, predicate, PREDICATES)?));
+    }
+    let of_predicate = formula_differs(binder, table, predicate, PREDICATES)?;
+    Ok(of_predicate.into_iter().chain(differs).reduce(any))
+}
+
+/// `first OR second`, evaluated in that order.
+fn any(first: Expr, second: Expr) -> Expr {
+    either(first, Expr::truth(true), second)
+}
+
+/// Like `key_differs`, for one expression or the predicate.
+fn formula_differs(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+    formula: &Formula,
+    clause: &'static str,
+) -> Result<Option<Expr>> {
+    if kept_calls(&formula.text).is_empty() {
+        return Ok(None);
+    }
+    let (of_index, Some(_)) = bound_with_refusal(binder, table, formula, clause)? else {
+        return Ok(None);
+    };
+    let with_domains = row_scope::over_table(binder, table, |binder| {
+        let text = formula.text(table, false);
+        bind_stored(binder, &text, |binder, node| over_row(binder, node, checks::WHERE))
+    })?;
+    Ok(Some(texts_differ(of_index, with_domains)))
+}
