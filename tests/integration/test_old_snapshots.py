@@ -124,6 +124,35 @@ def test_an_older_snapshot_fails_on_a_table_with_new_storage(pair: Pair, change:
     assert result(a, "SELECT count(*) FROM t") == "40001"
 
 
+@pytest.mark.parametrize("level", LEVELS)
+@pytest.mark.parametrize(
+    ("read", "change"),
+    [
+        ("TABLE listed", "CREATE OR REPLACE VIEW listed AS SELECT k FROM t WHERE k > 1"),
+        ("TABLE listed", "ALTER VIEW listed SET (security_invoker)"),
+        ("SELECT k FROM t WHERE k = 1", "ALTER POLICY visible ON t USING (k > 1)"),
+        ("SELECT k FROM t", "ALTER TABLE t DISABLE ROW LEVEL SECURITY"),
+        ("SELECT t::text FROM t", "ALTER TABLE t DROP v"),
+        ("SELECT (SELECT json_agg(t)::text FROM t)", "ALTER TABLE t ADD late int"),
+    ],
+)
+def test_a_read_is_not_repeated_under_another_definition(pair: Pair, level, read, change) -> None:
+    a, b = pair
+    b.execute("""
+        CREATE VIEW listed AS SELECT k FROM t;
+        ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY visible ON t USING (k < 3)
+    """)
+    take_snapshot(a, level)
+    a.execute("SET LOCAL ROLE pg_read_all_data")
+    first = result(a, read)
+    b.execute("COMMENT ON TABLE t IS 'same'; COMMENT ON VIEW listed IS 'same'")
+    b.execute("ALTER TABLE other ADD late int")
+    assert result(a, read) == first
+    assert result(a, "SELECT n FROM other") == []
+    b.execute(change)
+    assert result(a, read) == "40001"
+
+
 def test_an_older_snapshot_reads_tables_that_kept_their_storage(pair: Pair) -> None:
     a, b = pair
     take_snapshot(a)

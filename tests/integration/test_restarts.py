@@ -112,3 +112,43 @@ def test_a_statement_that_starts_again_takes_each_session_lock_once(layout):
         locker.execute("SELECT pg_advisory_lock(2)")
         unlock = "SELECT count(*) FROM generate_series(1, 9) WHERE pg_advisory_unlock($1)"
         assert [locker.execute(unlock, [it]).fetchone()[0] for it in (1, 2, 3)] == [2, 2, 1]
+
+
+@pytest.mark.parametrize(
+    ("before", "condition", "after"),
+    [
+        (
+            "SELECT pg_advisory_lock(it) FROM unnest('{1, 2, 2, 3}'::int[]) it",
+            "pg_advisory_unlock(id)",
+            "SELECT pg_advisory_unlock(1), pg_advisory_unlock(2), pg_advisory_unlock(2)",
+        ),
+        ("SELECT setseed(0.5)", "random() >= 0", "SELECT random()"),
+        ("SELECT setval('s', 1)", "follows_first_value(id)", "SELECT 1"),
+    ],
+)
+def test_a_statement_that_starts_again_finds_its_session_as_it_was(
+    layout, before, condition, after
+):
+    update = f"UPDATE t SET n = 2 WHERE {condition}"
+    with layout.sessions(2) as (holder, writer):
+        holder.execute("""
+            CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1), (2), (3);
+            CREATE SEQUENCE s; CREATE TABLE seen (value bigint);
+            CREATE FUNCTION follows_first_value(int) RETURNS bool LANGUAGE plpgsql AS $$ BEGIN
+                INSERT INTO seen VALUES (currval('s'));
+                PERFORM nextval('s');
+                RETURN EXISTS (SELECT FROM seen WHERE value = 1);
+            END $$
+        """)
+        layout.distribute(holder, "t")
+        writer.execute(before)
+        assert result(writer, update) == "UPDATE 3"
+        undisturbed = result(writer, after)
+
+        holder.execute("DELETE FROM seen")
+        holder.execute("BEGIN; UPDATE t SET n = 1 WHERE id = 3")
+        writer.execute(before)
+        waiting = blocked(writer, update, observer=holder)
+        holder.execute("COMMIT")
+        assert waiting() == "UPDATE 3"
+        assert result(writer, after) == undisturbed

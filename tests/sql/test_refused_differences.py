@@ -70,6 +70,58 @@ def test_a_setting_that_changes_between_fetches(database, kind):
             db.execute(script.format(query=query, change=change))
 
 
+@pytest.mark.parametrize("cursor", CURSORS.values(), ids=CURSORS)
+@pytest.mark.parametrize(
+    ("query", "change", "name"),
+    [
+        ("SELECT currval('s')", "INSERT INTO drawn (a) VALUES (nextval('s'))", "currval"),
+        ("SELECT currval('s') FROM t", "INSERT INTO drawn (a) VALUES (setval('s', 9))", "currval"),
+        ("SELECT lastval() FROM t", "INSERT INTO drawn (a) VALUES (nextval('s'))", "currval"),
+        ("SELECT last_value FROM s", "INSERT INTO drawn (a) VALUES (nextval('s'))", "currval"),
+        ("SELECT random() FROM t", "INSERT INTO drawn (b) VALUES (setseed(0.5)::text)", "seed"),
+    ],
+)
+def test_a_drawn_value_that_changes_before_the_first_fetch(database, cursor, query, change, name):
+    with database.connect() as db:
+        db.execute("CREATE TEMP SEQUENCE s; CREATE TEMP TABLE drawn (a int, b text)")
+        db.execute("SELECT nextval('s')")
+        db.execute(cursor.format(query=query, change="INSERT INTO drawn VALUES (1)"))
+        own = "SELECT nextval('s'), currval('s'), lastval() FROM t"
+        db.execute(cursor.format(query=own, change="INSERT INTO drawn VALUES (1)"))
+        with pytest.raises(FeatureNotSupported, match=f'changing "{name}" between'):
+            db.execute(cursor.format(query=query, change=change))
+
+
+@pytest.mark.parametrize("kind", ["declared", "in_routine"])
+@pytest.mark.parametrize("clause", ["WHERE same(k) = 1", "ORDER BY same(k)"])
+def test_a_write_that_the_early_calls_of_a_locking_cursor_would_miss(database, kind, clause):
+    query, write = f"SELECT k FROM t {clause} FOR UPDATE", "INSERT INTO written VALUES (1)"
+    fetch = "FETCH c INTO r" if kind == "in_routine" else "FETCH c"
+    with database.connect() as db:
+        db.execute("CREATE TEMP TABLE written (a int)")
+        db.execute(CURSORS[kind].format(query=query, change=f"{fetch}; {write}"))
+        db.execute(CURSORS[kind].format(query="SELECT same(k) FROM t FOR UPDATE", change=write))
+        with pytest.raises(FeatureNotSupported, match="writing before the first fetch"):
+            db.execute(CURSORS[kind].format(query=query, change=write))
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT kind(x) FROM (SELECT t AS x FROM t) s",
+        "WITH s AS (SELECT t AS x FROM t) SELECT kind(x) FROM s",
+        "SELECT kind((array_agg(t))[1]) FROM t",
+    ],
+)
+def test_an_overload_that_depends_on_a_lost_row_type(database, query):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute("CREATE FUNCTION kind(anyelement) RETURNS text LANGUAGE sql AS 'SELECT 1::text'")
+        assert db.execute(query).fetchall() == [("1",)]
+        db.execute("CREATE FUNCTION kind(t) RETURNS text LANGUAGE sql AS 'SELECT 2::text'")
+        with pytest.raises(FeatureNotSupported, match="by the row type"):
+            db.execute(query)
+
+
 def test_a_routine_that_changes_before_the_first_fetch(database):
     change = "ALTER FUNCTION same {}"
     with database.connect() as db:

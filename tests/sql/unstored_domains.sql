@@ -29,6 +29,14 @@ SELECT count(*) FROM json_to_recordset('[{"a": -1}]') r(a positive)
 
 SELECT (json_populate_recordset(NULL::pairs, '[{"a": -1}]')).*
 
+SELECT json_populate_recordset(NULL::pair, '[{"a": 1}, {"b": 2}]')::text
+
+SELECT json_populate_recordset(NULL::pair, '[{"a": -1}]')::text
+
+SELECT (jsonb_populate_recordset(NULL::pair, '[{"a": -1, "b": 2}]')).b
+
+SELECT (json_populate_recordset(NULL::pairs, '[{"a": -1, "b": 2}]')).b
+
 ALTER DOMAIN positive SET NOT NULL
 
 UPDATE documents SET j = NULL

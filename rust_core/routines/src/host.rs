@@ -59,8 +59,9 @@ pub trait Host {
     fn close_cursor(&mut self, name: &str) -> Result<()>;
     /// Records that no variable has the generated name of a cursor any longer.
     fn orphan_cursor(&mut self, name: &str);
-    /// Fails the cursors that have moved since the innermost restart point, since a rollback does not move them back.
-    fn fail_moved_cursors(&mut self);
+    /// Deals with the changes since the innermost restart point that a rollback does not undo. It restores the state of
+    /// `currval` and `random()`, and fails the cursors that have moved.
+    fn prepare_restart(&mut self);
     /// See `Settings::enter_routine`.
     fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced>;
     /// See `Settings::leave_routine`.

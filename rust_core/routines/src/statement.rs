@@ -203,7 +203,7 @@ impl StatementFrame {
     pub fn rewind(&mut self, cx: &mut Context<'_>) -> u64 {
         self.enter(Phase::Input(0), cx);
         if std::mem::take(&mut self.can_undo_calls) {
-            cx.host.fail_moved_cursors();
+            cx.host.prepare_restart();
             cx.host.end_savepoint(false);
             cx.refresh();
         }
@@ -227,7 +227,7 @@ impl StatementFrame {
         }
         self.rewind(cx);
         if std::mem::take(&mut self.can_undo_triggers) {
-            cx.host.fail_moved_cursors();
+            cx.host.prepare_restart();
             cx.host.end_savepoint(false);
             cx.refresh();
         }

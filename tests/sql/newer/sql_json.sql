@@ -37,6 +37,8 @@ SELECT JSON('{"a": 1, "a": 2}'), JSON_SCALAR(1.50), JSON_SCALAR('x'), JSON_SCALA
 
 SELECT JSON('{"a": 1, "a": 2}' WITH UNIQUE KEYS)
 
+SELECT JSON('{}'::char(5) WITH UNIQUE KEYS), JSON('{}'::char(5))
+
 SELECT id, p, JSON_EXISTS(body, p), JSON_EXISTS(body, p UNKNOWN ON ERROR), JSON_VALUE(body, p), JSON_VALUE(body, p RETURNING int DEFAULT -1 ON EMPTY DEFAULT -2 ON ERROR), JSON_VALUE(body, p RETURNING numeric(3, 0)) FROM doc, unnest('{$.n,$.s,$.b,$.z,$.l,$.l[*],$.l[0],$.no,strict $.no}'::text[]) p WHERE id < 3 ORDER BY 1, 2
 
 SELECT id, p, JSON_QUERY(body, p), JSON_QUERY(body, p WITH WRAPPER), JSON_QUERY(body, p WITH CONDITIONAL WRAPPER), JSON_QUERY(body, p RETURNING text), JSON_QUERY(body, p RETURNING text OMIT QUOTES), JSON_QUERY(body, p RETURNING int[]), JSON_QUERY(body, p EMPTY ARRAY ON EMPTY EMPTY OBJECT ON ERROR) FROM doc, unnest('{$.n,$.s,$.b,$.z,$.l,$.l[*],$.no,strict $.no}'::text[]) p WHERE id < 3 ORDER BY 1, 2

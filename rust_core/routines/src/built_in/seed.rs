@@ -4,6 +4,7 @@ use rand_xoshiro::Xoroshiro128StarStar;
 use rand_xoshiro::rand_core::{RngCore, SeedableRng};
 
 /// A session's generator.
+#[derive(Clone, Debug)]
 pub struct SeededRandom(Xoroshiro128StarStar);
 
 impl SeededRandom {

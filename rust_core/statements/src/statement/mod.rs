@@ -39,7 +39,7 @@ pub use literals::LiteralReading;
 use partition_choice::PartitionChoice;
 use routine::NestedUse;
 use routine::staged::{Staged, Verb};
-pub use session_calls::{Fact, SessionRequest};
+pub use session_calls::{Fact, LastValues, SessionRequest};
 pub use session_calls::{RAW, SessionUse, is_asked};
 pub use settings_read::SettingsRead;
 pub use shared_plan::SharedPlan;

@@ -6,7 +6,7 @@
 //! If that would change the result, the binder has made the call a statement of its own (`SessionUse`).
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, Query};
 use phantom_query::catalog::{CatalogSnapshot, LAST_VALUE, NEXTVAL, SETVAL};
 use phantom_query::scalar::{NoColumns, Scope};
@@ -52,11 +52,20 @@ const FACTS: [(u32, Fact); 22] = [
     (3821, Fact::Position),
     (3830, Fact::LastCommit),
 ];
-const CURRVAL: u32 = 1575;
-const LASTVAL: u32 = 2559;
+pub(super) const CURRVAL: u32 = 1575;
+pub(super) const LASTVAL: u32 = 2559;
 /// The OID that `currval` and `lastval` are rewritten to. A value that the statement itself has
 /// drawn takes precedence over the session's.
 const DRAWN: u32 = 9062;
+
+/// The sequence values that a session has drawn or set last.
+#[derive(Clone, Debug, Default)]
+pub struct LastValues {
+    /// The result of `currval`, by the OIDs of sequences.
+    pub of_sequences: Map<u32, i64>,
+    /// The sequence that `lastval` reads.
+    pub last_sequence: Option<u32>,
+}
 
 /// A property of the session or its node. Its text is empty for NULL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

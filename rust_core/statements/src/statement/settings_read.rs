@@ -1,12 +1,14 @@
-//! The settings that a cursor's query has read ahead of its next fetch.
+//! The settings and other state of its session that a cursor's query has read ahead of its next fetch.
 //!
 //! A cursor starts its query when it is opened. PostgreSQL computes each row when it is fetched, with the settings of that time.
 
-use phantom_base::{Error, Map, Result};
+use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Expr, ExprKind, Query};
+use phantom_query::catalog::LAST_VALUE;
+use phantom_query::catalog::built_in_routines::RANDOM;
 use phantom_types::{Datum, TypeId};
 
-use super::session_calls::CURRENT_SETTING;
+use super::session_calls::{CURRENT_SETTING, CURRVAL, LASTVAL, LastValues};
 use super::{Body, Prepared};
 use crate::settings::{FORMATS, Settings};
 
@@ -20,6 +22,7 @@ const PLAIN_TYPES: [TypeId; 5] =
 
 /// The settings on which a query's rows may depend.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 struct Dependencies {
     /// The settings that the query reads by a constant name.
     names: Vec<String>,
@@ -29,6 +32,12 @@ struct Dependencies {
     is_opaque: bool,
     /// Whether it may depend on the current role or the search path.
     has_role: bool,
+    /// The sequences whose last values it reads. `None` stands for any.
+    sequences: Set<Option<u32>>,
+    /// Whether it calls `random()`, which `setseed` would affect.
+    has_random: bool,
+    /// Whether volatile routines decide its rows, and have all run at its start in order to lock those.
+    has_early_calls: bool,
 }
 
 impl Dependencies {
@@ -42,6 +51,16 @@ impl Dependencies {
         if let Some(planned) = statement.main_query() {
             self.has_role |= planned.asks.catalog;
             self.add_query(&planned.query);
+
+            // A query keeps track of the values that it draws itself.
+            for (drawn, _) in planned.sequences.iter().filter(|(_, calls)| *calls > 0) {
+                self.sequences.retain(|it| it.is_some_and(|oid| oid != *drawn));
+            }
+            self.has_early_calls = is_unfetched
+                && planned.takes_locks()
+                && planned.query.has_volatile_call()
+                && !planned.query.locks_before_calls();
+            self.is_opaque |= self.has_early_calls;
         }
     }
 
@@ -68,6 +87,13 @@ impl Dependencies {
             ExprKind::Call(oid, arguments) if JOINS_TEXTS.contains(oid) => {
                 self.has_formats |= arguments.iter().any(|it| !PLAIN_TYPES.contains(&it.ty));
             }
+            ExprKind::Call(CURRVAL | LASTVAL | LAST_VALUE, arguments) => {
+                self.sequences.insert(match arguments.first().map(|it| &it.kind) {
+                    Some(ExprKind::Const(Datum::Registered(_, oid))) => Some(*oid),
+                    _ => None,
+                });
+            }
+            ExprKind::Call(RANDOM, _) => self.has_random = true,
             ExprKind::Call(NOW, _) | ExprKind::Param(_) | ExprKind::Subquery(_) => {}
 
             ExprKind::CastByText(of)
@@ -80,7 +106,7 @@ impl Dependencies {
         expr.for_each_operand(&mut |operand| self.add_expr(operand));
     }
 
-    fn values(&self, settings: &Settings) -> Map<String, String> {
+    fn values(&self, settings: &Settings, drawn: &LastValues) -> Map<String, String> {
         let mut names: Vec<&str> = self.names.iter().map(String::as_str).collect();
         if self.has_formats || self.is_opaque {
             names.extend(FORMATS);
@@ -93,7 +119,14 @@ impl Dependencies {
             names.into_iter().filter_map(|it| Some((it.to_owned(), settings.show(it).ok()?)));
         let role = (self.has_role || self.is_opaque)
             .then(|| ("role".to_owned(), settings.role().to_owned()));
-        shown.chain(role).collect()
+        let seed = self.has_random.then(|| ("seed".to_owned(), settings.is_seeded().to_string()));
+        let last_value = |sequence: &Option<u32>| match sequence {
+            Some(oid) => format!("{:?}", drawn.of_sequences.get(oid)),
+            None => format!("{drawn:?}"),
+        };
+        let last_values = (!self.sequences.is_empty())
+            .then(|| ("currval".to_owned(), self.sequences.iter().map(last_value).collect()));
+        shown.chain(role).chain(seed).chain(last_values).collect()
     }
 }
 
@@ -104,35 +137,63 @@ pub struct SettingsRead {
     values: Map<String, String>,
     /// Whether the next fetch is the first.
     pub is_unfetched: bool,
+    /// Whether the session has written rows that the query's early calls should have seen.
+    has_missed_write: bool,
 }
 
 impl SettingsRead {
     /// Records the present values for a query.
-    pub fn of(statement: &Prepared, settings: &Settings) -> Self {
-        Self::new(statement, settings, true)
+    pub fn of(statement: &Prepared, settings: &Settings, drawn: &LastValues) -> Self {
+        Self::new(statement, settings, drawn, true)
     }
 
     /// Like `of`, after a fetch. `None` if PostgreSQL has computed all rows by then.
-    pub fn after_fetch(statement: &Prepared, settings: &Settings) -> Option<Self> {
+    pub fn after_fetch(
+        statement: &Prepared,
+        settings: &Settings,
+        drawn: &LastValues,
+    ) -> Option<Self> {
         let query = &statement.main_query()?.query;
         let is_streamed = !statement.is_write()
             && !query.from.is_empty()
             && query.grouping.as_ref().is_none_or(|it| !it.keys.is_empty());
-        is_streamed.then(|| Self::new(statement, settings, false))
+        is_streamed.then(|| Self::new(statement, settings, drawn, false))
     }
 
-    fn new(statement: &Prepared, settings: &Settings, is_unfetched: bool) -> Self {
+    fn new(
+        statement: &Prepared,
+        settings: &Settings,
+        drawn: &LastValues,
+        is_unfetched: bool,
+    ) -> Self {
         let mut dependencies = Dependencies::default();
         dependencies.add_statement(statement, is_unfetched);
-        Self { values: dependencies.values(settings), dependencies, is_unfetched }
+        Self {
+            values: dependencies.values(settings, drawn),
+            dependencies,
+            is_unfetched,
+            has_missed_write: false,
+        }
+    }
+
+    /// Records a write by another statement of the session.
+    pub fn note_write(&mut self) {
+        self.has_missed_write |= self.dependencies.has_early_calls;
     }
 
     /// Compares them with the values at the next fetch.
     ///
     /// # Errors
     /// `0A000` if one has changed.
-    pub fn check(&self, settings: &Settings) -> Result<()> {
-        let now = self.dependencies.values(settings);
+    pub fn check(&self, settings: &Settings, drawn: &LastValues) -> Result<()> {
+        if self.has_missed_write {
+            let error = Error::unsupported(
+                "writing before the first fetch from a locking cursor whose rows a volatile function decides",
+            );
+            return Err(error
+                .with_hint("Write before the cursor is opened, or declare the function STABLE."));
+        }
+        let now = self.dependencies.values(settings, drawn);
         let changed =
             now.keys().chain(self.values.keys()).find(|it| now.get(*it) != self.values.get(*it));
         let Some(name) = changed else { return Ok(()) };
@@ -140,6 +201,6 @@ impl SettingsRead {
         let error = Error::unsupported(format!(
             "changing \"{name}\" between opening a cursor and its {fetch} fetch"
         ));
-        Err(error.with_hint("Change the setting before the cursor is opened."))
+        Err(error.with_hint("Change it before the cursor is opened."))
     }
 }

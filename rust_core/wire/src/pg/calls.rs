@@ -331,6 +331,7 @@ impl PgSession {
             views: &mut self.calls.views,
             cursor_names: &mut self.calls.cursor_names,
             random: &mut self.calls.random,
+            drawn: &mut self.drawn,
             times: self.times,
             catalog_version: self.catalog_version,
         };
@@ -417,8 +418,10 @@ impl PgSession {
             let call = self.calls.running.last_mut().expect("a routine is running");
             let origin =
                 Origin { command: Some(Arc::clone(&statement.text)), time: self.times.statement };
-            call.cursor =
-                Some((declare.name.clone(), Portal::of_cursor(declare, origin, &self.settings)));
+            call.cursor = Some((
+                declare.name.clone(),
+                Portal::of_cursor(declare, origin, &self.settings, &self.drawn),
+            ));
             return self.run_nested(Arc::clone(&declare.query), parameters, usize::MAX);
         }
 

@@ -9,7 +9,7 @@ use phantom_routines::{
 use phantom_sql::routine::Fields;
 use phantom_sql::routine::view::Suspension;
 use phantom_sql::settings::{Replaced, Settings};
-use phantom_sql::statement::Prepared;
+use phantom_sql::statement::{LastValues, Prepared};
 use phantom_types::EvalContext;
 
 use super::buffers::Output;
@@ -26,6 +26,7 @@ pub(super) struct RoutineHost<'a> {
     pub views: &'a mut ViewNumbers,
     pub cursor_names: &'a mut u64,
     pub random: &'a mut Option<SeededRandom>,
+    pub drawn: &'a mut LastValues,
     pub times: Times,
     pub catalog_version: u64,
 }
@@ -70,6 +71,9 @@ impl Host for RoutineHost<'_> {
 
     fn restart_point(&mut self) -> Result<()> {
         self.savepoints.add("")?;
+        let added =
+            self.savepoints.transaction.savepoints.last_mut().expect("a savepoint was added");
+        added.at_start = Some(Box::new((self.drawn.clone(), self.random.clone())));
         self.savepoints.requests.send(Request::RestartPoint);
         Ok(())
     }
@@ -107,7 +111,7 @@ impl Host for RoutineHost<'_> {
             let message = format!("cursor \"{name}\" already in use");
             return Err(Error::new(sqlstate::DUPLICATE_CURSOR, message));
         }
-        let portal = Portal::opened(cursor, self.times.statement, settings);
+        let portal = Portal::opened(cursor, self.times.statement, settings, self.drawn);
         portals.add(requests, transaction.depth(), &name, portal)?;
         Ok(name)
     }
@@ -145,11 +149,14 @@ impl Host for RoutineHost<'_> {
         self.savepoints.portals.orphan(name);
     }
 
-    fn fail_moved_cursors(&mut self) {
+    fn prepare_restart(&mut self) {
         let Savepoints { transaction, portals, .. } = &mut self.savepoints;
         portals.fail_moved(transaction.depth());
-        if let Some(savepoint) = transaction.savepoints.last() {
+        if let Some(savepoint) = transaction.savepoints.last_mut() {
             transaction.descriptors.close_moved_since(savepoint.descriptors);
+            if let Some(at_start) = savepoint.at_start.take() {
+                (*self.drawn, *self.random) = *at_start;
+            }
         }
     }
 

@@ -1,8 +1,9 @@
 //! Savepoints. The driver undoes a transaction's writes; the session undoes its settings, notifications and portals.
 
 use phantom_base::{Error, Result, sqlstate};
-use phantom_routines::DeferredMark;
+use phantom_routines::{DeferredMark, SeededRandom};
 use phantom_sql::settings::Settings;
+use phantom_sql::statement::LastValues;
 
 use super::message::Request;
 use super::portals::Portals;
@@ -23,6 +24,8 @@ pub(super) struct Savepoint {
     deferred: DeferredMark,
     /// See `Descriptors::mark`.
     pub descriptors: u64,
+    /// For a restart point: the state of `currval` and `random()`, which other rollbacks keep.
+    pub at_start: Option<Box<(LastValues, Option<SeededRandom>)>>,
 }
 
 /// A transaction's savepoints, together with the state that a rollback to one restores.
@@ -79,6 +82,7 @@ impl Savepoints<'_> {
             notified,
             deferred,
             descriptors: self.transaction.descriptors.mark(),
+            at_start: None,
         });
         self.transaction.is_known = true;
         self.settings.nest(true);

@@ -3,8 +3,9 @@
 use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Severity, SqlState};
+use phantom_base::{Error, Severity, SqlState};
 use phantom_sql::settings::Settings;
+use phantom_sql::statement::LastValues;
 use phantom_system::Usage;
 use phantom_types::{CatalogView, EvalContext};
 
@@ -110,8 +111,7 @@ pub struct PgSession {
     pub(super) portals: Portals,
     /// The text of the client's query string, or of the portal that it has started last.
     pub command: Option<Arc<str>>,
-    /// The last value of each sequence (`currval`), and the last sequence used (`lastval`).
-    pub(super) drawn: (Map<u32, i64>, Option<u32>),
+    pub(super) drawn: LastValues,
     /// The COPY FROM STDIN in progress.
     pub(super) incoming: Option<Box<Incoming>>,
     cancelled: Option<Error>,
@@ -157,7 +157,7 @@ impl PgSession {
             is_script: false,
             command: None,
             portals: ByName::new(),
-            drawn: (Map::new(), None),
+            drawn: LastValues::default(),
             incoming: None,
             cancelled: None,
             times: Times::default(),

@@ -262,6 +262,9 @@ impl PgSession {
         let is_cleared = self.on_commit.note_statement(&self.settings, &statement);
 
         let is_write = statement.is_write();
+        if is_write {
+            self.portals.note_write();
+        }
         if let Some(planned) = statement.query().filter(|_| is_write) {
             self.portals
                 .current_rows()

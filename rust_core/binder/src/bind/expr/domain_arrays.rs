@@ -12,6 +12,7 @@ use super::domains::{
     ARRAY_BIT, domain_of, given_domain, is_plain, is_same_family, rounds, takes_domain,
 };
 use crate::bind::Binder;
+use crate::bind::routines::pure::applies_domains;
 use crate::bind::stored::constants::is_stored;
 use crate::bind::stored::domain_rules;
 use crate::bind::stored::nested_domains;
@@ -87,6 +88,24 @@ impl<'c> DomainArray<'c> {
         Ok(self.marked(binder, value))
     }
 
+    /// Rounds a value in a new index or partition key, whose text then has the cast. A stored one cannot change.
+    fn round_in_key(self, binder: &mut Binder<'_>, value: &mut Expr) -> Result<()> {
+        if !rounds(binder.context.catalog, self.domain.oid)
+            || value.typmod == self.base.typmod
+            || value.kind == ExprKind::Const(Datum::Null)
+        {
+            return Ok(());
+        }
+        if is_stored(binder) {
+            let what = format!("an index that mixes an array of {} with others", self.domain.name);
+            binder.routines.ignored_domain = Some(Error::unsupported(what));
+        } else {
+            *value =
+                binder.coerce(value.clone(), self.ty, self.base.typmod, Context::Assignment, -1)?;
+        }
+        Ok(())
+    }
+
     /// Converts a literal to the array, or to its element. A definition, which is kept as text, only rounds it.
     fn literal(self, binder: &mut Binder<'_>, literal: Expr, is_array: bool) -> Result<Expr> {
         if DomainArray::in_statement(binder, Some(self.tracked())).is_none() {
@@ -146,12 +165,18 @@ pub(in crate::bind) fn convert_alternatives<'e>(
     }
     let values: Vec<&mut Expr> = values.into_iter().collect();
     let first = values.iter().find(|it| it.ty == ty).and_then(|it| domain_of(binder, it));
-    let Some(array) = DomainArray::in_statement(binder, first).filter(|it| it.ty == ty) else {
+    let Some(array) = DomainArray::of(binder.context.catalog, first).filter(|it| it.ty == ty)
+    else {
         return Ok(());
     };
     for value in values {
-        if domain_of(binder, value) != first {
+        if domain_of(binder, value) == first {
+            continue;
+        }
+        if nested_domains::may_add_checks(binder) {
             *value = array.cast(binder, std::mem::replace(value, Expr::null(ty)), true)?;
+        } else if binder.is_kept() && !applies_domains(binder) {
+            array.round_in_key(binder, value)?;
         }
     }
     Ok(())

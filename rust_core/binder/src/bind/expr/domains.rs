@@ -7,7 +7,7 @@
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Command, Expr, ExprKind, Query, SubqueryKind};
 use phantom_query::catalog::{
-    CatalogSnapshot, Declared, Mode, Routine, Table, Term, may_ask_for_type,
+    CatalogSnapshot, Column, Declared, Mode, Routine, Table, Term, may_ask_for_type,
 };
 use phantom_types::catalog::{
     DOMAIN_CAST, DOMAIN_TEST, ROW_FIELD, is_polymorphic, procedures_named, signature,
@@ -19,6 +19,8 @@ use crate::bind::Binder;
 use crate::bind::routines::load::program_of;
 use crate::bind::routines::pure::applies_domains;
 use crate::bind::stored::constants::is_stored;
+use crate::routine::program::Op;
+use crate::routine::staged::Firing;
 use crate::routine::{Callee, Environment, Shape, Source};
 use crate::schema::StepKind;
 
@@ -210,8 +212,28 @@ fn reaches_conversion(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
 }
 
 /// Whether the domains of NEW and OLD may matter to a trigger's function. Only the interpreter knows them.
-pub(in crate::bind) fn matter_to_trigger(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
-    may_ask_for_type(&routine.source)
+pub(in crate::bind) fn matter_to_trigger(
+    catalog: &CatalogSnapshot,
+    firing: &Firing,
+    table: &Table,
+) -> bool {
+    let Some(routine) = firing.callee.routine() else { return false };
+    let may_name = |column: &Column| {
+        let source = routine.source.to_lowercase();
+        column.name.contains('"') || source.contains(&column.name.to_lowercase())
+    };
+    let has_handler = || {
+        program_of(routine).is_ok_and(|it| it.code.iter().any(|it| matches!(it.op, Op::Try { .. })))
+    };
+    // Other values are converted to the type of an array of a domain, and a handler can catch any failed check.
+    let is_converted = |column: &Column| {
+        column.domain.is_some_and(|domain| match catalog.element_domain(domain) {
+            Some(_) => firing.condition.is_some() || may_name(column),
+            None => may_name(column) && has_handler(),
+        })
+    };
+    table.columns.iter().any(is_converted)
+        || may_ask_for_type(&routine.source)
         || may_make_array(&routine.source, catalog)
             && catalog.find(Term::Domain).any(|it| rounds(catalog, it))
         || reaches_conversion(catalog, routine)

@@ -14,16 +14,19 @@ use phantom_query::catalog::Collation;
 use phantom_types::catalog::{self, Signature};
 use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
+use super::populated::reads_json;
 use super::select::{TARGETS_MAX, too_many_targets};
 use super::zipped;
 use crate::bind::calls::CallSite;
 use crate::bind::calls::builtin::{Overload, types_of};
-use crate::bind::expr::domains::{of_built_in, result_domain};
+use crate::bind::expr::domains::{domain_of, is_known, of_built_in, result_domain};
 use crate::bind::expr::location_of;
 use crate::bind::names::column_name;
 use crate::bind::routines::Resolved;
 use crate::bind::routines::table_rows::TableRows;
 use crate::bind::scope::{Range, RangeColumn, Scope, Visible};
+use crate::bind::stored::domain_rules::checked_input;
+use crate::bind::stored::nested_domains::may_add_checks;
 use crate::bind::{Binder, inner, strings_of};
 
 /// The set-returning functions of a select list.
@@ -263,7 +266,12 @@ impl Binder<'_> {
             return Err(self.unsupported(call.location, "a row value"));
         }
         let mut arguments = call_of.arguments.clone();
-        let value = self.list_call(call, call_of, field.unwrap_or(0))?;
+        let needs_check = reads_json(&call_of) && may_add_checks(self);
+        let mut value = self.list_call(call, call_of, field.unwrap_or(0))?;
+        if needs_check {
+            let domain = arguments.first().and_then(|base| domain_of(self, base));
+            value = checked_input(self, value, domain.filter(|it| is_known(*it)))?;
+        }
         Ok(crate::bind::expr::collation::inherit(self, value, &mut arguments))
     }
 

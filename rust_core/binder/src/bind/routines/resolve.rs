@@ -166,6 +166,27 @@ fn check_domains_are_known(
     Ok(())
 }
 
+/// Refuses to pass over the overloads for tables' rows, if an argument may be such a row that has lost its type.
+fn check_rows_are_known(
+    binder: &Binder<'_>,
+    site: &CallSite<'_>,
+    routines: &[Arc<Routine>],
+    arguments: &[Argument],
+) -> Result<()> {
+    let is_passed_over = |it: &Arc<Routine>| {
+        it.inputs().any(|it| matches!(it.declared, Declared::Row(_)))
+            && Candidate::of(it, site, arguments, binder.context.catalog).is_none()
+    };
+    let is_record = |it: &Argument| matches!(&it.value, ArgumentValue::Value(value) if value.ty == TypeId::RECORD);
+    if arguments.iter().any(is_record) && routines.iter().any(is_passed_over) {
+        let error = Error::unsupported("choosing an overload by the row type of this value");
+        return Err(
+            error.with_hint("Pass the table's row directly, not through a subquery or an array.")
+        );
+    }
+    Ok(())
+}
+
 /// The position of the best signature. Those of the candidates are the last ones.
 fn best_overload(
     binder: &Binder<'_>,
@@ -451,6 +472,7 @@ impl Binder<'_> {
         }
         candidates.retain(|it| !signatures.contains(&it.declared));
         signatures.extend(candidates.iter().map(|it| it.types.clone()));
+        check_rows_are_known(self, &site, routines, arguments)?;
         if signatures.len() > 1 {
             check_domains_are_known(self, arguments, &candidates)?;
         }

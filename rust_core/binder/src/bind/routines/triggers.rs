@@ -320,7 +320,8 @@ impl Binder<'_> {
         let (given, mut new) = (row(NEW), row(NEW));
         for firing in watched.before_rows() {
             firing.callee.routine().filter(|it| {
-                it.settings.is_empty() && !matter_to_trigger(self.context.catalog, it)
+                it.settings.is_empty()
+                    && !matter_to_trigger(self.context.catalog, firing, &watched.table)
             })?;
             let values = self.try_inlining(&firing.callee, |binder, loaded| {
                 let mut body = Symbolic::new(loaded);

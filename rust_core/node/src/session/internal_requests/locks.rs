@@ -81,6 +81,20 @@ impl Locks {
     }
 }
 
+/// Releases a session-level lock once, unless an undone attempt of the statement has done that.
+fn unlock(session: &mut Session, key: AdvisoryKey, is_shared: bool) -> Unlock {
+    let mut repeated = session.transaction.as_mut().map(|it| &mut it.repeated_locks);
+    let effect = if repeated.as_mut().is_some_and(|it| it.take_release((key, is_shared))) {
+        Unlock::Unchanged
+    } else {
+        session.locks.as_mut().map_or(Unlock::Missing, |locks| locks.unlock(key, is_shared))
+    };
+    if let Some(repeated) = repeated.filter(|_| !matches!(effect, Unlock::Missing)) {
+        repeated.unlock((key, is_shared));
+    }
+    effect
+}
+
 /// The key of an advisory lock without its database, which suffices to release it.
 fn short_key(group: GroupId, key: AdvisoryKey) -> Vec<u8> {
     let AdvisoryKey { class, object, kind } = key;
@@ -151,21 +165,15 @@ impl Session {
                 let key = key_in_database(key);
                 AdvisoryAsk::Take { key, mode: mode_of(is_shared), waits }
             }
-            InternalRequest::Unlock { key, is_shared } => {
-                if let Some(transaction) = &mut self.transaction {
-                    transaction.repeated_locks.unlock((key, is_shared));
+            InternalRequest::Unlock { key, is_shared } => match unlock(self, key, is_shared) {
+                Unlock::Lowered(mode) => AdvisoryAsk::Leave(vec![(key_in_database(key), mode)]),
+                Unlock::Unchanged => return Some(internal_request.value(true)),
+                Unlock::Missing => {
+                    let mode = if is_shared { "ShareLock" } else { "ExclusiveLock" };
+                    self.warn(format!("you don't own a lock of type {mode}"));
+                    return Some(internal_request.value(false));
                 }
-                let locks = self.locks.as_mut();
-                match locks.map_or(Unlock::Missing, |locks| locks.unlock(key, is_shared)) {
-                    Unlock::Lowered(mode) => AdvisoryAsk::Leave(vec![(key_in_database(key), mode)]),
-                    Unlock::Unchanged => return Some(internal_request.value(true)),
-                    Unlock::Missing => {
-                        let mode = if is_shared { "ShareLock" } else { "ExclusiveLock" };
-                        self.warn(format!("you don't own a lock of type {mode}"));
-                        return Some(internal_request.value(false));
-                    }
-                }
-            }
+            },
             InternalRequest::Sleep(_) | InternalRequest::Emit(_) => {
                 return Some(internal_request.value(true));
             }

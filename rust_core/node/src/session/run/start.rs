@@ -97,12 +97,16 @@ fn begin_checked(
     let session = &mut sessions.live[id];
     let running = session.running.as_ref().expect("a statement is running");
     let extended = Arc::clone(&running.parameters);
-    if let Some(planned) = runs.query().filter(|_| running.is_part && runs.step_kind().is_none())
-        && let committed = sessions.catalogs.committed(session)
-        && let Err(error) =
-            session.unlocked.add(planned, &committed, running.number, services.leaders.hlc())
-    {
-        return sessions.fail_running(services, id, error);
+    if let Some(planned) = runs.query().filter(|_| running.is_part && runs.step_kind().is_none()) {
+        let committed = sessions.catalogs.committed(session);
+        let mut checked =
+            session.unlocked.add(planned, &committed, running.number, services.leaders.hlc());
+        if !session.pg.settings().isolation().is_read_committed() {
+            checked = checked.and_then(|()| session.unlocked.check_repeatable(planned, &committed));
+        }
+        if let Err(error) = checked {
+            return sessions.fail_running(services, id, error);
+        }
     }
     if let Some(planned) = runs.query().filter(|it| lists_keys(it)) {
         let now = services.leaders.hlc();

@@ -1,6 +1,6 @@
-//! Keeps a statement that starts again from taking its session-level advisory locks twice.
+//! Keeps a statement that starts again from taking or releasing its session-level advisory locks twice.
 //!
-//! Such locks do not roll back. So each one from an undone attempt stands for one call of the next attempt.
+//! Such locks do not roll back. So each call of an undone attempt stands for one equal call of the next attempt.
 
 use phantom_base::Map;
 use phantom_sql::statement::internal_requests::AdvisoryKey;
@@ -25,6 +25,9 @@ struct Statement {
     taken: Map<Lock, u32>,
     /// The locks of undone attempts that no call has taken over.
     spare: Map<Lock, u32>,
+    /// Like `taken` and `spare`, for its releases of the locks that the session held before.
+    released: Map<Lock, u32>,
+    spare_releases: Map<Lock, u32>,
 }
 
 fn take_one(counts: &mut Map<Lock, u32>, lock: Lock) -> bool {
@@ -40,9 +43,8 @@ fn add_all(counts: &mut Map<Lock, u32>, more: Map<Lock, u32>) {
 impl RepeatedLocks {
     /// Begins an attempt at the restart point with this position.
     pub fn begin(&mut self, savepoint: usize) {
-        let spare =
-            self.statements.pop_if(|it| it.is_undone).map(|it| it.spare).unwrap_or_default();
-        self.statements.push(Statement { savepoint, spare, ..Statement::default() });
+        let undone = self.statements.pop_if(|it| it.is_undone).unwrap_or_default();
+        self.statements.push(Statement { savepoint, is_undone: false, ..undone });
     }
 
     /// Undoes the attempt that began at a restart point.
@@ -53,6 +55,7 @@ impl RepeatedLocks {
         self.end(savepoint + 1);
         if let Some(it) = self.statements.last_mut() {
             add_all(&mut it.spare, std::mem::take(&mut it.taken));
+            add_all(&mut it.spare_releases, std::mem::take(&mut it.released));
             it.is_undone = true;
         }
     }
@@ -66,6 +69,8 @@ impl RepeatedLocks {
             if let Some(around) = self.statements.last_mut() {
                 add_all(&mut around.taken, ended.taken);
                 add_all(&mut around.taken, ended.spare);
+                add_all(&mut around.released, ended.released);
+                add_all(&mut around.released, ended.spare_releases);
             }
         }
     }
@@ -77,8 +82,17 @@ impl RepeatedLocks {
         self.statements.iter_mut().rev().any(|it| take_one(&mut it.spare, lock))
     }
 
-    /// Records that a lock was released once.
+    /// Takes over a release from an undone attempt, if there is one. The call must then not release the lock again.
+    pub fn take_release(&mut self, lock: Lock) -> bool {
+        self.statements.iter_mut().rev().any(|it| take_one(&mut it.spare_releases, lock))
+    }
+
+    /// Records a call that has released a lock once, or has taken a release over.
     pub fn unlock(&mut self, lock: Lock) {
-        self.statements.iter_mut().rev().any(|it| take_one(&mut it.taken, lock));
+        if !self.statements.iter_mut().rev().any(|it| take_one(&mut it.taken, lock))
+            && let Some(innermost) = self.statements.last_mut()
+        {
+            *innermost.released.entry(lock).or_default() += 1;
+        }
     }
 }

@@ -7,6 +7,7 @@ use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp};
 use phantom_mvcc::key::{group_of_set, set_of_group};
+use phantom_query::bound::{Expr, ExprKind, Query};
 use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
 use phantom_sql::statement::Planned;
 use phantom_txn::leader::{UnlockedReads, changed_since_use};
@@ -73,6 +74,31 @@ pub(super) fn excludes_readers(former: &Table, now: Option<&Table>) -> bool {
             || constraints(now) != constraints(former)
             || !attached(now).is_superset(&attached(former))
     })
+}
+
+/// Whether a query may find other rows or values in a relation than it would under a former descriptor.
+fn reads_otherwise(former: &Table, now: &Table, planned: &Planned) -> bool {
+    let mut columns = former.columns.iter().zip(&now.columns);
+    let is_added = |expr: &Expr| {
+        matches!(expr.kind, ExprKind::Column { relation, attnum }
+            if usize::from(attnum) > former.columns.len()
+                && planned.tables.get(usize::from(relation)).is_some_and(|it| it.oid == now.oid))
+    };
+    // The owner and the options of a view decide whose policies apply.
+    let follows_owner = now.is_view() || now.security.is_enabled;
+    now.view != former.view
+        || now.security != former.security
+        || follows_owner && now.access.owner != former.access.owner
+        || now.is_view() && now.hints != former.hints
+        || columns.any(|(then, now)| now.is_dropped && !then.is_dropped)
+        || has_expr(&planned.query, &is_added)
+}
+
+fn has_expr(query: &Query, test: &dyn Fn(&Expr) -> bool) -> bool {
+    let mut found = false;
+    query.for_each_expr(&mut |expr| found = found || expr.any(&mut |it| test(it)));
+    query.for_each_query(&mut |inside| found = found || has_expr(inside, test));
+    found
 }
 
 /// The sets in which commits may check their reads of a relation.
@@ -164,6 +190,24 @@ impl UnlockedUses {
             first.is_drawn_again |= relation.sequence.is_some() && first.statement != statement;
         }
         Ok(())
+    }
+
+    /// Checks that a query of a transaction with a snapshot would repeat its earlier reads. `catalog` is the committed one.
+    ///
+    /// # Errors
+    /// `40001` if another transaction has redefined a relation since then. In PostgreSQL it would have waited.
+    pub fn check_repeatable(&self, planned: &Planned, catalog: &CatalogSnapshot) -> Result<()> {
+        let is_redefined = |table: &&Arc<Table>| {
+            let both = self.uses.get(&table.oid).zip(catalog.table_by_oid(table.oid));
+            both.is_some_and(|(first, now)| {
+                now.version != first.relation.version
+                    && reads_otherwise(&first.relation, now, planned)
+            })
+        };
+        match planned.tables.iter().find(is_redefined) {
+            Some(table) => Err(changed_since_use(&format!("{} \"{}\"", table.kind(), table.name))),
+            None => Ok(()),
+        }
     }
 
     /// If a table has been replaced since it was read: a table of the query that may be a result of that change.

@@ -10,7 +10,7 @@ use phantom_routines::failed_portal;
 use phantom_sql::needs;
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{
-    Body, Declare, FetchRows, Prepared, SettingsRead, TransactionVerb, Utility,
+    Body, Declare, FetchRows, LastValues, Prepared, SettingsRead, TransactionVerb, Utility,
 };
 use phantom_types::Datum;
 
@@ -38,7 +38,12 @@ pub(in crate::pg) enum SuspendedWork {
 
 impl Portal {
     /// A cursor whose query is about to start.
-    pub(in crate::pg) fn of_cursor(declare: &Declare, origin: Origin, settings: &Settings) -> Self {
+    pub(in crate::pg) fn of_cursor(
+        declare: &Declare,
+        origin: Origin,
+        settings: &Settings,
+        drawn: &LastValues,
+    ) -> Self {
         let Declare { is_binary, outlives, scroll, query, .. } = declare;
         let is_scrollable = scroll.unwrap_or_else(|| scrolls_by_default(query));
         let history = match scroll {
@@ -50,7 +55,7 @@ impl Portal {
         let life = if *outlives { Lifetime::SessionOnceCommitted } else { Lifetime::Transaction };
         let is_locking_cursor =
             life == Lifetime::Transaction && query.main_query().is_some_and(|it| it.takes_locks());
-        let settings_read = Some(SettingsRead::of(query, settings));
+        let settings_read = Some(SettingsRead::of(query, settings, drawn));
         Self {
             life,
             is_locking_cursor,
@@ -270,7 +275,8 @@ impl PgSession {
             self.fail(&error, &after);
             return;
         }
-        let portal = Portal::of_cursor(declare, Origin::of_command(self), &self.settings);
+        let portal =
+            Portal::of_cursor(declare, Origin::of_command(self), &self.settings, &self.drawn);
         let life = portal.life;
         if let Err(error) =
             self.portals.add(&mut self.requests, self.transaction.depth(), name, portal)

@@ -118,7 +118,9 @@ impl PgSession {
     /// Sends buffered rows, and requests more from the driver until the fetch is satisfied.
     pub(in crate::pg) fn go_on_fetching(&mut self, mut fetch: Fetch) {
         let portal = self.portals.get_mut(&fetch.portal).expect("the portal exists");
-        if let Some(Err(error)) = portal.settings_read.as_ref().map(|it| it.check(&self.settings)) {
+        if let Some(Err(error)) =
+            portal.settings_read.as_ref().map(|it| it.check(&self.settings, &self.drawn))
+        {
             return self.fail_fetch(&error, &fetch.by);
         }
         portal.settings_read = None;
@@ -193,7 +195,8 @@ fn after_rows(session: &mut PgSession, mut fetch: Fetch, written: Result<(), Err
         if let Some(portal) =
             session.portals.get_mut(&fetch.portal).filter(|it| it.life != Lifetime::Session)
         {
-            portal.settings_read = SettingsRead::after_fetch(&portal.statement, &session.settings);
+            portal.settings_read =
+                SettingsRead::after_fetch(&portal.statement, &session.settings, &session.drawn);
         }
         session.fetched(fetch, None);
         return;

@@ -34,7 +34,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_routines::{Continuation, CurrentRow, failed_portal};
 use phantom_sql::routine::Fields;
 use phantom_sql::settings::Settings;
-use phantom_sql::statement::{Body, Prepared, SettingsRead};
+use phantom_sql::statement::{Body, LastValues, Prepared, SettingsRead};
 use phantom_types::{Batch, Datum};
 
 use super::message::Request;
@@ -292,9 +292,15 @@ impl Portals {
     }
 
     /// Checks the settings of the WITH HOLD cursors for which the commit is the first fetch.
-    pub(super) fn check_held(&mut self, settings: &Settings) -> Result<()> {
+    pub(super) fn check_held(&mut self, settings: &Settings, drawn: &LastValues) -> Result<()> {
         let held = self.values_mut().filter(|it| it.life == Lifetime::SessionOnceCommitted);
-        held.filter_map(|it| it.settings_read.take()).try_for_each(|it| it.check(settings))
+        held.filter_map(|it| it.settings_read.take()).try_for_each(|it| it.check(settings, drawn))
+    }
+
+    /// Records a write in the cursors that wait for a fetch.
+    pub(super) fn note_write(&mut self) {
+        let waiting = self.values_mut().filter(|it| !it.is_running());
+        waiting.filter_map(|it| it.settings_read.as_mut()).for_each(SettingsRead::note_write);
     }
 
     /// Makes WITH HOLD cursors last for the session, once their transaction has committed.

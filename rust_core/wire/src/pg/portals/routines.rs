@@ -7,7 +7,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_routines::{OpenedCursor, Rows};
 use phantom_sql::routine::Fields;
 use phantom_sql::settings::Settings;
-use phantom_sql::statement::Declare;
+use phantom_sql::statement::{Declare, LastValues};
 
 use super::buffer::{History, RowBuffer};
 use super::{Holder, Lifetime, Origin, Portal, Portals, UnsentRows, no_cursor};
@@ -26,14 +26,19 @@ impl Portal {
     }
 
     /// The portal of an OPEN. It begins with all its rows, so it keeps them unless it has NO SCROLL.
-    pub(in crate::pg) fn opened(cursor: OpenedCursor, time: i64, settings: &Settings) -> Self {
+    pub(in crate::pg) fn opened(
+        cursor: OpenedCursor,
+        time: i64,
+        settings: &Settings,
+        drawn: &LastValues,
+    ) -> Self {
         let OpenedCursor { statement: query, rows, scroll, .. } = cursor;
         let origin = Origin { command: Some(Arc::clone(&query.text)), time };
         let declare =
             Declare { name: String::new(), is_binary: false, outlives: false, scroll, query };
         let history = if scroll == Some(false) { History::None } else { History::All };
         let rest = Some(UnsentRows { rows: RowBuffer::new(history), ..UnsentRows::default() });
-        Self { rest, holder: Holder::Routine, ..Self::of_cursor(&declare, origin, settings) }
+        Self { rest, holder: Holder::Routine, ..Self::of_cursor(&declare, origin, settings, drawn) }
             .filled(rows)
     }
 
@@ -78,7 +83,7 @@ impl Portals {
         }
     }
 
-    /// See `Host::fail_moved_cursors`. `depth` includes the restart point.
+    /// See `Host::prepare_restart`. `depth` includes the restart point.
     pub(in crate::pg) fn fail_moved(&mut self, depth: usize) {
         for portal in self.values_mut().filter(|it| it.moved_at_depth >= depth && !it.is_running())
         {

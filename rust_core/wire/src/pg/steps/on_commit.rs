@@ -121,8 +121,8 @@ impl PgSession {
             return self.run_steps(&[step], Activity::PreCommit { tag, after });
         }
 
-        if let Err(error) =
-            two_phase::check(self).and_then(|()| self.portals.check_held(&self.settings))
+        if let Err(error) = two_phase::check(self)
+            .and_then(|()| self.portals.check_held(&self.settings, &self.drawn))
         {
             return self.pre_commit_outcome(tag, after, Outcome::Failed(error));
         }

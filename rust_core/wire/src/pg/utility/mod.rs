@@ -8,7 +8,7 @@ pub use notifications::{INBOX_BYTES_MAX, Notified, inbox_bytes};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::needs::{self, Need};
 use phantom_sql::settings::description;
-use phantom_sql::statement::{Discard, Fact, SessionRequest, Utility};
+use phantom_sql::statement::{Discard, Fact, LastValues, SessionRequest, Utility};
 use phantom_types::{Notification, SideEffects};
 
 use super::message::Request;
@@ -59,11 +59,11 @@ impl PgSession {
                 self.statements.clear();
                 self.portals.close_unless(&mut self.requests, Portal::is_utility);
                 self.reset_settings(true)?;
-                self.drawn = Default::default();
+                self.drawn = LastValues::default();
                 self.notifications.unlisten(None);
                 self.requests.send(Request::Unlock);
             }
-            Utility::Discard(Discard::Sequences) => self.drawn = Default::default(),
+            Utility::Discard(Discard::Sequences) => self.drawn = LastValues::default(),
             Utility::Vacuum { tag: "VACUUM", .. } if self.transaction.block != Block::None => {
                 return Err(inside_block("VACUUM"));
             }
@@ -130,7 +130,7 @@ impl PgSession {
                 unreachable!("the driver has the snapshots")
             }
             SessionRequest::Drawn(sequence) => {
-                let (values, last) = &self.drawn;
+                let LastValues { of_sequences: values, last_sequence: last } = &self.drawn;
                 let last = last.filter(|oid| self.settings.format().names.name_of(*oid).is_some());
                 needs::check(
                     sequence.or(last).map(Need::last_drawn).as_slice(),
@@ -162,7 +162,7 @@ impl PgSession {
     pub fn note_sequences(&mut self, side_effects: &SideEffects) {
         self.notifications.add_all(&side_effects.notifications);
         self.calls.events.extend_from_slice(&side_effects.events);
-        let (values, last) = &mut self.drawn;
+        let LastValues { of_sequences: values, last_sequence: last } = &mut self.drawn;
         for (sequence, value) in &side_effects.drawn {
             values.insert(*sequence, *value);
             *last = Some(*sequence);

@@ -51,14 +51,15 @@ pub(super) fn bind(binder: &mut Binder<'_>, node: &Node) -> Result<Expr> {
             let value = to_json(binder, given(scalar.expr.as_deref()))?;
             cast(binder, value, TypeId::JSON)
         }
-        Node::JsonParseExpr(parse) => {
-            let value = document(binder, given(parse.expr.as_deref()), TypeId::JSON)?;
-            if parse.unique_keys {
-                call(binder, "phantom.with_unique_keys", vec![value])
-            } else {
-                Ok(value)
+        Node::JsonParseExpr(parse) if parse.unique_keys => {
+            let mut value = operand(binder, given(parse.expr.as_deref()))?;
+            if value.ty == TypeId::BPCHAR {
+                value = cast(binder, value, TypeId::TEXT)?;
             }
+            let value = cast(binder, value, TypeId::JSON)?;
+            call(binder, "phantom.with_unique_keys", vec![value])
         }
+        Node::JsonParseExpr(parse) => document(binder, given(parse.expr.as_deref()), TypeId::JSON),
         Node::JsonSerializeExpr(serialize) => {
             let value = document(binder, given(serialize.expr.as_deref()), TypeId::JSON)?;
             let value = returned(binder, value, serialize.output.as_ref(), TypeId::TEXT)?;
@@ -128,10 +129,15 @@ fn decoded(binder: &mut Binder<'_>, value: Expr) -> Result<Expr> {
 
 /// Binds a value that holds JSON or its text.
 fn document(binder: &mut Binder<'_>, value: &protobuf::JsonValueExpr, ty: TypeId) -> Result<Expr> {
+    let value = operand(binder, value)?;
+    cast(binder, value, ty)
+}
+
+/// Like `document`, without the cast.
+fn operand(binder: &mut Binder<'_>, value: &protobuf::JsonValueExpr) -> Result<Expr> {
     has_format(value.format.as_ref())?;
     let value = binder.child(value.raw_expr.as_deref())?;
-    let value = decoded(binder, value)?;
-    cast(binder, value, ty)
+    decoded(binder, value)
 }
 
 /// Converts any value to `json`, unless it is `jsonb`.

@@ -8,7 +8,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 use super::{DEPTH_MAX, depth_of, not_pure, variable, volatility_of};
 use crate::bind::Binder;
 use crate::bind::calls::builtin::call_by_name;
-use crate::bind::expr::domains::{domain_of, matter_to_trigger};
+use crate::bind::expr::domains::domain_of;
 use crate::bind::expr::{collation, is_null_test};
 use crate::bind::routines::inline::{expression_of, needs_session};
 use crate::bind::routines::rows::RowValue;
@@ -64,14 +64,6 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             Some(_) if !rows.contains(&Some(slot)) => Err(not_pure()),
             _ => Ok(None),
         };
-        if rows[1].is_some()
-            && loaded
-                .callee
-                .routine()
-                .is_some_and(|it| matter_to_trigger(binder.context.catalog, it))
-        {
-            return Err(not_pure());
-        }
         // The arguments fill the first slots.
         if loaded.has_domains() && !binder.routines.applies_domains
             || loaded.inputs.iter().enumerate().any(|(at, slot)| at != *slot)

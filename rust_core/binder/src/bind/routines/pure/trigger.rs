@@ -8,6 +8,7 @@ use phantom_types::{NO_TYPMOD, TypeId};
 use super::lowering::{Lowering, text};
 use super::{empty, in_own_binder, not_pure, variable};
 use crate::bind::Binder;
+use crate::bind::expr::domains::matter_to_trigger;
 use crate::bind::routines::inline::expression_of;
 use crate::bind::routines::rows::RowValue;
 use crate::bind::routines::triggers::has_own_orders;
@@ -27,7 +28,8 @@ pub(in crate::bind::routines) fn pure_trigger(
     let routine = firing
         .callee
         .routine()
-        .filter(|_| !watched.fields.is_empty() && !has_own_orders(binder, watched))?;
+        .filter(|_| !watched.fields.is_empty() && !has_own_orders(binder, watched))
+        .filter(|_| !matter_to_trigger(binder.context.catalog, firing, &watched.table))?;
     in_own_binder(binder, routine, false, None, |binder| {
         binder.routines.inlining.push(routine.oid);
         let loaded = binder.load(&firing.callee, None)?;
