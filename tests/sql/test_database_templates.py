@@ -115,12 +115,92 @@ def test_oids_that_cannot_be_replaced_are_refused(node, definition, feature):
             run(original, "CREATE DATABASE never TEMPLATE original")
 
 
+def with_oid_of_t(database, definition):
+    """Create the table `t`, and run statements in which `@` stands for its OID."""
+    [[oid]] = run(database, "CREATE TABLE t (id int PRIMARY KEY)", "SELECT 't'::regclass::oid")
+    run(database, definition.replace("@", str(oid)))
+
+
+@pytest.mark.parametrize(
+    "definition",
+    [
+        "CREATE TABLE r (o oid); INSERT INTO r VALUES (1), ('t'::regclass)",
+        "CREATE TABLE r AS SELECT ARRAY[[NULL, 't_pkey'::regclass::oid]] AS o",
+        "CREATE TABLE r AS SELECT '1 @'::oidvector AS o",
+        "CREATE TABLE r (n int DEFAULT 1, o oid); INSERT INTO r SELECT 1, oid FROM pg_attrdef",
+        "CREATE TABLE r AS SELECT 't[]'::regtype::oid AS o",
+        "CREATE TYPE e AS ENUM ('x'); CREATE TABLE r AS SELECT oid FROM pg_enum",
+        "CREATE DOMAIN d AS oid; CREATE TABLE r (o d[]); INSERT INTO r VALUES ('{@}')",
+        "CREATE TYPE c AS (n int, o oid); CREATE TABLE r AS SELECT (1, @)::c AS c",
+        "CREATE TYPE c AS (o oid[]); CREATE TABLE r AS SELECT ARRAY[ROW('{@}')::c] AS c",
+        "CREATE TABLE r AS SELECT 1 AS n; ALTER TABLE r ADD o oid DEFAULT 't'::regclass",
+        "CREATE MATERIALIZED VIEW r AS SELECT oid FROM pg_class WHERE relname = 't'",
+        """CREATE TABLE r AS SELECT @::oid AS "O'"; ALTER TABLE r OWNER TO pg_monitor;
+            ALTER TABLE r ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY""",
+    ],
+)
+def test_a_stored_oid_of_an_object_is_refused(node, definition):
+    with fresh_database(node.pg.port, "original") as original:
+        with_oid_of_t(original, definition)
+        with pytest.raises(psycopg.errors.FeatureNotSupported, match="an object's OID in a column"):
+            run(original, "CREATE DATABASE never TEMPLATE original")
+
+
+@pytest.mark.parametrize(
+    "definition",
+    [
+        "CREATE TABLE r (o oid DEFAULT @)",
+        "CREATE TABLE r (o oid[] DEFAULT '{1,@}')",
+        "CREATE TABLE r (o oid CHECK (o <> @))",
+        "CREATE TABLE r (n text DEFAULT @::regclass::text)",
+        "CREATE TABLE r (o oid); CREATE INDEX ON r (o) WHERE o = '@'",
+        "CREATE TABLE r (o oid); CREATE INDEX ON r (coalesce(o, 't'::regclass::oid))",
+        "CREATE TABLE r (o oid); CREATE POLICY p ON r USING (o = @)",
+        "CREATE TABLE r (o oid); CREATE VIEW v AS SELECT 1 FROM r WHERE o = @",
+        "CREATE VIEW v AS SELECT attname FROM pg_attribute WHERE attrelid = @",
+        "CREATE DOMAIN d AS oid CHECK (VALUE <> @)",
+        "CREATE TYPE c AS (o oid); CREATE TABLE r (c c DEFAULT '(@)')",
+        "CREATE FUNCTION f(o oid DEFAULT @) RETURNS int RETURN 1",
+        "CREATE FUNCTION f() RETURNS oid RETURN @",
+        """CREATE TABLE r (o oid) PARTITION BY LIST (o);
+            CREATE TABLE r1 PARTITION OF r FOR VALUES IN ('t'::regclass)""",
+        """CREATE TABLE r (n int, o oid) PARTITION BY RANGE (n, o);
+            CREATE TABLE r1 PARTITION OF r FOR VALUES FROM (1, MINVALUE) TO (1, @)""",
+    ],
+)
+def test_a_constant_oid_of_an_object_is_refused(node, definition):
+    with fresh_database(node.pg.port, "original") as original:
+        with_oid_of_t(original, definition)
+        with pytest.raises(psycopg.errors.FeatureNotSupported, match="an object's OID as a const"):
+            run(original, "CREATE DATABASE never TEMPLATE original")
+
+
+def test_oids_that_stay_valid_are_copied(node):
+    # A large object from a dump may have the OID of a table.
+    definition = """
+        CREATE TABLE files (o oid DEFAULT 't'::regclass, n int DEFAULT @ CHECK (n <= @));
+        INSERT INTO files VALUES (lo_from_bytea(0, 'drawn')), (lo_from_bytea(@, 'restored'));
+        CREATE TABLE others (o oid, n int DEFAULT @ CHECK (n <> 0));
+        INSERT INTO others VALUES ('pg_class'::regclass), ('public'::regnamespace), (NULL);
+        CREATE MATERIALIZED VIEW unfilled AS SELECT oid FROM pg_class WITH NO DATA"""
+    with fresh_database(node.pg.port, "original") as original:
+        with_oid_of_t(original, definition)
+        with copy_of(original) as copy:
+            assert run(copy, "SELECT lo_get(o) FROM files ORDER BY o") == [
+                (b"restored",),
+                (b"drawn",),
+            ]
+        run(original, "SELECT lo_unlink(o) FROM files", "DELETE FROM files")
+        with copy_of(original) as copy:
+            assert run(copy, "INSERT INTO files DEFAULT VALUES RETURNING o::regclass") == [("t",)]
+
+
 SHARDED = [
     "CREATE EXTENSION vector",
     "CREATE TABLE kinds (id int PRIMARY KEY); INSERT INTO kinds VALUES (1)",
     "SELECT create_reference_table('kinds')",
     "CREATE TABLE keyed (id serial PRIMARY KEY, code int UNIQUE, kind int REFERENCES kinds)",
-    "CREATE TABLE heap (id int, n int); CREATE INDEX ON heap (n)",
+    "CREATE TABLE heap (id int, n int, o oid DEFAULT 1); CREATE INDEX ON heap (n)",
     "SELECT create_distributed_table('keyed', 'id', shard_count => 3)",
     "SELECT create_distributed_table('heap', 'id', colocate_with => 'keyed')",
     "INSERT INTO keyed (code, kind) SELECT -n, 1 FROM generate_series(1, 300) n",

@@ -7,5 +7,6 @@ entries byte for byte (`rust_core/node/src/session/decisions/templates.rs`).
 copy         the change
 renumbering  descriptors under new OIDs
 refusals     the objects that hold OIDs where they cannot be replaced
+stored_oids  the columns and constants of type `oid`, which may name objects
 ```
 """

@@ -26,11 +26,16 @@ _NAMES_OID = re.compile(r"""pg_(proc|type)\."|::reg""")
 def check_copyable(objects: Sequence[Content]) -> None:
     """Raise `NotSupported` for the first object that cannot be copied."""
     for feature, holder in _Template(objects).obstacles():
-        raise NotSupported(
-            f"a template with {feature} is not supported",
-            detail=f"The template has {holder}.",
-            hint="Copy the database with pg_dump and pg_restore.",
-        )
+        raise refusal(feature, holder)
+
+
+def refusal(feature: str, holder: str) -> NotSupported:
+    """Return the error for a feature that cannot be copied, and the object that has it."""
+    return NotSupported(
+        f"a template with {feature} is not supported",
+        detail=f"The template has {holder}.",
+        hint="Copy the database with pg_dump and pg_restore.",
+    )
 
 
 class _Template:

@@ -13,6 +13,8 @@ from typing import Any
 from phantomdb.control.catalog.alter.truncation import TRUNCATED
 from phantomdb.control.catalog.descriptors import (
     COMPOSITE_BITS,
+    CONSTRAINT_BIT,
+    INDEX_BIT,
     Check,
     Column,
     ForeignKey,
@@ -41,6 +43,8 @@ _TOKEN = re.compile(
 )
 #: The place of the element type in an array's binary format.
 _ELEMENT_TYPE = slice(8, 12)
+#: The bits of a column's number in the OID of its default.
+_COLUMN_BITS = 11
 
 
 def _own_numbers(owner: Content) -> Iterator[int]:
@@ -54,6 +58,21 @@ def _own_numbers(owner: Content) -> Iterator[int]:
         yield from (it.branch or it.oid for it in owner.foreign_keys)
         rules = (owner.indexes, owner.checks, owner.triggers, owner.security.policies)
         yield from (it.oid for parts in (*rules, owner.statistics) for it in parts)
+
+
+def shown_oids(owner: Content) -> Iterator[int]:
+    """Yield the OIDs under which the system catalogs may list an object and its parts."""
+    for number in _own_numbers(owner):
+        yield from (number | bits for bits in (0, CONSTRAINT_BIT, INDEX_BIT, COMPOSITE_BITS))
+    if isinstance(owner, Table):
+        defaults = (owner.oid << _COLUMN_BITS | COMPOSITE_BITS) % 2**32
+        yield from range(defaults + 1, defaults + 1 + len(owner.columns))
+
+
+def replaced_in(text: str) -> list[str]:
+    """Return the constants of a stored text whose OIDs a copy replaces."""
+    tokens = (it["oids"] or "" for it in _TOKEN.finditer(text))
+    return [it for it in tokens if it.startswith("'")]
 
 
 class Renumbering:

@@ -138,13 +138,14 @@ class Decisions:
             )
 
     async def _with_template(self, change: Change) -> Change:
-        """Check that a copied database is not in use, and read its sequences."""
+        """Check that a template is unused and can be copied, and read its sequences."""
         if isinstance(change, WithHome):
             return replace(change, creation=await self._with_template(change.creation))
         if not isinstance(change, CopyDatabase):
             return change
         await self._prepared.check_unused(change.template.oid, change.template.name)
         await templates.check_unused(self._node, change)
+        await templates.check_stored_oids(self._node, change)
         return replace(change, positions=await templates.positions(self._node, change))
 
     async def _change(self, session: int, event: int, encoded: bytes) -> None:

@@ -1,4 +1,4 @@
-"""Reads the state of a template that its descriptors lack: its sessions and its sequences."""
+"""Reads the state of a template that its descriptors lack: its sessions, sequences and rows."""
 
 import trio
 
@@ -6,6 +6,7 @@ from phantomdb.base.errors import InUse
 from phantomdb.control.catalog import keys
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.templates.copy import CopyDatabase
+from phantomdb.control.catalog.templates.stored_oids import StoredOids
 from phantomdb.core import Node
 from phantomdb.core.rows import RowSpan
 
@@ -17,6 +18,8 @@ _SESSIONS = """
     WHERE datid = $1::oid AND client_port IS NOT NULL"""
 #: The size of a stored position that is the last value. The next value has one more byte.
 _POSITION_BYTES = 8
+#: The longest search of one column for OIDs.
+_SEARCH_S = 3600.0
 
 
 async def check_unused(node: Node, copy: CopyDatabase) -> None:
@@ -38,6 +41,23 @@ async def check_unused(node: Node, copy: CopyDatabase) -> None:
         f'source database "{copy.template.name}" is being accessed by other users',
         detail=f"There {counted} using the database.",
     )
+
+
+async def check_stored_oids(node: Node, copy: CopyDatabase) -> None:
+    """Raise `NotSupported` if a value of type `oid` names an object that the copy renumbers."""
+    stored = StoredOids(copy.objects)
+    oids = stored.renumbered
+    with await node.connect(timeout_s=_SEARCH_S, database=copy.template.name) as session:
+        await session.execute("SET search_path = pg_catalog")
+        # A large object keeps its OID, which a dump may have chosen among those of other objects.
+        if query := stored.large_objects_query():
+            found = await session.execute(query, list(oids))
+            oids -= {oid for [oid] in found.rows}
+
+        stored.check_constants(oids)
+        for probe, error in stored.probes():
+            if (await session.execute(probe, list(oids))).rows:
+                raise error
 
 
 async def positions(node: Node, copy: CopyDatabase) -> dict[int, tuple[int, bool]]:

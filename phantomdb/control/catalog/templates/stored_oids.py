@@ -1,0 +1,186 @@
+"""Finds the places where a template may store the OID of one of its objects as a plain `oid`.
+
+Such a value does not say what it names, so it is copied as it is, and would name nothing in the
+copy. This module finds the constants, and writes the queries that search the rows. The caller runs
+those, and passes over the OIDs of large objects.
+"""
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+
+from phantomdb.base.errors import NotSupported
+from phantomdb.base.quoting import quote_identifier
+from phantomdb.control.catalog.descriptors import COMPOSITE, Column, Table, UserType
+from phantomdb.control.catalog.foreign_keys import shown
+from phantomdb.control.catalog.formulas import columns_in
+from phantomdb.control.catalog.routines.descriptor import Routine, named_in
+from phantomdb.control.catalog.stored_queries import View
+from phantomdb.control.catalog.templates.refusals import refusal
+from phantomdb.control.catalog.templates.renumbering import Content, replaced_in, shown_oids
+
+#: The expression for the elements of an array `o`.
+_UNNEST = "unnest(o)"
+#: For each built-in type with OIDs, the expressions that lead from a value to those, in turn.
+_ELEMENTS = {
+    26: (),  # oid
+    1028: (_UNNEST,),  # oid[]
+    30: ("o::oid[]", _UNNEST),  # oidvector
+}
+#: Matches a type of OIDs, or the name of a system relation or function.
+_ABOUT_OIDS = re.compile(
+    r"oid(vector)?\b|reg(class|type|proc|procedure|namespace)\b|\bpg_(?!(catalog|proc|type)\.)",
+    re.IGNORECASE,
+)
+#: Matches a quoted name or a list of bound names, or else a number that may be a user's OID.
+_NUMBER = re.compile(r'\bpg_(?:proc|type)\."\d+"|/\* names [^*]*\*/|(?<![\w.])(\d{5,10})(?![\w.])')
+_LARGE_OBJECTS_SCHEMA = "pg_large_objects"
+_OID_BYTES = 4
+
+
+def _search(table: Table, column: str, path: Sequence[str] = ()) -> str:
+    """Return a query for those OIDs of the array `$1` that a path reaches from a column."""
+    # A superuser runs this. TABLESAMPLE fails if a view has meanwhile taken the table's name.
+    rows = f"ONLY {quote_identifier(table.schema, table.name)} TABLESAMPLE SYSTEM (100)"
+    for expression in (quote_identifier(column), *path):
+        rows = f"(SELECT {expression} AS o FROM {rows}) stored"  # noqa: S608 - quoted names
+    return f"SELECT o::int8 FROM {rows} WHERE o IN (SELECT unnest($1::oid[]))"  # noqa: S608
+
+
+class StoredOids:
+    """The places in a template that may hold the OID of an object that the copy renumbers."""
+
+    def __init__(self, objects: Sequence[Content]) -> None:
+        self._objects = {it.oid: it for it in objects}
+        self._tables = [it for it in objects if isinstance(it, Table)]
+        #: The OIDs that change in the copy.
+        self.renumbered = frozenset(oid for it in objects for oid in shown_oids(it))
+
+    def large_objects_query(self) -> str | None:
+        """Return a query for the large objects whose OIDs are in `$1`, if there may be any."""
+        name = (_LARGE_OBJECTS_SCHEMA, "objects")
+        tables = (it for it in self._tables if (it.schema, it.name) == name)
+        return next((_search(it, "oid") for it in tables), None)
+
+    def probes(self) -> Iterator[tuple[str, NotSupported]]:
+        """Yield each query that finds a stored OID of `$1`, with the error if it returns a row."""
+        for table in self._tables:
+            has_rows = (table.kind == "table" and not table.partitioning) or table.is_populated
+            if not has_rows or table.schema == _LARGE_OBJECTS_SCHEMA:
+                continue
+            for column in (it for it in table.columns if not it.is_dropped):
+                holder = f"column {column.name} of {table.kind} {shown(table)}"
+                for path in self._paths(column.type_oid):
+                    error = refusal("an object's OID in a column of type oid", holder)
+                    yield f"{_search(table, column.name, path)} LIMIT 1", error
+
+    def check_constants(self, oids: frozenset[int]) -> None:
+        """Raise `NotSupported` if a definition has one of these OIDs as a constant."""
+        for it in self._objects.values():
+            if isinstance(it, Table):
+                numbers, holder = self._in_table(it), f"{it.kind} {shown(it)}"
+            elif isinstance(it, UserType):
+                numbers, holder = self._in_rules(it), f"type {it.name}"
+            elif isinstance(it, Routine):
+                numbers, holder = self._in_routine(it), f"{it.kind} {it.name}"
+            else:
+                continue
+            if not oids.isdisjoint(numbers):
+                raise refusal("an object's OID as a constant of type oid", holder)
+
+    def _paths(self, type_oid: int) -> Iterator[tuple[str, ...]]:
+        """Yield each series of expressions that leads from a value `o` of a type to its OIDs."""
+        if type_oid in _ELEMENTS:
+            yield _ELEMENTS[type_oid]
+        of = self._objects.get(type_oid & ~1)
+        if isinstance(of, UserType) and of.kind == COMPOSITE:
+            to_row = () if type_oid == of.oid else (_UNNEST,)
+            for it in (it for it in of.columns if not it.is_dropped):
+                to_field = (*to_row, f"(o).{quote_identifier(it.name)}")
+                yield from ((*to_field, *path) for path in self._paths(it.type_oid))
+
+    def _has_oids(self, type_oid: int) -> bool:
+        of = self._objects.get(type_oid & ~1)
+        parts = of.columns if isinstance(of, UserType) else ()
+        return type_oid in _ELEMENTS or any(self._has_oids(it.type_oid) for it in parts)
+
+    def _routine_types(self, oid: int) -> list[int]:
+        routine = self._objects.get(oid)
+        if not isinstance(routine, Routine):
+            return []
+        return [routine.result.oid, *(it.declared.oid for it in routine.parameters)]
+
+    def _numbers(self, text: str, types: Iterable[int], *, is_bound: bool = True) -> Iterator[int]:
+        """Yield the numbers that the copy of a text keeps, if the text deals with OIDs.
+
+        A text does not show the type of each constant, so all count. `types` are those of its
+        result and of the columns that it reads.
+        """
+        called = (it for oid in named_in(text) for it in self._routine_types(oid))
+        involved = [*types, *called, *named_in(text, "pg_type")]
+        if _ABOUT_OIDS.search(text) or any(map(self._has_oids, involved)):
+            for replaced in replaced_in(text) if is_bound else ():
+                text = text.replace(replaced, " ")
+            yield from map(int, filter(None, _NUMBER.findall(text)))
+
+    def _in_formula(self, text: str, columns: Sequence[Column], *types: int) -> Iterator[int]:
+        read = columns_in(text)
+        inputs = (it.type_oid for number, it in enumerate(columns, 1) if number in read)
+        return self._numbers(text, [*types, *inputs])
+
+    def _in_rules(self, owner: Table | UserType) -> Iterator[int]:
+        """Yield the numbers in defaults, generated columns and CHECK constraints."""
+        for column in (it for it in owner.columns if not it.is_dropped):
+            text = column.generated.text if column.generated else column.default
+            if isinstance(text, str):
+                yield from self._in_formula(text, owner.columns, column.type_oid)
+        for check in owner.checks:
+            yield from self._in_formula(check.condition, owner.columns)
+
+    def _in_table(self, table: Table) -> Iterator[int]:
+        yield from self._in_rules(table)
+        keys = [it for index in table.indexes for it in index.expressions]
+        keys += table.partitioning.keys if table.partitioning else ()
+        texts = [it.formula.text for it in keys] + [it.condition for it in table.triggers]
+        texts += [it.condition.text for it in table.indexes if it.condition]
+        for text in texts:
+            yield from self._in_formula(text, table.columns)
+
+        # Even a constant that is renumbered may have left its old value in the stored keys.
+        for key in (it for it in keys if self._has_oids(it.type_oid)):
+            yield from map(int, filter(None, _NUMBER.findall(key.formula.text)))
+
+        if table.view:
+            yield from self._in_query(table.view, [it.type_oid for it in table.columns])
+        for policy in table.security.policies:
+            for query in policy.queries:
+                yield from self._in_query(query, [])
+        yield from self._in_bounds(table)
+
+    def _in_query(self, query: View, results: list[int]) -> Iterator[int]:
+        types = [*results, *(it.oid for it in query.types)]
+        for read in query.tables:
+            if isinstance(table := self._objects.get(read.oid), Table):
+                types += [it.type_oid for n, it in enumerate(table.columns, 1) if n in read.used]
+        return self._numbers(query.text, types)
+
+    def _in_bounds(self, table: Table) -> Iterator[int]:
+        parent = self._objects.get(table.partition[0]) if table.partition else None
+        if not (table.partition and isinstance(parent, Table) and parent.partitioning):
+            return
+        keys = parent.partitioning.keys
+        for values in (it for it in table.partition[2:] if isinstance(it, Sequence)):
+            for at, value in enumerate(values):
+                # A list has one key. In an array or a row, an OID may begin at any byte.
+                if isinstance(value, bytes) and self._has_oids(keys[at % len(keys)].type_oid):
+                    starts = range(len(value) - _OID_BYTES + 1)
+                    yield from (int.from_bytes(value[it : it + _OID_BYTES]) for it in starts)
+
+    def _in_routine(self, routine: Routine) -> Iterator[int]:
+        for it in routine.parameters:
+            yield from self._numbers(it.default or "", [it.declared.oid])
+        types = self._routine_types(routine.oid)
+        for oid, number in routine.used_columns:
+            if isinstance(table := self._objects.get(oid), Table):
+                types += [it.type_oid for it in table.columns[number - 1 : number]]
+        is_bound = bool(routine.standard_body or routine.aggregate)
+        yield from self._numbers(routine.source, types, is_bound=is_bound)
