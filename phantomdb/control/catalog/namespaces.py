@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from phantomdb.base.errors import Notice, PhantomError
+from phantomdb.control.catalog import public_schema
 from phantomdb.control.catalog.decisions import (
     Decision,
     DependentObjectsExist,
@@ -126,7 +127,8 @@ class OwnSchema:
 class RenameSchema:
     """ALTER SCHEMA .. RENAME. `existing` has the rows of both names.
 
-    The schema keeps its OID, unless either name is `public`, whose OID is fixed.
+    The schema keeps its OID, unless either name is `public`, whose OID is fixed. A step then
+    refuses the rename if the old OID may be stored.
     """
 
     oids_needed: ClassVar[int] = 2
@@ -160,7 +162,8 @@ class RenameSchema:
         )
         objects |= _removal(old, row, numbers[1:])
         oids = (PUBLIC_OID, made.oid) if old == PUBLIC else (source.oid, PUBLIC_OID)
-        return Decision(objects | _move_references(self.database, *oids))
+        steps = (public_schema.check_unused(old, oids[0]),)
+        return Decision(objects | _move_references(self.database, *oids), steps=steps)
 
 
 def _move_references(database: Database, old: int, new: int | None) -> dict[int, Descriptor | None]:

@@ -1,0 +1,108 @@
+"""Refuses a rename to or from `public` while a stored `regnamespace` may name the schema.
+
+The core derives the OID of `public` from its name, so such a rename changes a schema's OID. Any
+object of the database may store the old one, and a change receives only the schema's contents. So a
+step searches the system catalogs. It reads no rows, and thus needs no privileges.
+"""
+
+from phantomdb.base.oids import FIRST_USER_OID
+
+#: The step runs after the rename, when a constant with the old OID prints as a number.
+_CHECK_UNUSED = r"""DO $$ DECLARE
+    types pg_catalog.oid[] := '{{4089,4090}}';
+    old_name pg_catalog.text := pg_catalog.lower({name});
+    found_types pg_catalog.oid[];
+    is_type_hidden boolean;
+    holder pg_catalog.text;
+BEGIN
+    -- The types that contain a regnamespace.
+    LOOP
+        found_types := ARRAY(
+            SELECT t.oid FROM pg_catalog.pg_type t
+            WHERE t.oid <> ALL (types) AND (t.typbasetype = ANY (types) OR t.typelem = ANY (types))
+            UNION
+            SELECT c.reltype FROM pg_catalog.pg_class c
+            JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid
+            WHERE c.relkind = 'c' AND c.reltype <> ALL (types) AND a.atttypid = ANY (types));
+        EXIT WHEN pg_catalog.cardinality(found_types) = 0;
+        types := types || found_types;
+    END LOOP;
+
+    SELECT pg_catalog.format('column %I.%I.%I', n.nspname, c.relname, a.attname) INTO holder
+    FROM pg_catalog.pg_attribute a
+    JOIN pg_catalog.pg_class c ON c.oid = a.attrelid
+    JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+    WHERE a.atttypid = ANY (types) AND NOT a.attisdropped
+        AND c.oid >= {first} AND c.relkind NOT IN ('v', 'c')
+    LIMIT 1;
+
+    -- Through a user's type, a view or a routine, a constant can have the type without naming it.
+    is_type_hidden := pg_catalog.cardinality(types) > 2
+        OR EXISTS (
+            SELECT FROM pg_catalog.pg_attribute
+            WHERE attrelid >= {first} AND atttypid = ANY (types))
+        OR EXISTS (
+            SELECT FROM pg_catalog.pg_proc
+            WHERE oid >= {first}
+                AND (prorettype = ANY (types) OR proargtypes::pg_catalog.oid[] && types));
+
+    IF holder IS NULL THEN
+        SELECT what INTO holder FROM (
+            SELECT 'a default of ' || adrelid::pg_catalog.regclass::pg_catalog.text,
+                pg_catalog.pg_get_expr(adbin, adrelid), false
+            FROM pg_catalog.pg_attrdef
+            UNION ALL
+            SELECT 'constraint ' || conname, pg_catalog.pg_get_constraintdef(oid), false
+            FROM pg_catalog.pg_constraint WHERE contype = 'c'
+            UNION ALL
+            SELECT 'index ' || indexrelid::pg_catalog.regclass::pg_catalog.text,
+                pg_catalog.pg_get_indexdef(indexrelid), false
+            FROM pg_catalog.pg_index WHERE indexprs IS NOT NULL OR indpred IS NOT NULL
+            UNION ALL
+            SELECT 'the partition key of ' || relname, pg_catalog.pg_get_partkeydef(oid), false
+            FROM pg_catalog.pg_class WHERE relkind = 'p'
+            UNION ALL
+            SELECT 'trigger ' || tgname, pg_catalog.pg_get_triggerdef(oid), false
+            FROM pg_catalog.pg_trigger WHERE NOT tgisinternal
+            UNION ALL
+            SELECT 'the default of type ' || typname, typdefault, false
+            FROM pg_catalog.pg_type WHERE typtype = 'd'
+            UNION ALL
+            SELECT 'a default of routine ' || proname,
+                pg_catalog.pg_get_function_arguments(oid), false
+            FROM pg_catalog.pg_proc WHERE oid >= {first}
+            UNION ALL
+            SELECT 'policy ' || polname, pg_catalog.concat_ws(' ',
+                pg_catalog.pg_get_expr(polqual, polrelid),
+                pg_catalog.pg_get_expr(polwithcheck, polrelid)), false
+            FROM pg_catalog.pg_policy
+            UNION ALL
+            SELECT 'view ' || relname, pg_catalog.pg_get_viewdef(oid), false
+            FROM pg_catalog.pg_class WHERE oid >= {first} AND relkind IN ('v', 'm')
+            UNION ALL
+            SELECT 'routine ' || proname, pg_catalog.pg_get_function_sqlbody(oid), true
+            FROM pg_catalog.pg_proc WHERE oid >= {first}
+        ) definitions (what, definition, keeps_names)
+        WHERE CASE
+            WHEN definition ~ 'namespace|oid\M' THEN definition ~ '\m{oid}\M'
+                OR keeps_names AND definition ~ 'regnamespace'
+                    AND pg_catalog.strpos(pg_catalog.lower(definition), old_name) > 0
+            ELSE is_type_hidden AND definition ~ '''[^'' ]*\m{oid}\M' END
+        LIMIT 1;
+    END IF;
+
+    IF holder IS NOT NULL THEN
+        RAISE 'renaming a schema to or from public while its OID may be stored is not supported'
+            USING ERRCODE = 'feature_not_supported',
+            DETAIL = pg_catalog.format('Its OID would change, and %s may hold it.', holder),
+            HINT = 'Create the new schema, and move the objects with SET SCHEMA.';
+    END IF;
+END $$"""
+
+
+def check_unused(name: str, oid: int) -> str:
+    """Return the step that fails if the former name or OID of a renamed schema may be stored."""
+    # In hexadecimal, no name can end the quotes of the block.
+    encoded = f"pg_catalog.decode('{name.encode().hex()}', 'hex')"
+    literal = f"pg_catalog.convert_from({encoded}, 'UTF8')"
+    return _CHECK_UNUSED.format(name=literal, oid=oid, first=FIRST_USER_OID)
