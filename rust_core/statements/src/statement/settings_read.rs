@@ -4,8 +4,8 @@
 
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Expr, ExprKind, Query};
-use phantom_query::catalog::LAST_VALUE;
 use phantom_query::catalog::built_in_routines::RANDOM;
+use phantom_query::catalog::{LAST_VALUE, STATE};
 use phantom_types::{Datum, TypeId};
 
 use super::session_calls::{CURRENT_SETTING, CURRVAL, LASTVAL, LastValues};
@@ -24,6 +24,8 @@ const PLAIN_TYPES: [TypeId; 5] =
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 struct Dependencies {
+    /// Whether they are those of the first fetch.
+    is_unfetched: bool,
     /// The settings that the query reads by a constant name.
     names: Vec<String>,
     /// Whether it may depend on formats, such as the time zone.
@@ -41,12 +43,12 @@ struct Dependencies {
 }
 
 impl Dependencies {
-    fn add_statement(&mut self, statement: &Prepared, is_unfetched: bool) {
+    fn add_statement(&mut self, statement: &Prepared) {
         self.has_role |= statement.asks_session;
         if let Body::Staged(staged) = &statement.body {
             self.has_role |= staged.main.as_ref().is_some_and(|it| it.statement.asks_session);
             let calls_at_start = staged.only_call.is_some() || !staged.inputs.is_empty();
-            self.is_opaque |= staged.has_stable_routine() || is_unfetched && calls_at_start;
+            self.is_opaque |= staged.has_stable_routine() || self.is_unfetched && calls_at_start;
         }
         if let Some(planned) = statement.main_query() {
             self.has_role |= planned.asks.catalog;
@@ -56,7 +58,7 @@ impl Dependencies {
             for (drawn, _) in planned.sequences.iter().filter(|(_, calls)| *calls > 0) {
                 self.sequences.retain(|it| it.is_some_and(|oid| oid != *drawn));
             }
-            self.has_early_calls = is_unfetched
+            self.has_early_calls = self.is_unfetched
                 && planned.takes_locks()
                 && planned.query.has_volatile_call()
                 && !planned.query.locks_before_calls();
@@ -87,11 +89,12 @@ impl Dependencies {
             ExprKind::Call(oid, arguments) if JOINS_TEXTS.contains(oid) => {
                 self.has_formats |= arguments.iter().any(|it| !PLAIN_TYPES.contains(&it.ty));
             }
-            ExprKind::Call(CURRVAL | LASTVAL | LAST_VALUE, arguments) => {
-                self.sequences.insert(match arguments.first().map(|it| &it.kind) {
-                    Some(ExprKind::Const(Datum::Registered(_, oid))) => Some(*oid),
-                    _ => None,
-                });
+            ExprKind::Call(CURRVAL | LASTVAL, arguments) => self.add_sequence(arguments),
+            // After the first fetch, it depends on the plan when PostgreSQL reads a sequence's state.
+            ExprKind::Call(oid, arguments)
+                if self.is_unfetched && (*oid == LAST_VALUE || STATE.contains(oid)) =>
+            {
+                self.add_sequence(arguments);
             }
             ExprKind::Call(RANDOM, _) => self.has_random = true,
             ExprKind::Call(NOW, _) | ExprKind::Param(_) | ExprKind::Subquery(_) => {}
@@ -104,6 +107,13 @@ impl Dependencies {
             _ => self.has_formats |= expr.is_mutable_node(),
         }
         expr.for_each_operand(&mut |operand| self.add_expr(operand));
+    }
+
+    fn add_sequence(&mut self, arguments: &[Expr]) {
+        self.sequences.insert(match arguments.first().map(|it| &it.kind) {
+            Some(ExprKind::Const(Datum::Registered(_, oid))) => Some(*oid),
+            _ => None,
+        });
     }
 
     fn values(&self, settings: &Settings, drawn: &LastValues) -> Map<String, String> {
@@ -166,8 +176,8 @@ impl SettingsRead {
         drawn: &LastValues,
         is_unfetched: bool,
     ) -> Self {
-        let mut dependencies = Dependencies::default();
-        dependencies.add_statement(statement, is_unfetched);
+        let mut dependencies = Dependencies { is_unfetched, ..Dependencies::default() };
+        dependencies.add_statement(statement);
         Self {
             values: dependencies.values(settings, drawn),
             dependencies,

@@ -1,5 +1,6 @@
 //! Checks the domains of the rows that `json_to_recordset`, `json_populate_recordset` and their kin make.
 
+use pg_query::protobuf::FuncCall;
 use phantom_base::Result;
 use phantom_query::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, SetCall, Target};
 use phantom_types::catalog::{POPULATE_ROW, POPULATE_ROWS, signature};
@@ -70,14 +71,54 @@ pub(in crate::bind) fn checked(
     }
     binder.assign_each(targets.iter_mut().map(|it| &mut it.expr))?;
 
-    // A filter that is always true evaluates the checks of the columns that nobody reads.
+    let filter = evaluating(binder, targets.iter().map(|it| &it.expr))?;
+    let from = vec![JoinTree::Derived(Box::new(derived))];
+    let query = Query { filter, ..Query::select(from, targets) };
+    Ok(Rows::Query(Box::new(Nested::of(query))))
+}
+
+/// The columns of a set-returning call in a select list, with the checks that they need.
+pub(in crate::bind) fn listed_fields(
+    binder: &mut Binder<'_>,
+    call: &FuncCall,
+    rows: &SetCall,
+    columns: &[RangeColumn],
+) -> Result<Vec<Expr>> {
+    let field = |(at, column): (usize, &RangeColumn)| {
+        let value = binder.list_call(call, rows.clone(), at)?;
+        if reads_json(rows) {
+            checked_input(binder, value, column.known_domain())
+        } else {
+            Ok(value)
+        }
+    };
+    columns.iter().enumerate().map(field).collect()
+}
+
+/// A field of a row, which also evaluates the checks of the `others`.
+pub(in crate::bind) fn after_checks(
+    binder: &mut Binder<'_>,
+    others: &[Expr],
+    field: Expr,
+) -> Result<Expr> {
+    let Some(condition) = evaluating(binder, others)? else { return Ok(field) };
+    let kind = ExprKind::Case {
+        whens: vec![(condition, field.clone())],
+        otherwise: Some(Box::new(field.clone())),
+    };
+    Ok(Expr { kind, ..field })
+}
+
+/// A condition that is always true, and evaluates the checks of columns even if nobody reads them.
+fn evaluating<'e>(
+    binder: &mut Binder<'_>,
+    columns: impl IntoIterator<Item = &'e Expr>,
+) -> Result<Option<Expr>> {
     let mut conditions = Vec::new();
-    for target in targets.iter().filter(|it| !matches!(it.expr.kind, ExprKind::Column { .. })) {
-        let nulls = call_by_name(binder, "num_nulls", vec![target.expr.clone()], -1)?;
+    for checked in columns.into_iter().filter(|it| !matches!(it.kind, ExprKind::Column { .. })) {
+        let nulls = call_by_name(binder, "num_nulls", vec![checked.clone()], -1)?;
         let zero = Expr::constant(Datum::Int4(0), TypeId::INT4);
         conditions.push(binder.binary_operator(">=", nulls, zero, -1)?);
     }
-    let from = vec![JoinTree::Derived(Box::new(derived))];
-    let query = Query { filter: Expr::all(conditions), ..Query::select(from, targets) };
-    Ok(Rows::Query(Box::new(Nested::of(query))))
+    Ok(Expr::all(conditions))
 }

@@ -54,8 +54,7 @@ use phantom_types::TypeId;
 use super::expr::composites::named_row;
 use super::scope::Visible;
 use super::{Binder, Bound, BoundStatement, inner};
-use crate::bind::query::populated::reads_json;
-use crate::bind::stored::domain_rules::checked_input;
+use crate::bind::query::populated::{after_checks, listed_fields, reads_json};
 use crate::routine::staged::{Callable, Input, Staged, Verb};
 use crate::routine::{Callee, Code, Fields};
 use crate::simplify::{Values, replace};
@@ -247,14 +246,13 @@ impl Binder<'_> {
         };
         if is_set {
             self.check_set_allowed(call)?;
-            let listed = |(at, name): (usize, _)| {
-                let mut value = self.list_call(call, rows.clone(), at)?;
-                if reads_json(&rows) {
-                    value = checked_input(self, value, columns[at].known_domain())?;
-                }
-                Ok(Visible { name, value })
-            };
-            let value = combined(names.into_iter().map(listed).collect::<Result<_>>()?);
+            let mut values = listed_fields(self, call, &rows, &columns)?;
+            let selected = |(at, name): (usize, _)| Visible { name, value: values[at].clone() };
+            let value = combined(names.iter().cloned().map(selected).collect());
+            if !is_whole && reads_json(&rows) {
+                values.remove(names[0].0);
+                return after_checks(self, &values, value);
+            }
             if !is_whole {
                 return Ok(value);
             }

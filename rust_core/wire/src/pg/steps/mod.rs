@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::routine::{Binding, Bound, NestedUse, Usage};
-use phantom_sql::schema::{SchemaChange, Step, emptied_table_error};
+use phantom_sql::schema::{NamespaceChange, SchemaChange, Step, emptied_table_error};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared};
 use phantom_types::{Batch, Datum, TypeId, is_temporary, quoted};
@@ -61,10 +61,12 @@ impl Steps {
     /// The steps of a statement, if it is a schema change that may have some.
     fn of_change(statement: &Prepared, parameters: &[Datum]) -> Option<Box<Self>> {
         let Body::Schema(change) = &statement.body else { return None };
-        // The steps of a call, of ALTER SEQUENCE and of DROP OWNED are not known yet.
+        // The steps of a call, of ALTER SEQUENCE, of DROP OWNED and of a rename of `public` are not known yet.
         let has_some =
             matches!(change, SchemaChange::Distribution(_) | SchemaChange::AlterSequence(_))
                 || matches!(change, SchemaChange::Delegated(it) if !it.dropped_owners.is_empty())
+                || matches!(change, SchemaChange::Namespace(NamespaceChange::Rename(names))
+                    if names.iter().any(|name| name == "public"))
                 || !change.steps().is_empty()
                 || statement.partition_steps.is_some();
         has_some.then(|| {
