@@ -133,6 +133,7 @@ def test_an_older_snapshot_fails_on_a_table_with_new_storage(pair: Pair, change:
         ("SELECT k FROM t WHERE k = 1", "ALTER POLICY visible ON t USING (k > 1)"),
         ("SELECT k FROM t", "ALTER TABLE t DISABLE ROW LEVEL SECURITY"),
         ("SELECT t::text FROM t", "ALTER TABLE t DROP v"),
+        ("SELECT to_json(t) FROM t", "ALTER TABLE t RENAME v TO w"),
         ("SELECT (SELECT json_agg(t)::text FROM t)", "ALTER TABLE t ADD late int"),
     ],
 )

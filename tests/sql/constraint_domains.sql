@@ -84,6 +84,8 @@ CREATE UNIQUE INDEX taken ON seats (place) WHERE is_active(state)
 
 INSERT INTO seats VALUES (1, 1), (1, 0) ON CONFLICT (place) WHERE is_active(state) DO NOTHING
 
+INSERT INTO seats VALUES (1, 1) ON CONFLICT (place) DO NOTHING
+
 CREATE OR REPLACE FUNCTION is_active(int) RETURNS bool IMMUTABLE LANGUAGE sql AS 'SELECT $1 = 1'
 
 REINDEX INDEX taken
@@ -131,6 +133,66 @@ INSERT INTO fees (id, v) VALUES (1, 1) RETURNING part
 INSERT INTO fees (id, v) VALUES (2, 2)
 
 INSERT INTO fees (id, v) VALUES (3, 0.7)
+
+# A literal takes the domain of the other polymorphic arguments.
+CREATE FUNCTION either(a anyelement, b anyelement) RETURNS anyelement IMMUTABLE LANGUAGE sql AS 'SELECT coalesce(a, b)'
+
+CREATE FUNCTION total(a anycompatible, b anycompatible, c anycompatiblearray) RETURNS numeric IMMUTABLE LANGUAGE sql AS 'SELECT a + b + c[1]'
+
+CREATE FUNCTION total_of_base(a numeric) RETURNS numeric LANGUAGE sql AS $$SELECT total(a, '1.26', '{1.26}')$$
+
+CREATE TABLE defaulted (v rate, w numeric GENERATED ALWAYS AS (either(v, '1.26')) STORED, n int CHECK (n = 0 OR either(v, '1.26') < 1.3))
+
+INSERT INTO defaulted (v, n) VALUES (NULL, 0), (1, 1) RETURNING w
+
+INSERT INTO defaulted (v, n) VALUES (NULL, 1)
+
+SELECT total(v, '1.26', '{1.26}'), total_of_base(v) FROM defaulted WHERE n = 1
+
+SELECT total(1::rate, '60', '{1}')
+
+# A routine's handlers do not catch the conversion of its result.
+CREATE FUNCTION as_rate(x numeric) RETURNS rate IMMUTABLE LANGUAGE plpgsql AS 'BEGIN BEGIN RETURN 60 / x; EXCEPTION WHEN check_violation THEN RETURN 1; END; EXCEPTION WHEN others THEN RETURN 2; END'
+
+CREATE FUNCTION as_int(x text) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN x; EXCEPTION WHEN others THEN RETURN 1; END'
+
+CREATE TABLE handled (x numeric, y numeric GENERATED ALWAYS AS (as_rate(x)) STORED)
+
+INSERT INTO handled VALUES (7), (0) RETURNING y
+
+INSERT INTO handled VALUES (1)
+
+SELECT as_int('x')
+
+SELECT as_int(x::text) FROM handled ORDER BY x
+
+SELECT as_int(x || 'x') FROM handled WHERE x = 7
+
+# The constraint of a domain may call the routine that converts to it.
+CREATE FUNCTION same(x anyelement) RETURNS anyelement IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN x; END'
+
+CREATE DOMAIN word AS text
+
+CREATE TABLE words (w word CHECK (same(w) <> 'x'), copied text GENERATED ALWAYS AS (same(w)) STORED)
+
+ALTER DOMAIN word ADD CHECK (same(VALUE) <> '' AND 'seats'::regclass IS NOT NULL)
+
+INSERT INTO words VALUES ('a') RETURNING copied
+
+# As in a dump, a routine's body may name a domain that follows.
+SET check_function_bodies = off
+
+CREATE FUNCTION is_later(n int) RETURNS bool LANGUAGE plpgsql AS 'DECLARE l later := n; BEGIN RETURN true; END'
+
+CREATE DOMAIN earlier AS int CHECK (is_later(VALUE))
+
+CREATE DOMAIN later AS int CHECK (VALUE > 0)
+
+RESET check_function_bodies
+
+SELECT 1::earlier::text
+
+SELECT 0::earlier::text
 
 SET client_min_messages = warning
 

@@ -150,7 +150,7 @@ CREATE UNIQUE INDEX keyed_once ON keyed (((coalesce(rates, plain))[1]))
 
 INSERT INTO keyed VALUES (NULL, '{1.26}'), (NULL, '{1.24}')
 
-INSERT INTO keyed VALUES (NULL, '{1.27}') ON CONFLICT DO NOTHING
+INSERT INTO keyed VALUES (NULL, '{1.27}') ON CONFLICT (((coalesce(rates, plain))[1])) DO NOTHING
 
 CREATE TABLE parted (rates rate[], plain numeric[]) PARTITION BY LIST (((CASE WHEN rates IS NULL THEN plain ELSE rates END)[1]))
 

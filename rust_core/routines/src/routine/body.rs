@@ -513,6 +513,10 @@ impl Body {
             let rows = std::mem::take(&mut self.result);
             return Err(Stop::Return(result::finished_set(&loaded.callee, rows)));
         }
+        if !is_next {
+            // The routine's own handlers do not catch a failed conversion of its result.
+            self.release(cx);
+        }
         // A body in SQL has left the rows of its last statement.
         let row = match loaded.is_sql.then(|| self.result.pop()).flatten() {
             Some(first) => Some(first),

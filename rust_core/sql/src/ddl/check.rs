@@ -82,9 +82,17 @@ pub(super) fn kept_condition(
 ) -> Result<(String, String)> {
     let table = Arc::new(table.clone());
 
+    // A dump may define a domain, whose table has no name, before the objects that the bodies of its routines use.
+    let checks_bodies =
+        !table.name.is_empty() || binder.context.settings.show("check_function_bodies")? == "on";
+
     // The condition must not depend on the session or on parameters.
     let asked = std::mem::take(&mut binder.dependencies.asks_session);
-    checks::check_condition(binder, &table, node)?;
+    if checks_bodies {
+        checks::check_condition(binder, &table, node)?;
+    } else {
+        binder.for_printing(|binder| checks::check_condition(binder, &table, node))?;
+    }
     if std::mem::replace(&mut binder.dependencies.asks_session, asked) {
         let what = "the session's role or schema in a CHECK constraint";
         return Err(binder.unsupported(location_of(node), what));
@@ -110,7 +118,8 @@ pub(super) fn kept_condition(
     };
 
     // Bind the stored text again, since later writes will evaluate that.
-    if checks::bound_check(binder, &table, &check).is_err() {
+    let bind = |binder: &mut Binder<'_>| checks::bound_check(binder, &table, &check);
+    if (if checks_bodies { bind(binder) } else { binder.for_printing(bind) }).is_err() {
         return Err(
             binder.unsupported(location_of(node), "storing this condition in a CHECK constraint")
         );

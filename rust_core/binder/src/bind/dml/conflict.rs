@@ -304,7 +304,9 @@ impl ConflictTarget {
         let (wanted, indexed) = (plain(&self.expressions), plain(&formulas.expressions));
         wanted.iter().all(|expression| indexed.contains(expression))
             && indexed.iter().all(|expression| wanted.contains(expression))
-            && plain(formulas.condition.as_slice()).iter().all(|it| premises.imply(it))
+            && plain(formulas.condition.as_slice())
+                .iter()
+                .all(|it| *it == Expr::truth(true) || premises.imply(it))
     }
 }
 

@@ -101,7 +101,7 @@ impl<'c> DomainArray<'c> {
             binder.routines.ignored_domain = Some(Error::unsupported(what));
         } else {
             *value =
-                binder.coerce(value.clone(), self.ty, self.base.typmod, Context::Assignment, -1)?;
+                binder.coerce(value.clone(), self.ty, self.base.typmod, Context::Explicit, -1)?;
         }
         Ok(())
     }
@@ -127,6 +127,40 @@ impl<'c> DomainArray<'c> {
     }
 }
 
+/// The domain that all typed arguments of a call give to the family of a polymorphic type.
+fn family_domain(
+    binder: &Binder<'_>,
+    typed: &[(TypeId, &mut Expr)],
+    declared: TypeId,
+) -> Option<u32> {
+    let family = typed.iter().filter(|(ty, _)| is_same_family(*ty, declared));
+    let mut given = family.map(|(ty, value)| given_domain(binder, *ty, value));
+    given.next().flatten().filter(|first| given.all(|it| it == Some(*first)))
+}
+
+/// Like `convert_literals`, for a call of a user's routine. That relies on the domain of every polymorphic argument.
+pub(in crate::bind) fn convert_routine_literals<'e>(
+    binder: &mut Binder<'_>,
+    arguments: impl IntoIterator<Item = (TypeId, &'e mut Expr)>,
+) -> Result<()> {
+    let (literals, typed): (Vec<_>, Vec<_>) =
+        arguments.into_iter().partition(|(_, value)| value.ty == TypeId::UNKNOWN);
+    for (declared, literal) in literals {
+        let domain = family_domain(binder, &typed, declared).filter(|it| is_plain(*it));
+        let array = DomainArray::of(binder.context.catalog, domain.map(|it| it | ARRAY_BIT));
+        let of_literal = if is_polymorphic_array(declared) {
+            array.map(DomainArray::tracked)
+        } else {
+            domain.filter(|_| takes_domain(declared))
+        };
+        if let Some(oid) = of_literal {
+            check_not_inlined(binder)?;
+            *literal = domain_rules::as_domain(binder, Some(literal.clone()), oid)?;
+        }
+    }
+    Ok(())
+}
+
 /// Converts the literals of a call with a polymorphic array to the domain of its other arguments. Each argument
 /// comes with its declared type.
 pub(in crate::bind) fn convert_literals<'e>(
@@ -139,15 +173,15 @@ pub(in crate::bind) fn convert_literals<'e>(
     let (literals, typed): (Vec<_>, Vec<_>) =
         arguments.into_iter().partition(|(_, value)| value.ty == TypeId::UNKNOWN);
     for (declared, literal) in literals {
-        let mut family = typed.iter().filter(|(ty, _)| is_same_family(*ty, declared));
-        let mut given = family.clone().map(|(ty, value)| given_domain(binder, *ty, value));
-        let domain = given.next().flatten().filter(|first| given.all(|it| it == Some(*first)));
+        let domain = family_domain(binder, &typed, declared);
         let Some(array) = DomainArray::of(binder.context.catalog, domain.map(|it| it | ARRAY_BIT))
         else {
             continue;
         };
         let is_array = is_polymorphic_array(declared);
-        if is_array || takes_domain(declared) && family.any(|(ty, _)| is_polymorphic_array(*ty)) {
+        let is_family_array =
+            |(ty, _): &(TypeId, _)| is_same_family(*ty, declared) && is_polymorphic_array(*ty);
+        if is_array || takes_domain(declared) && typed.iter().any(is_family_array) {
             *literal = array.literal(binder, literal.clone(), is_array)?;
         }
     }

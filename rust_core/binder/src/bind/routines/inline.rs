@@ -19,7 +19,7 @@ use super::nested::only_value;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables, is_true};
 use crate::bind::expr::coerce::Context;
-use crate::bind::expr::domains::may_choose_overload;
+use crate::bind::expr::domains::{domain_of, may_choose_overload};
 use crate::bind::expr::is_null_test;
 use crate::bind::query::rows::rewrite;
 use crate::bind::stored::constants::Origin;
@@ -82,6 +82,8 @@ impl Binder<'_> {
         if !callee.parameters.iter().all(is_scalar)
             || !arguments.iter().all(is_small)
             || ty == TypeId::VOID
+            // The body would see the domains of the variables that a pure routine passes to it.
+            || self.routines.applies_domains && arguments.iter().any(|it| domain_of(self, it).is_some())
         {
             return None;
         }

@@ -17,6 +17,7 @@ use crate::bind::calls::matching::Matching;
 use crate::bind::calls::{CallSite, builtin, no_overload, value_of};
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::collation;
+use crate::bind::expr::domain_arrays::convert_routine_literals;
 use crate::bind::expr::domains::result_domain;
 use crate::bind::expr::operator::{Unresolved, choose, choose_with_domains};
 use crate::bind::expr::{domains, location_of, polymorphic};
@@ -554,6 +555,11 @@ impl Binder<'_> {
             given.push((place, ty, Argument { value, location }));
         }
 
+        let values = given.iter_mut().filter_map(|(_, ty, it)| match &mut it.value {
+            ArgumentValue::Value(value) => Some((*ty, value)),
+            ArgumentValue::Row(_) => None,
+        });
+        convert_routine_literals(self, values)?;
         let scalars = given.iter().filter_map(|(place, ty, it)| match &it.value {
             ArgumentValue::Value(value) => Some((*place, *ty, value)),
             ArgumentValue::Row(_) => None,

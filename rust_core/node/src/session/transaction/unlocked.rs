@@ -79,10 +79,10 @@ pub(super) fn excludes_readers(former: &Table, now: Option<&Table>) -> bool {
 /// Whether a query may find other rows or values in a relation than it would under a former descriptor.
 fn reads_otherwise(former: &Table, now: &Table, planned: &Planned) -> bool {
     let mut columns = former.columns.iter().zip(&now.columns);
-    let is_added = |expr: &Expr| {
-        matches!(expr.kind, ExprKind::Column { relation, attnum }
-            if usize::from(attnum) > former.columns.len()
-                && planned.tables.get(usize::from(relation)).is_some_and(|it| it.oid == now.oid))
+    let is_added_or_renamed = |expr: &Expr| {
+        let ExprKind::Column { relation, attnum } = expr.kind else { return false };
+        planned.tables.get(usize::from(relation)).is_some_and(|it| it.oid == now.oid)
+            && former.column(attnum).map(|it| &it.name) != now.column(attnum).map(|it| &it.name)
     };
     // The owner and the options of a view decide whose policies apply.
     let follows_owner = now.is_view() || now.security.is_enabled;
@@ -91,7 +91,7 @@ fn reads_otherwise(former: &Table, now: &Table, planned: &Planned) -> bool {
         || follows_owner && now.access.owner != former.access.owner
         || now.is_view() && now.hints != former.hints
         || columns.any(|(then, now)| now.is_dropped && !then.is_dropped)
-        || has_expr(&planned.query, &is_added)
+        || has_expr(&planned.query, &is_added_or_renamed)
 }
 
 fn has_expr(query: &Query, test: &dyn Fn(&Expr) -> bool) -> bool {

@@ -285,8 +285,21 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         Ok(cast)
     }
 
-    fn return_value(&mut self, value: Expr) -> Result<()> {
+    fn return_value(&mut self, mut value: Expr) -> Result<()> {
         let had = domain_of(self.binder, &value);
+
+        // The routine's own handlers do not catch a failed conversion of its result. At most this many blocks are open.
+        let blocks = self.blocks.len();
+        let is_converted =
+            value.ty != self.loaded.callee.columns[0].ty || !self.loaded.result_domains.is_empty();
+        if blocks > 0 && is_converted {
+            value = self.binder.settle(value, -1)?;
+            let ty = value.ty;
+            value = self.converted(value, (ty, NO_TYPMOD))?;
+            value = variable(self.hidden(value), ty);
+            self.code.extend(std::iter::repeat_n(PureOp::EndTry, blocks));
+        }
+
         let value = self.converted(value, (self.loaded.callee.columns[0].ty, NO_TYPMOD))?;
         let value = self.in_domain(value, had, self.loaded.result_domains.get(&0))?;
         self.code.push(PureOp::Return(value));

@@ -20,7 +20,7 @@ use crate::bind::expr::collation;
 use crate::bind::expr::domains::domain_of;
 use crate::bind::stored::{checks, domain_rules, generation};
 use crate::bind::{Binder, Context};
-use crate::routine::Callee;
+use crate::routine::{Callee, Loaded};
 use crate::simplify::fold::substitute;
 use lowering::Lowering;
 pub(super) use trigger::pure_trigger;
@@ -183,6 +183,29 @@ fn in_own_binder<T>(
     Some(call)
 }
 
+/// Loads a routine in a binder of its own, and enters its body.
+fn load_body(binder: &mut Binder<'_>, callee: &Arc<Callee>, routine: &Routine) -> Result<Loaded> {
+    binder.routines.inlining.push(routine.oid);
+
+    // The constraints of its domains may call the routines that are being bound. Only their nesting counts.
+    let nesting = vec![0; binder.routines.inlining.len()];
+    let entered = std::mem::replace(&mut binder.routines.inlining, nesting);
+    let loaded = binder.load(callee, None)?;
+    binder.routines.inlining = entered;
+
+    if loaded.has_domains() {
+        // Those constraints are no part of the body: they need not be IMMUTABLE, and may name relations.
+        binder.routines.called.clear();
+        binder.routines.indirect.clear();
+        binder.dependencies.named.clear();
+        binder.dependencies.is_single_use = false;
+        if callee.domains.is_empty() {
+            binder.dependencies.additions |= Addition::Level(1).bit();
+        }
+    }
+    Ok(loaded)
+}
+
 impl Binder<'_> {
     /// A call that the executor can run, if the routine is pure. With `is_stored`, its value must be the same in every
     /// session. An IMMUTABLE routine is bound in `zone`.
@@ -257,16 +280,7 @@ impl Binder<'_> {
         }
 
         // Otherwise translate it instruction by instruction.
-        self.routines.inlining.push(routine.oid);
-        let loaded = self.load(callee, None)?;
-        if loaded.has_domains() {
-            // So far only the constraints of those domains have calls that count, and they need not be IMMUTABLE.
-            self.routines.called.clear();
-            self.routines.indirect.clear();
-            if callee.domains.is_empty() {
-                self.dependencies.additions |= Addition::Level(1).bit();
-            }
-        }
+        let loaded = load_body(self, callee, routine)?;
         let mut body = Lowering::new(self, &loaded)?;
         body.lower_all()?;
         let Lowering { code, types, volatility, reads_clock, .. } = body;
