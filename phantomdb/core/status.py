@@ -195,6 +195,7 @@ class StatusCache:
     def __init__(self, changes_since: Callable[[int], bytes]) -> None:
         self._changes_since = changes_since
         self._version = 0
+        self._last_changes = b""
         self._groups: dict[int, GroupStatus] = {}
         #: The fields of the groups that have changed since they were last read.
         self._unread: dict[int, dict[str, Any]] = {}
@@ -213,7 +214,11 @@ class StatusCache:
         return self._groups.get(number)
 
     def _take_changes(self) -> None:
-        self._version, changed, dropped = cbor2.loads(self._changes_since(self._version))
+        changes = self._changes_since(self._version)
+        if changes == self._last_changes:
+            return  # It names the same version, so it lists no group.
+        self._last_changes = changes
+        self._version, changed, dropped = cbor2.loads(changes)
         for group in dropped:
             self._groups.pop(group, None)
             self._unread.pop(group, None)
