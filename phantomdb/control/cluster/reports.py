@@ -18,6 +18,7 @@ from phantomdb.control.consensus.members import Actual
 from phantomdb.core import GroupStatus, Node, messages
 from phantomdb.core.messages import GroupEntry, GroupReport, LedGroup
 from phantomdb.core.status import Members
+from phantomdb.core.ticks import tick_within
 
 #: The interval between reports.
 REPORT_S = 0.5
@@ -89,7 +90,7 @@ class Reports:
     async def run(self, connected: Callable[[], frozenset[int]]) -> None:
         """Report to all `connected` peers until cancelled."""
         while True:
-            with trio.move_on_after(REPORT_S):
+            with trio.move_on_at(tick_within(REPORT_S)):
                 await self._is_due.wait()
             if self._is_due.is_set():
                 await trio.sleep(max(GATHER_S, GATHER_PER_GROUP_S * len(self._node.status())))

@@ -26,6 +26,7 @@ from phantomdb.core.messages.snapshots import (
     SnapshotWanted,
 )
 from phantomdb.core.status import node_of
+from phantomdb.core.ticks import tick_within
 
 logger = logging.getLogger("phantomdb.consensus.snapshots")
 
@@ -142,7 +143,7 @@ class Snapshots:
                 if group.too_far_behind and group.id not in self._healing:
                     self._healing.add(group.id)
                     nursery.start_soon(self._heal, group.id)
-            with trio.move_on_after(LOOK_S):
+            with trio.move_on_at(tick_within(LOOK_S)):
                 await self._is_due.wait()
                 self._is_due = trio.Event()
 

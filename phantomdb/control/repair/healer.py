@@ -152,9 +152,10 @@ class Healer:
         if quarantine != self._quarantine:
             await self._core.quarantine(*quarantine)
             self._quarantine = quarantine
-        async with trio.open_nursery() as nursery:
-            for group, target in steps.transfers.items():
-                nursery.start_soon(partial(self._node.leave, group, target, pause_s=PAUSE_S))
+        if steps.transfers:
+            async with trio.open_nursery() as nursery:
+                for group, target in steps.transfers.items():
+                    nursery.start_soon(partial(self._node.leave, group, target, pause_s=PAUSE_S))
         for table in steps.discards:
             # A snapshot that is still arriving in one of its groups must end first.
             with suppress(Refused):

@@ -94,9 +94,10 @@ class DisputedReplicas:
 
     async def step(self) -> None:
         """Check each disputed replica."""
-        async with trio.open_nursery() as nursery:
-            for group in sorted(self._watched()):
-                nursery.start_soon(self._confirm, group)
+        if watched := self._watched():
+            async with trio.open_nursery() as nursery:
+                for group in sorted(watched):
+                    nursery.start_soon(self._confirm, group)
 
     async def _confirm(self, group: int) -> None:
         status = self._node.find_group(group)

@@ -15,6 +15,7 @@ from phantomdb.control.cluster.availability.roster import MemberView, Roster
 from phantomdb.control.cluster.nodes import NodeEntry, NodeState
 from phantomdb.control.cluster.usage import HISTORY_S, Sample, Usage
 from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.core.ticks import sleep_to_tick
 
 #: The interval between samples.
 SAMPLE_S = 1.0
@@ -45,7 +46,7 @@ class Monitor:
             total = Usage.total(seen.usage for _, seen in self.members() if seen.usage)
             is_steady = not self.obstacle()
             self.samples.append(Sample(trio.current_time(), self.nodes(), total, is_steady))
-            await trio.sleep(SAMPLE_S)
+            await sleep_to_tick(SAMPLE_S)
 
     def _measure(self) -> Usage:
         stats = self.survey.node.stats()

@@ -12,6 +12,7 @@ import trio
 from phantomdb.base.troubles import Troubles
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.orphaned_schemas import OrphanedSchemas
+from phantomdb.core.ticks import sleep_to_tick
 
 logger = logging.getLogger("phantomdb.node.housekeeping")
 
@@ -64,10 +65,10 @@ class Housekeeper:
     async def keep(
         self, what: str, act: Callable[[], Awaitable[None]], every_s: float = KEEP_S
     ) -> None:
-        """Run a cheap task repeatedly until cancelled. `what` names it in the log."""
+        """Run a cheap task on the node's ticks until cancelled. `what` names it in the log."""
         while True:
             await self._tried(what, act)
-            await trio.sleep(every_s)
+            await sleep_to_tick(every_s)
 
     async def see_to(self, what: str, act: Callable[[], Awaitable[None]]) -> None:
         """Retry a task until it succeeds. `what` names it in the log."""

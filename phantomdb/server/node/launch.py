@@ -29,6 +29,7 @@ from phantomdb.control.cluster.membership import Member, Membership
 from phantomdb.control.cluster.reports import REPORT_S
 from phantomdb.core import Node, Reactor
 from phantomdb.core.events import Event, FirstMessage, HttpRequest
+from phantomdb.core.ticks import sleep_to_tick
 from phantomdb.server.admin.calls import Services
 from phantomdb.server.admin.dispatch import AdminApi
 from phantomdb.server.console.service import Console, NodeFacts
@@ -308,7 +309,7 @@ class Launcher:
     async def _keep_publishing_state(self) -> None:
         while True:
             self._publish_state()
-            await trio.sleep(REPORT_S)
+            await sleep_to_tick(REPORT_S)
 
     def _publish_state(self) -> None:
         """Publish this node's current state to the reactor and to the other nodes."""

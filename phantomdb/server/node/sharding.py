@@ -22,6 +22,7 @@ from phantomdb.control.sharding.rebalancing.operations import Operations
 from phantomdb.control.sharding.rebalancing.repairs import Repairs
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.control.sharding.reconciler import Reconciler
+from phantomdb.core.ticks import tick_within
 from phantomdb.server.node.housekeeping import Housekeeper
 
 #: The interval of a task that has nothing to do, and of one that watches for changes.
@@ -44,7 +45,7 @@ class _Wakeup:
 
     async def sleep(self, most_s: float) -> bool:
         """Return whether the sleep was ended early."""
-        with trio.move_on_after(most_s):
+        with trio.move_on_at(tick_within(most_s)):
             await self._event.wait()
         if is_set := self._event.is_set():
             self._event = trio.Event()

@@ -1,6 +1,7 @@
 """A node's periodic tasks, whose failures are logged only once."""
 
 import math
+from itertools import pairwise
 from typing import Any, ClassVar
 
 import cbor2
@@ -73,6 +74,23 @@ async def test_a_failure_and_its_end_are_each_logged_once(
         await keep(house, 2)
     over = [record.getMessage() for record in caplog.records][1:]
     assert [line.startswith("can ") for line in over] == [True]
+
+
+@pytest.mark.parametrize("every_s", [0.1, 0.25, 0.3, 0.5, 60])
+async def test_a_task_pauses_no_longer_than_its_interval(
+    core: Core, autojump_clock: trio.testing.MockClock, every_s: float
+) -> None:
+    del autojump_clock
+    times = []
+
+    async def act() -> None:
+        times.append(trio.current_time())
+
+    await trio.sleep(0.123)
+    with trio.move_on_after(20 * every_s):
+        await keeper(core).keep("count", act, every_s)
+    assert 20 <= len(times) <= 25
+    assert all(0 < after - before < every_s + 1e-9 for before, after in pairwise(times))
 
 
 async def test_its_own_row_is_written_as_soon_as_that_is_possible(

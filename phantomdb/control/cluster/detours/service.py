@@ -18,6 +18,7 @@ from phantomdb.control.cluster.links import Links
 from phantomdb.core import Node, messages
 from phantomdb.core.messages import MalformedMessage
 from phantomdb.core.messages.detours import DETOURS, DIRECT, LinkProbe, LinkReport
+from phantomdb.core.ticks import sleep_to_tick
 
 #: The interval between checks, and between probes.
 CHECK_S = 0.5
@@ -84,7 +85,7 @@ class Detours:
         sent, sent_at = None, -math.inf
         async with trio.open_nursery() as nursery:
             while True:
-                await trio.sleep(CHECK_S)
+                await sleep_to_tick(CHECK_S)
                 now, own = trio.current_time(), self._current_reports()[self._node.id]
                 if own != sent or now - sent_at >= _REPEAT_S:
                     sent, sent_at = own, now

@@ -5,10 +5,9 @@ This module makes no decisions: the core refuses writes and transfers leadership
 
 import logging
 
-import trio
-
 from phantomdb.control.cluster.disks import Disks
 from phantomdb.core.events import DiskChanged
+from phantomdb.core.ticks import sleep_to_tick
 
 logger = logging.getLogger("phantomdb.node.logs.disks")
 
@@ -44,7 +43,7 @@ class DiskLog:
     async def run(self) -> None:
         """Check for stalls until cancelled."""
         while True:
-            await trio.sleep(LOOK_S)
+            await sleep_to_tick(LOOK_S)
             self.look()
 
     def look(self) -> None:
