@@ -85,6 +85,15 @@ def test_a_list_of_values_makes_few_allocations_for_each(quiet_node, db):
     assert found["worker_queries"] <= 0.1
 
 
+def test_a_read_by_key_decodes_neither_its_key_nor_other_unused_columns(quiet_node, db):
+    columns = ", ".join(f"c{it} text DEFAULT repeat('x', 40)" for it in range(20))
+    db.execute(f"CREATE TABLE wide (name text, k int, {columns}, PRIMARY KEY (name, k))")
+    db.execute(f"INSERT INTO wide SELECT repeat('n', 40), generate_series(1, {2 * RUNS})")
+    keys = ", ".join(f"('{'n' * 40}', $1 + {it})" for it in range(20))
+    found = costs([quiet_node], db, f"SELECT c7 FROM wide WHERE (name, k) IN ({keys})")
+    assert found["allocations"] <= 220
+
+
 @pytest.mark.slow
 def test_requests_between_nodes_take_few_allocations_and_turns(tmp_path):
     with running_cluster(tmp_path) as cluster:

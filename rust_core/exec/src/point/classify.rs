@@ -57,6 +57,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         query: query.clone(),
         table: table.cloned(),
         keys,
+        is_exact: false,
         is_key_list: false,
         watches_locks: table.is_some() && watches_locks(query),
         is_required: is_required(),
@@ -97,7 +98,8 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
                 return None;
             }
             let filter = query.filter.as_ref()?;
-            let (keys, is_composite) = keys(table, filter)?;
+            let FilterKeys { keys, is_composite, is_whole_filter } = keys(table, filter)?;
+            let is_exact = is_whole_filter && has_exact_keys(table);
             // With several keys, only the rows that pass the filter may be locked, so the keys must
             // decide that. SKIP LOCKED depends on the locks at run time.
             let is_plain = query.sort.is_empty() && query.locks.is_empty() || keys.len() == 1;
@@ -107,8 +109,11 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
             let skips = query.locks.iter().any(|lock| lock.taken == WaitPolicy::Skip);
             let is_key_list = is_composite || !is_plain;
             let fits_limit = query.limit.is_none() || keys.len() == 1 && !query.with_ties;
-            ((is_plain || is_listed) && !skips && fits_limit)
-                .then(|| PointPlan { is_key_list, ..made(Some(table), keys) })
+            ((is_plain || is_listed) && !skips && fits_limit).then(|| PointPlan {
+                is_exact,
+                is_key_list,
+                ..made(Some(table), keys)
+            })
         }
     }
 }
@@ -169,15 +174,27 @@ fn is_in_key_order(query: &Query, table: &Table, keys: &[Vec<Expr>]) -> bool {
     })
 }
 
-/// The keys that a filter confines a table to, and whether they come from more than equalities or
-/// IN on a key of one column.
-fn keys(table: &Table, filter: &Expr) -> Option<(Vec<Vec<Expr>>, bool)> {
+/// The keys that a filter confines a table to.
+struct FilterKeys {
+    keys: Vec<Vec<Expr>>,
+    /// Whether they come from more than equalities or IN on a key of one column.
+    is_composite: bool,
+    /// Whether the filter has no conditions besides those that name the keys.
+    is_whole_filter: bool,
+}
+
+fn keys(table: &Table, filter: &Expr) -> Option<FilterKeys> {
+    // A condition names at most one column, so a key leaves none unused if there are as many as it has columns.
     let (columns, all) = (table.primary_key.as_slice(), filter.conjuncts());
+    let is_whole_filter = all.len() == columns.len();
     if let [attnum] = columns
         && let Some(values) = all.iter().find_map(|conjunct| one_of(table, *attnum, conjunct))
     {
-        return Some((values.into_iter().map(|value| vec![value]).collect(), false));
+        let keys = values.into_iter().map(|value| vec![value]).collect();
+        return Some(FilterKeys { keys, is_composite: false, is_whole_filter });
     }
+
+    // Equalities may name the whole key.
     let value_in = |of: &[Expr], attnum: u16| of.iter().find_map(|it| equal_to(table, attnum, it));
     let fixed: Vec<Option<Expr>> = columns.iter().map(|attnum| value_in(all, *attnum)).collect();
     let key = |missing: &dyn Fn(u16) -> Option<Expr>| {
@@ -187,18 +204,35 @@ fn keys(table: &Table, filter: &Expr) -> Option<(Vec<Vec<Expr>>, bool)> {
             .collect::<Option<Vec<_>>>()
     };
     if let Some(key) = key(&|_| None) {
-        return (!key.is_empty()).then(|| (vec![key], false));
+        return (!key.is_empty()).then(|| FilterKeys {
+            keys: vec![key],
+            is_composite: false,
+            is_whole_filter,
+        });
     }
-    let listed = all.iter().find_map(|conjunct| match &conjunct.kind {
+
+    // Otherwise one OR or IN must name the other columns.
+    all.iter().find_map(|conjunct| match &conjunct.kind {
         ExprKind::Or(arms) if arms.len() <= KEYS_MAX => {
-            arms.iter().map(|arm| key(&|attnum| value_in(arm.conjuncts(), attnum))).collect()
+            let of_arm = |arm: &Expr| key(&|attnum| value_in(arm.conjuncts(), attnum));
+            let keys = arms.iter().map(of_arm).collect::<Option<_>>()?;
+            let is_whole_filter =
+                arms.iter().all(|arm| all.len() - 1 + arm.conjuncts().len() == columns.len());
+            Some(FilterKeys { keys, is_composite: true, is_whole_filter })
         }
         _ => columns.iter().find_map(|listed| {
             let key = |value: Expr| key(&|attnum| (attnum == *listed).then(|| value.clone()));
-            one_of(table, *listed, conjunct)?.into_iter().map(key).collect()
+            let values = one_of(table, *listed, conjunct)?;
+            let keys = values.into_iter().map(key).collect::<Option<_>>()?;
+            Some(FilterKeys { keys, is_composite: true, is_whole_filter })
         }),
-    });
-    Some((listed?, true))
+    })
+}
+
+/// Whether equal primary keys imply equal values. Keys of other types may be equal where the values are not.
+fn has_exact_keys(table: &Table) -> bool {
+    let is_exact = |ty: TypeId| ty.is_integer() || is_text(ty) || ty == TypeId::UUID;
+    table.primary_key.iter().all(|attnum| table.column(*attnum).is_some_and(|it| is_exact(it.ty)))
 }
 
 /// The value that `column = value` gives a column.

@@ -9,6 +9,7 @@
 
 mod classify;
 mod prefix;
+mod row;
 mod run;
 
 pub use classify::classify;
@@ -41,6 +42,7 @@ pub(crate) struct Parent {
 
 /// A statement by key.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct PointPlan {
     /// The whole statement.
     pub query: Arc<Query>,
@@ -49,6 +51,8 @@ pub struct PointPlan {
     /// Of SELECT, UPDATE and DELETE: for each key its columns' values, in key order, over
     /// parameters only.
     pub(crate) keys: Vec<Vec<Expr>>,
+    /// Whether every row under its keys passes the filter, which then is not evaluated.
+    pub(crate) is_exact: bool,
     /// Whether it has a list of composite keys, or a list that is locked or sorted. Leaders need the
     /// feature `KEY_LISTS` for these.
     pub is_key_list: bool,

@@ -9,6 +9,7 @@ use phantom_query::scalar::{Columns, NoColumns, Scope};
 use phantom_types::{Batch, Datum, EvalContext, RowEvent, SideEffects, TypeId, codec};
 
 use super::PointPlan;
+use super::row::LazyRow;
 use crate::check::{as_error_of_upsert, check_row, generate};
 use crate::entries::{Entry, MaintainedIndex};
 use crate::errors::{changed_twice, duplicate_key, negative_limit};
@@ -244,11 +245,13 @@ impl PointRun<'_> {
                     effect.count += 1;
                 }
             }
-            _ => {
+            command => {
                 for (at, (key, stored)) in touched.keys.iter().zip(found).enumerate() {
                     let before = effect.count;
-                    if let Some(stored) = stored {
-                        self.found_row(key, stored, &mut effect)?;
+                    match (command, stored) {
+                        (_, None) => {}
+                        (Command::Select, Some(stored)) => self.select_row(stored, &mut effect)?,
+                        (_, Some(stored)) => self.change_row(key, stored, &mut effect)?,
                     }
                     effect.found.extend((effect.count > before && found.len() > 1).then_some(at));
                 }
@@ -317,24 +320,34 @@ impl PointRun<'_> {
         layout.open(&stored.bytes)?.values(layout.defaults())
     }
 
-    fn found_row(&self, key: &[u8], stored: &StoredRow, effect: &mut Effect) -> Result<()> {
+    /// Whether a row that was found under one of the keys passes the filter.
+    fn passes<C: Columns + ?Sized>(&self, row: &C) -> Result<bool> {
+        let filter = self.plan.query.filter.as_ref().filter(|_| !self.plan.is_exact);
+        filter.map_or(Ok(true), |it| self.scope().is_true(it, row))
+    }
+
+    fn select_row(&self, stored: &StoredRow, effect: &mut Effect) -> Result<()> {
+        let row = LazyRow::open(&self.plan.layout, &stored.bytes)?;
+        if !self.passes(&row)? {
+            return Ok(());
+        }
+        effect.count += 1;
+        self.eval.draws.set_row_version(Some(stored.version.0));
+        let returned = self.return_row(&row, effect);
+        self.eval.draws.set_row_version(None);
+        returned
+    }
+
+    fn change_row(&self, key: &[u8], stored: &StoredRow, effect: &mut Effect) -> Result<()> {
         let table = self.table();
         let old = self.old_row(stored)?;
         let scope = self.scope();
-        if let Some(filter) = &self.plan.query.filter
-            && !scope.is_true(filter, old.as_slice())?
-        {
+        if !self.passes(old.as_slice())? {
             return Ok(());
         }
         effect.count += 1;
         let seen = Seen::Version(stored.version);
         match &self.plan.query.command {
-            Command::Select => {
-                self.eval.draws.set_row_version(Some(stored.version.0));
-                let returned = self.return_row(old.as_slice(), effect);
-                self.eval.draws.set_row_version(None);
-                returned
-            }
             Command::Delete => {
                 self.leave(&old, key, None, effect)?;
                 let (table, key) = (table.clone(), key.to_vec());
@@ -351,8 +364,12 @@ impl PointRun<'_> {
                 self.report(Some(&old), Some(&new), effect)?;
                 self.return_row(new.as_slice(), effect)
             }
-            Command::Insert(_) | Command::Enforce(_) | Command::Settle(_) | Command::Analyze(_) => {
-                unreachable!("the command has no point plan")
+            Command::Select
+            | Command::Insert(_)
+            | Command::Enforce(_)
+            | Command::Settle(_)
+            | Command::Analyze(_) => {
+                unreachable!("the command changes no row by its key")
             }
         }
     }
