@@ -4,6 +4,8 @@ import re
 import time
 from pathlib import Path
 
+import pytest
+
 #: Four ticks a second, and the answers to a few commands. A slow machine has no more of them.
 WAKE_UPS_PER_S_MAX = 10
 #: Other work only adds to a count, so the least of so many seconds is that of the periodic tasks.
@@ -16,6 +18,7 @@ def wake_ups(node):
     return int(re.search(r"^voluntary_ctxt_switches:\s*(\d+)", status, re.MULTILINE)[1])
 
 
+@pytest.mark.timed
 def test_periodic_tasks_wake_together(quiet_node):
     rates = []
     for _ in range(ROUNDS):
