@@ -50,3 +50,12 @@ SELECT true::char(3), 12::char(1), NULL::char(3)
 CREATE TABLE too_long (c char(10485761))
 
 CREATE TABLE no_length (c char(0))
+
+# Any string joins a value of another type.
+SELECT current_user || 1 = current_user::text || '1', 'a'::name || 1, 1.50 || 'a'::name, 'a '::char(3) || true, DATE '2024-01-02' || 'a '::char(3), 'a'::"char" || 1, 1 || 'a'::"char"
+
+SELECT 'a'::name || 'b'::name, 'a'::name || 'b '::char(3), '{}'::jsonb || 'a'::name, 'a'::name || ARRAY['b'::name]
+
+SELECT 'a'::"char" || 'b'::name
+
+SELECT 1 || 2

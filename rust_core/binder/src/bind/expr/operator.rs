@@ -44,14 +44,16 @@ impl Binder<'_> {
         if name == "#=" { checked_fields(self, value) } else { Ok(value) }
     }
 
-    /// Prepares the operands of `||`: if one is text, the other is cast to text.
+    /// Prepares the operands of `||`: if one is a string, the other is cast to text.
     fn printed(&mut self, left: Expr, right: Expr, location: i32) -> Result<(Expr, Expr)> {
         let is_text =
             |ty| matches!(ty, TypeId::TEXT | TypeId::VARCHAR | TypeId::CITEXT | TypeId::UNKNOWN);
         let (prints_left, prints_right) = (!is_text(left.ty), !is_text(right.ty));
+        let has_one_string = is_string(left.ty) != is_string(right.ty);
         let mut print =
             |value| self.coerce(value, TypeId::TEXT, NO_TYPMOD, Context::Explicit, location);
         match (prints_left, prints_right) {
+            (true, true) if has_one_string => Ok((print(left)?, print(right)?)),
             (true, false) => Ok((print(left)?, right)),
             (false, true) => Ok((left, print(right)?)),
             _ => Ok((left, right)),
@@ -204,11 +206,16 @@ impl<'a> Unresolved<'a> {
     }
 }
 
+/// Whether a type casts to text implicitly.
+fn is_string(ty: TypeId) -> bool {
+    can_coerce(ty, TypeId::TEXT, Context::Implicit)
+}
+
 /// Whether `||` is resolved like any other operator: if an exact match exists, or an operand is an
-/// array or a `"char"`, which casts to text implicitly.
+/// array, or a `"char"` stands beside a string.
 fn has_own(types: [TypeId; 2]) -> bool {
     let [left, right] = exact_types(types);
-    types.contains(&TypeId::CHAR)
+    types.contains(&TypeId::CHAR) && types.into_iter().all(is_string)
         || types.contains(&TypeId::LTREE)
         || types.iter().any(|ty| ty.is_array())
         || catalog::operators_named("||").any(|row| (row.left, row.right) == (Some(left), right))
