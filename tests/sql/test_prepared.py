@@ -282,6 +282,29 @@ def test_a_parameter_has_postgresqls_type(both: Both, sql: str) -> None:
     assert found == wanted
 
 
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT abs($1, $2)",
+        "SELECT abs($1::void, $2)",
+        "SELECT halves($2, $1)",
+        "SELECT * FROM halves($2, $1) AS result",
+        "SELECT * FROM generate_series($1, $2, 8)",
+    ],
+)
+def test_a_call_leaves_out_a_void_parameter(both: Both, sql: str) -> None:
+    halves = "halves(n int, OUT low int, OUT high int) LANGUAGE sql AS 'SELECT n / 2, n - n / 2'"
+    types = [0 if "void" in sql else 2278, 23]
+    answers = []
+    for db in (both.wanted, both.found):
+        assert not db.query(f"BEGIN; CREATE FUNCTION {halves}").errors
+        db.send(parse(sql, types=types), bind([None, b"7"]), execute(), SYNC)
+        answers.append(db.answer())
+        db.query("ROLLBACK")
+    assert [it.errors for it in answers] == [[], []]
+    assert answers[1].rows == answers[0].rows
+
+
 def test_an_update_finds_the_rows_that_its_where_means(both: Both) -> None:
     both.fill()
     update = drawn.Drawn("UPDATE x SET d = $1 WHERE z <= $1", ())

@@ -14,6 +14,8 @@ mod sql_body;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, FuncCall};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::ExprKind;
+use phantom_types::TypeId;
 
 use super::expr::location_of;
 use super::{Binder, inner, strings_of};
@@ -36,6 +38,40 @@ pub(super) fn value_of(argument: &protobuf::Node) -> &protobuf::Node {
         Some(Node::NamedArgExpr(pair)) => pair.arg.as_deref().unwrap_or(argument),
         _ => argument,
     }
+}
+
+/// Whether an argument is a parameter of the statement that has the type `void`, or is cast to it.
+fn is_void_parameter(binder: &mut Binder<'_>, argument: &protobuf::Node) -> Result<bool> {
+    let Some(node) = &argument.node else { return Ok(false) };
+    let may_be_void = match node {
+        Node::ParamRef(_) => binder.parameters.contains(&Some(TypeId::VOID)),
+        Node::TypeCast(cast) => {
+            matches!(inner(cast.arg.as_deref()), Some(Node::ParamRef(_)))
+                && cast.type_name.iter().any(|it| strings_of(&it.names).last() == Some(&"void"))
+        }
+        _ => false,
+    };
+    if !may_be_void {
+        return Ok(false);
+    }
+    let value = binder.expr(node)?;
+    Ok(value.ty == TypeId::VOID && matches!(value.kind, ExprKind::Param(_)))
+}
+
+/// A function's call without its `void` parameters; `None` if it has none. JDBC sends one for each OUT parameter.
+// Nested calls recurse through the callers, whose stack frames must stay small.
+#[inline(never)]
+pub(super) fn without_void_parameters(
+    binder: &mut Binder<'_>,
+    call: &FuncCall,
+) -> Result<Option<Box<FuncCall>>> {
+    let mut shorter: Option<Box<FuncCall>> = None;
+    for (at, argument) in call.args.iter().enumerate().rev() {
+        if is_void_parameter(binder, argument)? {
+            shorter.get_or_insert_with(|| Box::new(call.clone())).args.remove(at);
+        }
+    }
+    Ok(shorter)
 }
 
 impl<'c> CallSite<'c> {

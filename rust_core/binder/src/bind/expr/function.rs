@@ -8,7 +8,7 @@ use phantom_types::{Datum, TypeId, catalog};
 
 use super::operator::Unresolved;
 use super::percentile::is_percentile;
-use crate::bind::calls::{CallSite, builtin, extensions, value_of};
+use crate::bind::calls::{CallSite, builtin, extensions, value_of, without_void_parameters};
 use crate::bind::described;
 use crate::bind::names::qualified;
 use crate::bind::query::citus_calls;
@@ -34,6 +34,8 @@ fn is_plain(call: &protobuf::FuncCall) -> bool {
 impl Binder<'_> {
     /// Binds `name(..)`.
     pub(super) fn function_call(&mut self, call: &protobuf::FuncCall) -> Result<Expr> {
+        let shorter = without_void_parameters(self, call)?;
+        let call = shorter.as_deref().unwrap_or(call);
         if let Some(resolved) = self.routine_call(call, None)? {
             return self.value_of_call(call, resolved, None);
         }

@@ -10,6 +10,7 @@ use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::rows::{column, set_named};
 use super::select::{TARGETS_MAX, too_many_targets};
+use crate::bind::calls::without_void_parameters;
 use crate::bind::expr::array::of_elements;
 use crate::bind::expr::domains::{domain_of, of_built_in};
 use crate::bind::expr::{collation, location_of};
@@ -40,7 +41,7 @@ fn side_by_side(node: &Node) -> Vec<Cow<'_, Node>> {
 
 /// The functions of a FROM item.
 pub(super) fn functions<'r>(
-    binder: &Binder<'_>,
+    binder: &mut Binder<'_>,
     range: &'r RangeFunction,
 ) -> Result<Vec<Function<'r>>> {
     let mut all = Vec::with_capacity(range.functions.len());
@@ -50,6 +51,14 @@ pub(super) fn functions<'r>(
         match inner(pair.items.get(1)) {
             Some(Node::List(defined)) => all.push((Cow::Borrowed(function), &defined.items[..])),
             _ => all.extend(side_by_side(function).into_iter().map(|it| (it, &[][..]))),
+        }
+    }
+
+    for (function, _) in &mut all {
+        if let Node::FuncCall(call) = &**function
+            && let Some(shorter) = without_void_parameters(binder, call)?
+        {
+            *function = Cow::Owned(Node::FuncCall(shorter));
         }
     }
 

@@ -325,6 +325,8 @@ impl Binder<'_> {
         call: &FuncCall,
         defined: Option<Fields>,
     ) -> Result<Option<Resolved>> {
+        let shorter = crate::bind::calls::without_void_parameters(self, call)?;
+        let call = shorter.as_deref().unwrap_or(call);
         let routines = super::built_in::with_built_in(self.routines_named(call)?, call);
         if routines.is_empty() {
             if let [name] = strings_of(&call.funcname)[..] {
