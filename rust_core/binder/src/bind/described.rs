@@ -4,8 +4,9 @@
 //! chosen among others of that type, or collected in an array.
 
 use phantom_base::sync::Arc;
+use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, SubqueryKind};
-use phantom_query::catalog::CatalogSnapshot;
+use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_types::catalog::{is_polymorphic, signature};
 use phantom_types::{Datum, FIRST_USER_OID, TypeId, row_array};
 
@@ -83,6 +84,62 @@ pub(super) fn common_row_type<'e>(
     let mut tables = values.into_iter().filter(has_rows).map(|it| row_type_of(binder, it));
     let first = tables.next()??;
     tables.all(|it| it == Some(first)).then_some(first)
+}
+
+/// The table or composite type of a row, if that is known.
+pub(super) fn named_row_type(binder: &Binder<'_>, value: &Expr) -> Option<u32> {
+    match value.ty {
+        TypeId::RECORD => common_row_type(binder, [value]),
+        ty => ty.is_composite().then_some(ty.0),
+    }
+}
+
+/// Checks that all known row types convert to the first. Each comes with its position in the text.
+///
+/// # Errors
+/// `42846` for an unrelated type, and `0A000` for a child whose columns are not its parent's.
+pub(super) fn check_row_types(
+    binder: &Binder<'_>,
+    types: impl IntoIterator<Item = (Option<u32>, i32)>,
+    context: &str,
+) -> Result<()> {
+    // Earlier releases stored views that mix row types.
+    if !binder.views.is_empty() {
+        return Ok(());
+    }
+    let mut known = types.into_iter().filter_map(|(ty, location)| Some((ty?, location)));
+    let Some((first, _)) = known.next() else { return Ok(()) };
+
+    let catalog = binder.context.catalog;
+    let name = |oid| match catalog.table_by_oid(oid) {
+        Some(table) => phantom_types::quoted(&table.name),
+        None => binder.type_name(TypeId(oid)),
+    };
+    let columns = |table: &Table| -> Vec<String> {
+        table.columns.iter().filter(|it| !it.is_dropped).map(|it| it.name.clone()).collect()
+    };
+    for (other, location) in known.filter(|(it, _)| *it != first) {
+        let table = catalog.table_by_oid(other);
+        if table.is_some_and(|it| it.of_type() == Some(first)) {
+            continue;
+        }
+        let family = table.zip(catalog.table_by_oid(first));
+        let family = family.filter(|(_, it)| catalog.family(it).iter().any(|it| it.oid == other));
+        let conversion = || format!("type {} to {}", name(other), name(first));
+        match family {
+            Some((child, parent)) if columns(child) == columns(parent) => {}
+            Some(_) => {
+                let what = format!("converting {} in {context}", conversion());
+                return Err(binder.unsupported(location, what));
+            }
+            None => {
+                let context = if context == "CASE" { "CASE/WHEN" } else { context };
+                let message = format!("{context} could not convert {}", conversion());
+                return Err(binder.error(sqlstate::CANNOT_COERCE, location, message));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The OID of a value's type, given what was tracked of it.

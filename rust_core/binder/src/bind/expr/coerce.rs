@@ -12,6 +12,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
 use super::collation::is_collatable;
 use crate::bind::access::{check_literal, check_usage};
+use crate::bind::described::{check_row_types, named_row_type};
 use crate::bind::names::qualified;
 use crate::bind::stored::constants;
 use crate::bind::stored::nested_domains::checked_fields;
@@ -298,12 +299,14 @@ impl Binder<'_> {
     /// The common type of several values, as for CASE, COALESCE and IN.
     ///
     /// # Errors
-    /// `42804` at the position of the first value that does not match the earlier ones.
+    /// `42804` at the position of the first value that does not match the earlier ones, or `42846` if both are rows.
     pub(in crate::bind) fn common_type(
         &self,
         values: &[(&Expr, i32)],
         context: &str,
     ) -> Result<TypeId> {
+        let rows = values.iter().map(|(value, location)| (named_row_type(self, value), *location));
+        check_row_types(self, rows, context)?;
         let types = values.iter().map(|(value, location)| (value.ty, *location));
         common_of(types).map_err(|(chosen, ty, location)| {
             let message = format!(

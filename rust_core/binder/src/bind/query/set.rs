@@ -114,6 +114,12 @@ impl Binder<'_> {
                 (value, arm.locations.get(at).copied().unwrap_or(-1))
             };
             let (of_left, of_right) = (shape(left), shape(right));
+            let rows = [(&*left, of_left.1), (&*right, of_right.1)].map(|(arm, location)| {
+                let column = &arm.selected.columns[at];
+                let table = column.row_type.filter(|_| column.ty == TypeId::RECORD);
+                (table.or(column.ty.is_composite().then_some(column.ty.0)), location)
+            });
+            crate::bind::described::check_row_types(self, rows, name)?;
             let ty =
                 self.common_type(&[(&of_left.0, of_left.1), (&of_right.0, of_right.1)], name)?;
             let first = if of_left.0.ty == ty { &*left } else { &*right };
