@@ -12,3 +12,26 @@ SELECT regexp_replace(pg_get_triggerdef(oid, true), '\d+', ''), (SELECT count(*)
 SELECT count(*) FROM information_schema.triggers WHERE event_object_table IN ('shelf', 'jar')
 
 DROP TABLE jar, shelf
+
+# The triggers and key constraints of partitions.
+CREATE TABLE aisle (id int PRIMARY KEY) PARTITION BY RANGE (id)
+
+CREATE TABLE aisle_low PARTITION OF aisle FOR VALUES FROM (0) TO (10) PARTITION BY RANGE (id)
+
+CREATE TABLE aisle_lowest PARTITION OF aisle_low DEFAULT
+
+CREATE TABLE tin (id int PRIMARY KEY, aisle int REFERENCES aisle, UNIQUE (id, aisle) DEFERRABLE) PARTITION BY RANGE (id)
+
+CREATE TABLE tin_low PARTITION OF tin FOR VALUES FROM (0) TO (10)
+
+CREATE TABLE tin_rest (id int PRIMARY KEY, aisle int)
+
+ALTER TABLE tin ATTACH PARTITION tin_rest DEFAULT
+
+SELECT t.tgrelid::regclass::text, t.tgfoid::regproc::text, t.tgparentid <> 0, p.tgrelid::regclass::text, p.tgfoid::regproc::text FROM pg_trigger t LEFT JOIN pg_trigger p ON p.oid = t.tgparentid WHERE t.tgrelid::regclass::text ~ '^(aisle|tin)'
+
+ALTER TABLE tin DETACH PARTITION tin_low
+
+SELECT conname, conislocal, connoinherit FROM pg_constraint WHERE conrelid::regclass::text ~ '^(aisle|tin)' AND contype IN ('p', 'u')
+
+DROP TABLE tin, tin_low, aisle

@@ -405,6 +405,7 @@ def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
         types=request.types,
         reached=tuple(reached.values()),
         foreign_keys=request.foreign_keys,
+        is_step=request.is_step,
         check_syntax=check_syntax,
     )
     return _extended(change, request, tuple(reached.values()))

@@ -88,6 +88,14 @@ def with_unattached(table: Table, before: Table) -> Table:
     return replace(table, hints=(*table.hints, *marks))
 
 
+def with_copied_keys(table: Table, before: Table) -> Table:
+    """Mark the key constraints that a step has added to a partition, for `connoinherit`."""
+    older = {it.oid for it in before.indexes}
+    new = [it.oid for it in table.indexes if it.is_constraint and it.oid not in older]
+    new += [PRIMARY_KEY] if table.primary_key and not before.primary_key else []
+    return replace(table, hints=(*table.hints, *(Hint(of, 0, "COPIED KEY", "t") for of in new)))
+
+
 def without_unattached(table: Table, partition: int) -> Table:
     """Remove those marks for one partition."""
     return replace(

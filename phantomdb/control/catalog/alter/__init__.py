@@ -210,6 +210,8 @@ class AlterTable:
     related: tuple[Table, ...] = ()
     foreign_keys: tuple[NewForeignKey, ...] = ()
     is_only: bool = False
+    #: Whether it is a step of another change.
+    is_step: bool = False
 
     @property
     def oids_needed(self) -> int:
@@ -302,6 +304,8 @@ class AlterTable:
             if now == table:
                 continue
             _check_readers(self.related, table, kind, fields)
+            if self.is_step and table.partition and kind in ("add_key", "add_index"):
+                now = partitions.with_copied_keys(now, table)
             draft.put(partitions.with_unattached(now, table) if self.is_only else now)
             if kind in ("drop_column", "drop_constraint"):
                 notices += _drop_dependents(

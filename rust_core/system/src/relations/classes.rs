@@ -155,6 +155,11 @@ impl ShownIndex<'_> {
         if self.is_row_key() { Hint::PRIMARY_KEY } else { self.oid }
     }
 
+    /// Whether its constraint was created for that of a partitioned table.
+    pub fn is_copied(&self, table: &Table) -> bool {
+        table.hint((self.hinted(), 0), Hint::COPIED_KEY).is_some()
+    }
+
     /// The OID of the constraint that it backs.
     pub fn constraint(&self, table: &Table) -> Option<u32> {
         let of = if self.is_row_key() { table.oid } else { self.oid };

@@ -62,12 +62,7 @@ pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                         }
                         .into(),
                     ),
-                    (
-                        "connoinherit",
-                        super::partitions::parent_index(catalog, table, index.name)
-                            .is_none()
-                            .into(),
-                    ),
+                    ("connoinherit", (!index.is_copied(table)).into()),
                     ("conexclop", index.operator_oids()),
                     ("conindid", index.oid.into()),
                     ("conkey", index.numbers(|key, _| key.column.into())),

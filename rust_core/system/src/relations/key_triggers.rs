@@ -26,6 +26,8 @@ const INSERT_OR_UPDATE: Events = (21, "INSERT OR UPDATE");
 
 struct KeyTrigger {
     oid: u32,
+    /// The trigger of the partitioned table that this one repeats, or 0.
+    parent: u32,
     name: String,
     function: String,
     events: Events,
@@ -38,11 +40,13 @@ struct KeyTrigger {
 }
 
 /// The triggers of a key on the referencing table.
-fn checks(catalog: &CatalogSnapshot, key: &ForeignKey) -> [KeyTrigger; 2] {
+fn checks(catalog: &CatalogSnapshot, table: &Table, key: &ForeignKey) -> [KeyTrigger; 2] {
+    let inherited = catalog.parent_of(table).and_then(|it| it.foreign_key_like(table, key));
     [(0, INSERT, "ins"), (1, UPDATE, "upd")].map(|(number, events, end)| {
         let oid = key.oid | number << NUMBER_SHIFT;
         KeyTrigger {
             oid,
+            parent: inherited.map_or(0, |it| it.oid | number << NUMBER_SHIFT),
             name: format!("RI_ConstraintTrigger_c_{oid}"),
             function: format!("RI_FKey_check_{end}"),
             events,
@@ -58,12 +62,14 @@ fn checks(catalog: &CatalogSnapshot, key: &ForeignKey) -> [KeyTrigger; 2] {
 /// The triggers of a key on the referenced table.
 fn actions(catalog: &CatalogSnapshot, child: &Table, key: &ForeignKey) -> [KeyTrigger; 2] {
     let constraint = key.branch.unwrap_or(key.oid);
+    let inherited = super::partitions::key_above(catalog, child, key);
     let both = [(0, DELETE, "del", key.on_delete), (1, UPDATE, "upd", key.on_update)];
     both.map(|(number, events, end, action)| {
         let oid = constraint | (FIRST_ACTION + number) << NUMBER_SHIFT;
         let word = super::constraints::rule(action).to_lowercase().replace(' ', "");
         KeyTrigger {
             oid,
+            parent: inherited.map_or(0, |it| it | (FIRST_ACTION + number) << NUMBER_SHIFT),
             name: format!("RI_ConstraintTrigger_a_{oid}"),
             function: format!("RI_FKey_{word}_{end}"),
             events,
@@ -94,12 +100,13 @@ fn of_table(catalog: &CatalogSnapshot, table: &Table) -> Vec<KeyTrigger> {
             }
         }
     }
-    all.extend(table.declared_keys().flat_map(|key| checks(catalog, key)));
+    all.extend(table.declared_keys().flat_map(|key| checks(catalog, table, key)));
 
     for index in table.indexes.iter().filter(|it| it.deferral() != Deferral::Never) {
         let kind = if index.is_primary() { "PK" } else { "Unique" };
         all.push(KeyTrigger {
             oid: index.oid,
+            parent: 0,
             name: format!("{kind}_ConstraintTrigger_{}", index.oid),
             function: "unique_key_recheck".to_owned(),
             events: INSERT_OR_UPDATE,
@@ -125,6 +132,7 @@ pub(super) fn add(catalog: &CatalogSnapshot, table: &Table, rows: &mut Rows) -> 
         rows.add(&[
             ("oid", it.oid.into()),
             ("tgrelid", table.oid.into()),
+            ("tgparentid", it.parent.into()),
             ("tgname", (&it.name).into()),
             ("tgfoid", oid_of(&it.function).into()),
             ("tgtype", it.events.0.into()),

@@ -5,7 +5,7 @@ use phantom_query::bound::{Expr, shown};
 use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS};
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{
-    BoundValue, CatalogSnapshot, Collation, KeyExpression, PartitionBound, Table,
+    BoundValue, CatalogSnapshot, Collation, ForeignKey, KeyExpression, PartitionBound, Table,
 };
 use phantom_sql::operator_classes::operator_class;
 use phantom_types::{Datum, TableFacts, TypeId};
@@ -143,6 +143,14 @@ pub(super) fn child_indexes(
         .filter_map(move |it| catalog.relation_oid(&it.schema, it.name_like(table, name)?))
 }
 
+/// For the branch of a foreign key to a partition, the OID of the constraint that references its parent.
+pub(super) fn key_above(catalog: &CatalogSnapshot, table: &Table, key: &ForeignKey) -> Option<u32> {
+    key.branch?;
+    let above = catalog.parent_of(catalog.table_by_oid(key.parent)?)?;
+    let found = table.foreign_keys.iter().find(|it| it.oid == key.oid && it.parent == above.oid)?;
+    Some(found.branch.unwrap_or(found.oid))
+}
+
 /// The columns of `pg_constraint` that tell whether a constraint is inherited.
 pub(super) fn inheritance(
     catalog: &CatalogSnapshot,
@@ -162,11 +170,7 @@ pub(super) fn inheritance(
         )
     });
     let inherited = inherited.or_else(|| {
-        let branch = table.foreign_keys.iter().find(|it| it.name == name && it.branch.is_some())?;
-        let above = catalog.parent_of(catalog.table_by_oid(branch.parent)?)?;
-        let key =
-            table.foreign_keys.iter().find(|it| it.oid == branch.oid && it.parent == above.oid)?;
-        Some(key.branch.unwrap_or(key.oid))
+        key_above(catalog, table, table.foreign_keys.iter().find(|it| it.name == name)?)
     });
     let parents = catalog
         .parents(table)

@@ -54,6 +54,8 @@ impl Hint {
     pub const UNLISTED: &str = "UNLISTED";
     /// The mark of a column in the INCLUDE of the primary key, under which all columns are stored anyway.
     pub const INCLUDE: &str = "INCLUDE";
+    /// The mark of a key constraint that a partition got from its parent. It stays after DETACH PARTITION.
+    pub const COPIED_KEY: &str = "COPIED KEY";
     /// SET LOGGED or SET UNLOGGED of a sequence, as the letter of `relpersistence`.
     pub const PERSISTENCE: &str = "PERSISTENCE";
 
