@@ -87,3 +87,26 @@ SELECT * FROM jsonb_populate_recordset(NULL::record, '[{"a": 1}, {"b": "x"}]') A
 DROP TYPE image
 
 DROP AGGREGATE mean(float8), total(int)
+
+# The catalogs name the functions of types, access methods and templates.
+SELECT amname, amhandler::text, prorettype::regtype::text FROM pg_am JOIN pg_proc p ON p.oid = amhandler WHERE amname IN ('heap', 'btree', 'gin', 'gist', 'hash', 'brin')
+
+SELECT amname FROM pg_am WHERE amhandler NOT IN (SELECT oid FROM pg_proc)
+
+SELECT tmplname, tmplinit::text, proname FROM pg_ts_template JOIN pg_proc p ON p.oid = tmpllexize WHERE tmplname IN ('simple', 'snowball')
+
+SELECT typname FROM pg_type WHERE typtype = 'b' AND (typinput NOT IN (SELECT oid FROM pg_proc) OR typoutput NOT IN (SELECT oid FROM pg_proc))
+
+SELECT proname FROM pg_aggregate JOIN pg_proc p ON p.oid = aggfnoid WHERE aggfinalfn = 0 AND aggtranstype <> prorettype
+
+BEGIN
+
+CREATE EXTENSION IF NOT EXISTS citext
+
+CREATE EXTENSION IF NOT EXISTS hstore
+
+CREATE EXTENSION IF NOT EXISTS ltree
+
+SELECT typname, typinput::text, typoutput::text, typreceive::text, typsend::text, proargtypes::regtype[]::text FROM pg_type t JOIN pg_proc p ON p.oid = typsend WHERE typname IN ('citext', 'hstore', 'ltree', 'lquery', 'ltxtquery')
+
+ROLLBACK

@@ -81,6 +81,7 @@ pub use regex::ctype::Ctype;
 pub use sequences::{
     Notification, RowEvent, SequenceBounds, SequenceValues, SideEffects, has_used_up_values,
 };
+pub use signature::support::{SUPPORT_FUNCTIONS, extension_type_functions};
 pub use type_id::row_array;
 pub use type_id::{
     Addition, Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, OperatorClass, TypeId,

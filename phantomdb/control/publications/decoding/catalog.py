@@ -26,6 +26,7 @@ from phantomdb.control.publications.decoding.source import Source
 from phantomdb.control.publications.decoding.tables import Published, Target
 
 _FIRST_DATABASE = 5
+_NAME_BYTES = 63
 
 
 def _place(stored: str) -> tuple[int, str]:
@@ -153,7 +154,8 @@ class Catalog:
         if found := self._user_type(oid):
             if found.kind == DOMAIN and found.oid == oid:
                 return self._type_name(database, shown_type_oid(found.columns[0].type_oid))
-            return _place(found.schema)[1], found.name if found.oid == oid else f"_{found.name}"
+            array_name = f"_{found.name}".encode()[:_NAME_BYTES].decode(errors="ignore")
+            return _place(found.schema)[1], found.name if found.oid == oid else array_name
         if oid not in self._type_names(database):
             self._type_names.cache_clear()  # Its extension may be new.
         return self._type_names(database).get(oid, ("pg_catalog", "unknown"))

@@ -56,8 +56,9 @@ impl Binder<'_> {
 
     /// The user-defined type with a qualified name.
     pub fn user_type_in(&self, schema: &str, name: &str) -> Option<TypeId> {
-        let find = |name: &str| self.context.catalog.user_type(schema, name).map(|it| it.ty());
-        find(name).or_else(|| find(name.strip_prefix('_')?)?.array())
+        let catalog = self.context.catalog;
+        let array = || catalog.user_type_by_oid(catalog.array_element(schema, name)?)?.ty().array();
+        catalog.user_type(schema, name).map(|it| it.ty()).or_else(array)
     }
 
     /// The first user-defined type of a name on the search path.

@@ -1,5 +1,6 @@
 //! The catalog as the binder sees it: descriptors, and one immutable snapshot of them all.
 
+mod array_names;
 mod bound_name;
 pub mod built_in_routines;
 mod check;

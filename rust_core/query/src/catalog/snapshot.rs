@@ -440,6 +440,11 @@ impl CatalogSnapshot {
         counted(self.terms.find_name(name))
     }
 
+    /// The names with a prefix that a `Term::Name` has in any schema, each once.
+    pub(super) fn names_starting_with(&self, prefix: &str) -> impl Iterator<Item = &str> {
+        counted(self.terms.names_starting_with(prefix))
+    }
+
     /// The tables with a term, in OID order.
     pub fn tables_with(&self, term: Term) -> impl Iterator<Item = &Arc<Table>> {
         self.find(term).filter_map(|oid| self.tables.get(&oid))

@@ -81,6 +81,16 @@ impl TermIndex {
             matches!(term, Term::Name { name, .. } if name == wanted).then_some(*oid)
         })
     }
+
+    /// The names with a prefix that objects have in any schema, each once.
+    pub fn names_starting_with(&self, prefix: &str) -> impl Iterator<Item = &str> {
+        let first_from = move |start: &str| match self.0.range((Term::name("", start), 0)..).next()
+        {
+            Some((Term::Name { name, .. }, _)) if name.starts_with(prefix) => Some(name.as_str()),
+            _ => None,
+        };
+        std::iter::successors(first_from(prefix), move |last| first_from(&format!("{last}\0")))
+    }
 }
 
 fn terms_of(object: &Object) -> Vec<Term> {

@@ -200,6 +200,10 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
         self.0.user_type(schema, name).map(|of| of.oid)
     }
 
+    fn array_element(&self, schema: &str, name: &str) -> Option<u32> {
+        self.0.array_element(schema, name)
+    }
+
     fn user_type_name(&self, oid: u32) -> Option<(String, String)> {
         self.0.user_type_by_oid(oid).map(|of| (of.schema.clone(), of.name.clone()))
     }

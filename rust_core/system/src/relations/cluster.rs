@@ -213,18 +213,19 @@ pub fn pg_shdescription(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()
 /// The access methods of tables and indexes.
 pub fn pg_am(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     let kinds = [
-        (HEAP, "heap", 3, "t"),
-        (BTREE, "btree", 330, "i"),
-        (HNSW, "hnsw", 0, "i"),
-        (IVFFLAT, "ivfflat", 0, "i"),
+        (HEAP, "heap", "heap_tableam_handler", "t"),
+        (BTREE, "btree", "bthandler", "i"),
+        (HNSW, "hnsw", "hnswhandler", "i"),
+        (IVFFLAT, "ivfflat", "ivfflathandler", "i"),
     ];
-    let handlers = InvertedKind::all_in(catalog).zip([333, 332, 331, 335, 0]);
+    let handlers = ["ginhandler", "gisthandler", "hashhandler", "brinhandler", "blhandler"];
+    let handlers = InvertedKind::all_in(catalog).zip(handlers);
     let inverted = handlers.map(|(kind, handler)| (kind.oid(), kind.name(), handler, "i"));
     kinds.into_iter().chain(inverted).try_for_each(|(oid, name, handler, kind)| {
         rows.add(&[
             ("oid", oid.into()),
             ("amname", name.into()),
-            ("amhandler", handler.into()),
+            ("amhandler", super::functions::oid_of(handler).into()),
             ("amtype", kind.into()),
         ])
     })

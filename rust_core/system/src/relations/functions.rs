@@ -6,11 +6,11 @@ use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, built_in_routines};
 use phantom_sql::schema::Extension;
 use phantom_types::catalog::{
-    FIRST_OF_OURS, FunctionKind, OPERATORS, Signature, Volatility, operators_named,
-    postgres_overloads, signature, signatures,
+    FIRST_OF_OURS, FunctionKind, OPERATORS, Signature, Volatility, operators_named, signature,
+    signatures,
 };
 use phantom_types::postgres::{ESTIMATORS, SOURCES};
-use phantom_types::{SCHEMAS, TypeId, support_routines};
+use phantom_types::{SCHEMAS, SUPPORT_FUNCTIONS, TypeId};
 
 use super::selection::Selection;
 
@@ -41,9 +41,10 @@ pub fn pg_proc(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     }
 
     // Drivers recognise kinds of types by the names of these.
-    for row in support_routines().filter(|row| signature(row.oid).is_none()) {
-        let mut overloads = postgres_overloads(row.name).iter().filter(|it| it.oid == row.oid);
-        overloads.try_for_each(|it| add_built_in(it, rows))?;
+    for row in SUPPORT_FUNCTIONS.iter().filter(|row| signature(row.oid).is_none()) {
+        if !row.args.iter().chain([&row.ret]).any(|ty| Extension::is_missing(catalog, *ty)) {
+            add_built_in(row, rows)?;
+        }
     }
     // Tools join `pg_language` to its handlers, which return `language_handler`.
     let handler = "plpgsql_call_handler";
@@ -126,7 +127,7 @@ pub fn pg_operator(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
-/// Built-in aggregates have no support functions and no type of their state.
+/// Built-in aggregates have no support functions. Without a final function, the state has the result's type.
 pub fn pg_aggregate(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for row in AGGREGATES.iter().filter(|row| !Extension::is_missing(catalog, row.ret)) {
         let order = match row.name {
@@ -140,6 +141,7 @@ pub fn pg_aggregate(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         rows.add(&[
             ("aggfnoid", row.signature.oid.into()),
             ("aggsortop", operator.unwrap_or(0).into()),
+            ("aggtranstype", row.ret.into()),
         ])?;
     }
     for routine in catalog.all_routines() {
@@ -156,7 +158,7 @@ pub fn pg_aggregate(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
-/// The OID of a function of PostgreSQL that has no overloads.
+/// The OID of a support function.
 pub(super) fn oid_of(name: &str) -> u32 {
-    postgres_overloads(name).first().expect("PostgreSQL has the function").oid
+    SUPPORT_FUNCTIONS.iter().find(|it| it.name == name).expect("the function is listed").oid
 }

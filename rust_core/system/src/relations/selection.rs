@@ -136,10 +136,11 @@ fn named(catalog: &CatalogSnapshot, schema: Option<&str>, name: &str) -> Vec<u32
     oids.extend(catalog.schema_oid(name));
 
     // An array type is named after its element type.
-    for name in std::iter::successors(Some(name), |it| it.strip_prefix('_')) {
+    let elements = std::iter::successors(name.strip_prefix('_'), |it| it.strip_prefix('_'));
+    for name in elements.flat_map(|it| catalog.names_like(it)).chain([name.to_owned()]) {
         match schema {
-            Some(schema) => oids.extend(catalog.find(Term::name(schema, name))),
-            None => oids.extend(catalog.find_name(name)),
+            Some(schema) => oids.extend(catalog.find(Term::name(schema, &name))),
+            None => oids.extend(catalog.find_name(&name)),
         }
     }
     oids

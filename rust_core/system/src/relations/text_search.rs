@@ -85,6 +85,13 @@ pub fn pg_ts_parser(rows: &mut Rows) -> Result<()> {
 }
 
 pub fn pg_ts_template(rows: &mut Rows) -> Result<()> {
-    rows.add(&[("oid", SIMPLE_TEMPLATE.into()), ("tmplname", "simple".into())])?;
-    rows.add(&[("oid", SNOWBALL_TEMPLATE.into()), ("tmplname", "snowball".into())])
+    for (oid, name) in [(SIMPLE_TEMPLATE, "simple"), (SNOWBALL_TEMPLATE, "snowball")] {
+        rows.add(&[
+            ("oid", oid.into()),
+            ("tmplname", name.into()),
+            ("tmplinit", oid_of(&format!("d{name}_init")).into()),
+            ("tmpllexize", oid_of(&format!("d{name}_lexize")).into()),
+        ])?;
+    }
+    Ok(())
 }

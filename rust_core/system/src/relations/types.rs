@@ -2,7 +2,7 @@
 
 use phantom_base::{Map, Result};
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
-use phantom_query::catalog::{CatalogSnapshot, Collation, POSTGRES, Table};
+use phantom_query::catalog::{CatalogSnapshot, Collation, POSTGRES};
 use phantom_types::catalog::{self, CASTS, CastContext, CastHow, FIRST_OF_OURS, Operator};
 use phantom_types::postgres::{self, TypeStorage};
 use phantom_types::{Category, FIRST_USER_OID, Label, TypeId, row_array};
@@ -31,7 +31,10 @@ pub(super) fn facts(ty: TypeId) -> TypeStorage {
         None if ty.is_enum() => postgres::ENUM_STORAGE,
         None => {
             let storage = if ty.has_vectors() { "e" } else { "x" };
-            TypeStorage { by_value: false, alignment: "i", storage, functions: [0; _] }
+            let [input, output, receive, send] =
+                phantom_types::extension_type_functions(ty).unwrap_or_default();
+            let functions = [input, output, receive, send, 0, 0, 0];
+            TypeStorage { by_value: false, alignment: "i", storage, functions }
         }
     }
 }
@@ -41,10 +44,12 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let systems = systems.filter(|ty| !Extension::is_missing(catalog, *ty));
     let systems =
         systems.map(|ty| (ty, ty.name().to_owned(), schema_of_type(catalog, ty), POSTGRES));
+    let mut array_names = ArrayNames::default();
     let users = catalog.user_types().flat_map(|of| {
         let (schema, owner) = (catalog.schema_oid(&of.schema).unwrap_or_default(), of.access.owner);
         let array = TypeId(of.oid + 1);
-        [(of.ty(), of.name.clone()), (array, format!("_{}", of.name))]
+        let array_name = array_names.take(catalog, of.oid, &of.schema, &of.name);
+        [(of.ty(), of.name.clone()), (array, array_name)]
             .map(|(ty, name)| (ty, name, schema, owner))
     });
     for (ty, name, schema, owner) in systems.chain(users) {
@@ -129,6 +134,7 @@ fn add_result_types(rows: &mut Rows) -> Result<()> {
 
 /// Adds the row types of tables and views. Each has its relation's OID. Those of users also have an array type.
 fn add_row_types(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
+    let mut array_names = ArrayNames::default();
     super::classes::each_table(catalog, |table, _| {
         if table.sequence.is_some() {
             return Ok(());
@@ -166,11 +172,12 @@ fn add_row_types(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ],
         )?;
         let Some(array) = array else { return Ok(()) };
+        let name = array_names.take(catalog, table.oid, &table.schema, &table.name);
         add(
             TypeId::RECORD_ARRAY,
             vec![
                 ("oid", array.into()),
-                ("typname", (&array_name(catalog, table)).into()),
+                ("typname", (&name).into()),
                 ("typcategory", "A".into()),
                 ("typelem", table.oid.into()),
                 ("typarray", 0.into()),
@@ -179,22 +186,17 @@ fn add_row_types(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     })
 }
 
-/// The name of a table's array type. Tables whose names differ only in leading underscores take the next free ones,
-/// from the shortest on.
-fn array_name(catalog: &CatalogSnapshot, table: &Table) -> String {
-    let is_type = |name: &str| catalog.user_type(&table.schema, name).is_some();
-    let mut name = table.name.trim_start_matches('_').to_owned();
-    let mut waiting = 0_usize;
-    loop {
-        if catalog.table(&table.schema, &name).is_some() {
-            waiting += usize::from(name.len() <= table.name.len());
-        } else if !is_type(&name) && !name.strip_prefix('_').is_some_and(is_type) {
-            waiting = waiting.saturating_sub(1);
-            if waiting == 0 && name.len() > table.name.len() {
-                return name;
-            }
+/// The names of array types that were found together with another, by the OIDs of their elements.
+#[derive(Default)]
+struct ArrayNames(Map<u32, String>);
+
+impl ArrayNames {
+    /// The name of the array of a user's type or table.
+    fn take(&mut self, catalog: &CatalogSnapshot, oid: u32, schema: &str, name: &str) -> String {
+        if !self.0.contains_key(&oid) {
+            self.0.extend(catalog.array_names(schema, name));
         }
-        name.insert(0, '_');
+        self.0.remove(&oid).unwrap_or_default()
     }
 }
 

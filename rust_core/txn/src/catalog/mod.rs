@@ -225,6 +225,10 @@ impl Relations for Catalog {
         self.relations().user_type(schema, name)
     }
 
+    fn array_element(&self, schema: &str, name: &str) -> Option<u32> {
+        self.relations().array_element(schema, name)
+    }
+
     fn user_type_name(&self, oid: u32) -> Option<(String, String)> {
         self.relations().user_type_name(oid)
     }

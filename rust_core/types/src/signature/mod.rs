@@ -5,6 +5,7 @@
 //! has an OID and a whole declaration instead, in the syntax that `parse` describes.
 
 mod parse;
+pub(crate) mod support;
 
 use std::sync::LazyLock;
 

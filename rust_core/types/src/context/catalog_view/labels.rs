@@ -41,10 +41,19 @@ impl CatalogView {
     /// Resolves the name of a user's type, or of its array type, which has a leading underscore.
     fn type_of_user(&self, schema: Option<&str>, name: &str) -> Option<TypeId> {
         let relations = self.relations.as_ref()?;
-        let find = |schema: &str| {
-            let array = || relations.user_type(schema, name.strip_prefix('_')?).map(|of| of + 1);
-            relations.user_type(schema, name).or_else(array).map(TypeId)
-        };
+        self.first_on_path(schema, |schema| {
+            let element = || relations.array_element(schema, name);
+            let array = || element().filter(|it| relations.user_type_name(*it).is_some());
+            relations.user_type(schema, name).or_else(|| Some(array()? + 1)).map(TypeId)
+        })
+    }
+
+    /// Searches a schema, or else those of the search path.
+    pub(super) fn first_on_path<T>(
+        &self,
+        schema: Option<&str>,
+        find: impl Fn(&str) -> Option<T>,
+    ) -> Option<T> {
         match (schema, &self.path) {
             (Some(schema), _) => find(schema),
             (None, Some(path)) => path.iter().find_map(|schema| find(schema)),

@@ -209,6 +209,9 @@ pub trait Relations: Send + Sync {
     /// The OID of an enumerated type.
     fn user_type(&self, schema: &str, name: &str) -> Option<u32>;
 
+    /// The OID of the user's type or table whose array type has this name.
+    fn array_element(&self, schema: &str, name: &str) -> Option<u32>;
+
     /// The schema and the name of an enumerated type.
     fn user_type_name(&self, oid: u32) -> Option<(String, String)>;
 
@@ -695,7 +698,7 @@ pub(crate) fn write((ty, oid): (TypeId, u32), catalog_view: &CatalogView, out: &
 
 /// The names and OIDs of the support functions, such as the input functions of types.
 pub fn support_functions() -> impl Iterator<Item = (&'static str, u32)> {
-    routines::SUPPORT.iter().map(|row| (row.name, row.oid))
+    crate::SUPPORT_FUNCTIONS.iter().map(|row| (row.name, row.oid))
 }
 
 /// The OID of a support function.

@@ -143,15 +143,14 @@ fn row_type(text: &str, catalog_view: &CatalogView) -> Option<u32> {
     matches!(catalog_view.kind(oid), "table" | "view" | "materialized view").then_some(oid)
 }
 
-/// The array of a table's row type, by its own name: that of the table after an underscore.
+/// The array of a table's row type, by its own name.
 fn row_array_type(text: &str, catalog_view: &CatalogView) -> Option<u32> {
-    let words = names(text).ok()?;
-    let (name, schema) = words.split_last()?;
-    let table = name.strip_prefix('_').filter(|it| !it.starts_with('_'))?;
-    let parts: Vec<_> =
-        schema.iter().map(String::as_str).chain([table]).map(crate::quoted).collect();
-    let table = row_type(&parts.join("."), catalog_view)?;
-    (table >= crate::FIRST_USER_OID).then(|| crate::row_array::of(table))
+    let (schema, name) = qualified(text, catalog_view).ok()?;
+    let relations = catalog_view.relations.as_ref()?;
+    let find = |it: &str| {
+        relations.array_element(it, &name).filter(|_| schema.is_some() || catalog_view.may_use(it))
+    };
+    catalog_view.first_on_path(schema.as_deref(), find).map(crate::row_array::of)
 }
 
 /// The error for an unknown type. The row types of system relations cannot be named.

@@ -1,32 +1,12 @@
 //! Functions with their argument types, which `regprocedure` reads and prints: `lower(text)`.
 
-use std::sync::LazyLock;
-
-use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_base::{Error, Result, sqlstate};
 
 use super::CatalogView;
 use super::read::{qualified, read};
 use crate::quoting::quoted;
-use crate::signature::{OF_POSTGRES, Signature};
-use crate::{TypeId, postgres};
-
-/// The functions that other catalogs refer to: those of types, operators, access methods, keys and the text parser.
-pub(super) static SUPPORT: LazyLock<Vec<&Signature>> = LazyLock::new(|| {
-    let types = postgres::TYPES.iter().filter(|row| TypeId::from_oid(row.ty.0).is_some());
-    let of_types: Set<u32> = types
-        .flat_map(|row| row.storage.functions)
-        .chain(postgres::ENUM_STORAGE.functions)
-        .chain(postgres::DOMAIN_READERS)
-        .chain(postgres::ESTIMATORS.values().flatten().copied())
-        .collect();
-    let is_support = |row: &&Signature| {
-        of_types.contains(&row.oid)
-            || ["bthandler", "heap_tableam_handler", "unique_key_recheck"].contains(&row.name)
-            || ["RI_FKey_", "prsd_"].iter().any(|start| row.name.starts_with(start))
-            || ["range_canonical", "range_subdiff"].iter().any(|end| row.name.ends_with(end))
-    };
-    OF_POSTGRES.iter().filter(is_support).collect()
-});
+use crate::signature::OF_POSTGRES;
+use crate::{SUPPORT_FUNCTIONS, TypeId};
 
 /// A function or an aggregate. Its types are OIDs, because support functions take types that are absent here.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +33,7 @@ impl Routine {
 
 /// The support functions, such as the input functions of types.
 pub fn support_routines() -> impl Iterator<Item = Routine> {
-    SUPPORT.iter().map(|row| Routine::new(row.oid, row.name, row.args, row.ret))
+    SUPPORT_FUNCTIONS.iter().map(|row| Routine::new(row.oid, row.name, row.args, row.ret))
 }
 
 impl CatalogView {
