@@ -4,7 +4,8 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from kit.databases import fresh_database
+from kit.cluster import running_cluster
+from kit.databases import Database, fresh_database
 from kit.frontend import Frontend
 from kit.servers import postgres_programs, postgres_server
 from kit.sqlfile import statements
@@ -38,6 +39,20 @@ PROBE = """
     SELECT *, (SELECT count(*) FROM added), has_table_privilege('public', 'guest', 'maintain'),
         has_column_privilege('public', 'guest', 'surname', 'select')
     FROM report"""
+ROLES = """
+    CREATE ROLE team CREATEDB CONNECTION LIMIT 5; CREATE ROLE lead CREATEROLE;
+    CREATE USER ann PASSWORD 'x' VALID UNTIL '2100-01-01 UTC' BYPASSRLS;
+    COMMENT ON ROLE team IS 'all of us';
+    ALTER ROLE ann SET work_mem = '8MB';
+    GRANT team TO lead WITH ADMIN TRUE, INHERIT FALSE;
+    GRANT team TO ann WITH SET FALSE GRANTED BY lead;
+    GRANT pg_read_all_data, pg_monitor TO lead"""
+ROLE_PROBE = """
+    SELECT rolname, rolcreatedb, rolcreaterole, rolbypassrls, rolconnlimit, rolvaliduntil,
+        rolconfig, shobj_description(oid, 'pg_authid'), pg_has_role(oid, 'team', 'USAGE'),
+        pg_has_role(oid, 'team', 'SET'), pg_has_role(oid, 'team', 'MEMBER WITH ADMIN OPTION'),
+        pg_has_role(oid, 'pg_monitor', 'USAGE')
+    FROM pg_roles WHERE rolname IN ('team', 'lead', 'ann') ORDER BY 1"""
 
 
 def programs_of(version):
@@ -68,13 +83,14 @@ def test_a_statement_has_the_answer_of_postgresql_18(node, path):
     assert not wrong, "\n".join(wrong)
 
 
-def copy(programs, source, target):
-    def run(program, *arguments, **options):
-        command = [programs / program, *arguments]
-        return subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=120, **options)
+def run(program, *arguments, **options):
+    command = [program, *arguments]
+    return subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=120, **options)
 
-    dump = run("pg_dump", source.url).stdout
-    run("psql", "-Xq", "-v", "ON_ERROR_STOP=1", target.url, input=dump)
+
+def copy(programs, source, target):
+    dump = run(programs / "pg_dump", source.url).stdout
+    run(programs / "psql", "-Xq", "-v", "ON_ERROR_STOP=1", target.url, input=dump)
     with target.connect() as db:
         assert db.execute(PROBE).fetchall() == [('{"guests" : 2}', 0, True, True)]
         assert result(db, "INSERT INTO memo VALUES (NULL)") == "23502"
@@ -100,6 +116,22 @@ def test_a_dump_loads_and_returns_from_a_database_that_reports_17(node, version)
             assert db.info.server_version == 170_000
             assert db.execute("SELECT version()").fetchone()[0].startswith("PostgreSQL 17.")
         copy(programs, ours, returned)
+
+
+@pytest.mark.parametrize("version", [16, 17, 18])
+def test_the_roles_of_a_newer_version_load(tmp_path, version):
+    programs = programs_of(version)
+    with postgres_server(programs) as server, running_cluster(tmp_path, nodes=1) as cluster:
+        source, target = (
+            Database(it, "postgres") for it in (server.port, cluster.nodes[0].pg.port)
+        )
+        with source.connect() as theirs, target.connect() as ours:
+            theirs.execute(ROLES)
+            dump = run(programs / "pg_dumpall", "--roles-only", "-d", source.url).stdout
+            # As in PostgreSQL, the first role exists already.
+            dump = dump.replace(b"CREATE ROLE postgres;", b"")
+            run(programs / "psql", "-Xq", "-v", "ON_ERROR_STOP=1", target.url, input=dump)
+            assert ours.execute(ROLE_PROBE).fetchall() == theirs.execute(ROLE_PROBE).fetchall()
 
 
 @pytest.mark.parametrize(
