@@ -28,6 +28,25 @@ SELECT e.typname, a.typname, a.typname::text::regtype = a.oid, (SELECT oid FROM 
 
 SELECT pg_typeof(NULL::_rival)::text, pg_typeof(NULL::___rival)::text, pg_typeof(NULL::____rival)::text
 
+# A view keeps the array type that it has named.
+CREATE TYPE kept AS ENUM ('x')
+
+CREATE TABLE _kept (a int)
+
+CREATE VIEW of_kept AS SELECT '{x}'::__kept::text AS labels
+
+DROP TABLE _kept
+
+ALTER TYPE kept RENAME TO moved
+
+TABLE of_kept
+
+SELECT pg_get_viewdef('of_kept') LIKE '%moved[]%'
+
+DROP VIEW of_kept
+
+DROP TYPE moved
+
 DROP TABLE nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnb, __rival, fleeting
 
 DROP TYPE nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnna, nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnc, nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn, xééééééééééééééééééééééééééééééé, _rival, rival

@@ -52,6 +52,22 @@ INSERT INTO herd VALUES (4)
 
 SELECT r::text FROM (SELECT herd FROM herd UNION ALL SELECT herd_rest FROM herd_rest) s (r)
 
-DROP TABLE cat, dog, hen, herd
+SELECT r::text, pg_typeof(r)::text FROM (SELECT herd_rest FROM herd_rest UNION ALL SELECT herd FROM herd) s (r)
+
+SELECT pg_typeof(coalesce(herd_rest, herd))::text, ARRAY[herd_rest, herd]::text FROM herd, herd_rest
+
+SELECT herd FROM herd UNION ALL SELECT herd_rest FROM herd_rest UNION ALL SELECT cat FROM cat
+
+CREATE FUNCTION count_herds() RETURNS bigint BEGIN ATOMIC SELECT count(coalesce(herd, herd_rest)) FROM herd, herd_rest; END
+
+INSERT INTO herd VALUES (5)
+
+ALTER TABLE herd DETACH PARTITION herd_rest
+
+SELECT count_herds()
+
+DROP FUNCTION count_herds
+
+DROP TABLE herd_rest, cat, dog, hen, herd
 
 DROP TYPE pet, stray

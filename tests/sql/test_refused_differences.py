@@ -417,6 +417,11 @@ LAST_STATEMENTS = {
     '"first" may use': """CREATE TYPE pair AS (a int, b int);
         CREATE FUNCTION first(p pair) RETURNS int RETURN (p).a;
         ALTER TYPE pair RENAME ATTRIBUTE a TO c""",
+    "converting type swapped to whole": """CREATE TABLE whole (a int, b text) PARTITION BY LIST (a);
+        CREATE TABLE alike PARTITION OF whole DEFAULT; CREATE TABLE swapped (b text, a int);
+        ALTER TABLE whole ATTACH PARTITION swapped FOR VALUES IN (1);
+        SELECT whole FROM whole UNION ALL SELECT alike FROM alike
+        UNION ALL SELECT swapped FROM swapped""",
     "function age": "SELECT age(datfrozenxid) FROM pg_database",
     "transaction ID": "CREATE TABLE x (x xid); INSERT INTO x SELECT relfrozenxid FROM pg_class",
     "anyarray": "SELECT to_json(histogram_bounds) FROM pg_stats",

@@ -13,6 +13,7 @@ use phantom_types::{Datum, FIRST_USER_OID, TypeId, row_array};
 use super::Binder;
 use super::expr::array::{OF_ARRAYS, OF_ELEMENTS};
 use super::expr::domains::is_known;
+use super::stored::constants::is_stored;
 use crate::statement::ResultColumn;
 use crate::statement::described::{DescribedType, ParameterDomain};
 
@@ -81,9 +82,37 @@ pub(super) fn common_row_type<'e>(
         ExprKind::Const(Datum::Array(array)) if array.is_empty() => false,
         _ => has_records(value),
     };
-    let mut tables = values.into_iter().filter(has_rows).map(|it| row_type_of(binder, it));
-    let first = tables.next()??;
-    tables.all(|it| it == Some(first)).then_some(first)
+    let tables = values.into_iter().filter(has_rows).map(|it| row_type_of(binder, it));
+    common_table(binder.context.catalog, &tables.collect::<Option<Vec<_>>>()?)
+}
+
+/// The one among some tables whose row type all their rows can take as they are.
+pub(super) fn common_table(catalog: &CatalogSnapshot, tables: &[u32]) -> Option<u32> {
+    let chosen = chosen_row_type(catalog, tables.iter().copied())?;
+    let fits = |it: &u32| converts(catalog, *it, chosen) && has_same_columns(catalog, *it, chosen);
+    tables.iter().all(fits).then_some(chosen)
+}
+
+/// The row type that PostgreSQL chooses among several. Its choice moves on to each later one to which it converts.
+fn chosen_row_type(catalog: &CatalogSnapshot, types: impl Iterator<Item = u32>) -> Option<u32> {
+    types.reduce(|chosen, next| if converts(catalog, chosen, next) { next } else { chosen })
+}
+
+/// Whether a row converts to a type: its own, that of an ancestor, or that of which its table is made.
+fn converts(catalog: &CatalogSnapshot, from: u32, to: u32) -> bool {
+    let is_ancestor = |table| catalog.family(table).iter().any(|it| it.oid == from);
+    from == to
+        || catalog.table_by_oid(from).is_some_and(|it| it.of_type() == Some(to))
+        || catalog.table_by_oid(to).is_some_and(is_ancestor)
+}
+
+/// Whether that conversion leaves the row as it is.
+fn has_same_columns(catalog: &CatalogSnapshot, from: u32, to: u32) -> bool {
+    fn names(table: &Table) -> impl Iterator<Item = &String> {
+        table.columns.iter().filter(|it| !it.is_dropped).map(|it| &it.name)
+    }
+    let tables = catalog.table_by_oid(from).zip(catalog.table_by_oid(to));
+    from == to || tables.is_none_or(|(from, to)| names(from).eq(names(to)))
 }
 
 /// The table or composite type of a row, if that is known.
@@ -94,7 +123,7 @@ pub(super) fn named_row_type(binder: &Binder<'_>, value: &Expr) -> Option<u32> {
     }
 }
 
-/// Checks that all known row types convert to the first. Each comes with its position in the text.
+/// Checks that the known row types have a common one. Each comes with its position in the text.
 ///
 /// # Errors
 /// `42846` for an unrelated type, and `0A000` for a child whose columns are not its parent's.
@@ -103,40 +132,29 @@ pub(super) fn check_row_types(
     types: impl IntoIterator<Item = (Option<u32>, i32)>,
     context: &str,
 ) -> Result<()> {
-    // Earlier releases stored views that mix row types.
-    if !binder.views.is_empty() {
+    // Stored texts were checked when they were defined, or come from a release that let them mix row types.
+    if is_stored(binder) {
         return Ok(());
     }
-    let mut known = types.into_iter().filter_map(|(ty, location)| Some((ty?, location)));
-    let Some((first, _)) = known.next() else { return Ok(()) };
-
     let catalog = binder.context.catalog;
+    let known: Vec<_> =
+        types.into_iter().filter_map(|(ty, location)| Some((ty?, location))).collect();
+    let Some(chosen) = chosen_row_type(catalog, known.iter().map(|it| it.0)) else { return Ok(()) };
+
     let name = |oid| match catalog.table_by_oid(oid) {
         Some(table) => phantom_types::quoted(&table.name),
         None => binder.type_name(TypeId(oid)),
     };
-    let columns = |table: &Table| -> Vec<String> {
-        table.columns.iter().filter(|it| !it.is_dropped).map(|it| it.name.clone()).collect()
-    };
-    for (other, location) in known.filter(|(it, _)| *it != first) {
-        let table = catalog.table_by_oid(other);
-        if table.is_some_and(|it| it.of_type() == Some(first)) {
-            continue;
+    for (ty, location) in known {
+        let conversion = || format!("type {} to {}", name(ty), name(chosen));
+        if !converts(catalog, ty, chosen) {
+            let context = if context == "CASE" { "CASE/WHEN" } else { context };
+            let message = format!("{context} could not convert {}", conversion());
+            return Err(binder.error(sqlstate::CANNOT_COERCE, location, message));
         }
-        let family = table.zip(catalog.table_by_oid(first));
-        let family = family.filter(|(_, it)| catalog.family(it).iter().any(|it| it.oid == other));
-        let conversion = || format!("type {} to {}", name(other), name(first));
-        match family {
-            Some((child, parent)) if columns(child) == columns(parent) => {}
-            Some(_) => {
-                let what = format!("converting {} in {context}", conversion());
-                return Err(binder.unsupported(location, what));
-            }
-            None => {
-                let context = if context == "CASE" { "CASE/WHEN" } else { context };
-                let message = format!("{context} could not convert {}", conversion());
-                return Err(binder.error(sqlstate::CANNOT_COERCE, location, message));
-            }
+        if !has_same_columns(catalog, ty, chosen) {
+            let what = format!("converting {} in {context}", conversion());
+            return Err(binder.unsupported(location, what));
         }
     }
     Ok(())

@@ -31,9 +31,14 @@ impl Binder<'_> {
 
         // A view keeps the types that it resolved when it was created.
         if let Some(view) = self.views.last().and_then(|table| table.view.as_ref()) {
-            let is_it = |it: &&ViewType| schema == Some(&*it.schema) && it.name == name;
-            if let Some(seen) = view.types.iter().find(is_it) {
-                let ty = TypeId(seen.oid);
+            let seen = |name: &str| {
+                let is_it = |it: &&ViewType| schema == Some(&*it.schema) && it.name == name;
+                view.types.iter().find(is_it).map(|it| TypeId(it.oid))
+            };
+            // The name of an array is that of its element, after one or more underscores.
+            let mut elements =
+                std::iter::successors(name.strip_prefix('_'), |it| it.strip_prefix('_'));
+            if let Some(ty) = seen(name).or_else(|| elements.find_map(seen)?.array()) {
                 self.note(|notes| notes.types.extend([(location, ty)]));
                 return Some(ty);
             }

@@ -9,6 +9,7 @@ use phantom_query::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, SetOpe
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::nested::Selected;
+use crate::bind::described::{check_row_types, common_table};
 use crate::bind::dml::insert::queries_of;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::collation::{self, clauses};
@@ -119,7 +120,7 @@ impl Binder<'_> {
                 let table = column.row_type.filter(|_| column.ty == TypeId::RECORD);
                 (table.or(column.ty.is_composite().then_some(column.ty.0)), location)
             });
-            crate::bind::described::check_row_types(self, rows, name)?;
+            check_row_types(self, rows, name)?;
             let ty =
                 self.common_type(&[(&of_left.0, of_left.1), (&of_right.0, of_right.1)], name)?;
             let first = if of_left.0.ty == ty { &*left } else { &*right };
@@ -139,7 +140,8 @@ impl Binder<'_> {
         for (at, (column, other)) in columns.iter_mut().zip(&right.selected.columns).enumerate() {
             column.origin = (0, 0);
             column.domain = shared_domain(column.domain, other.domain);
-            column.row_type = column.row_type.filter(|it| Some(*it) == other.row_type);
+            let tables = column.row_type.zip(other.row_type).map(<[u32; 2]>::from);
+            column.row_type = tables.and_then(|it| common_table(self.context.catalog, &it));
             if column.typmod != other.typmod {
                 column.typmod = NO_TYPMOD;
             }

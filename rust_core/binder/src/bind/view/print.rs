@@ -299,9 +299,11 @@ impl<'a> Printer<'a> {
     /// Rewrites the names of types, and the literals that name labels and relations.
     fn print_catalog_names(&mut self) {
         for (location, ty) in &self.notes.types {
-            let found = self.catalog.user_type_by_oid(ty.0);
-            if let Some((tokens, ty)) = self.editor.name_at(*location, 2).zip(found) {
-                self.editor.replace(tokens, format!("{}.{}", quoted(&ty.schema), quoted(&ty.name)));
+            let found = ty.user_type().and_then(|it| self.catalog.user_type_by_oid(it.0));
+            if let Some((tokens, of)) = self.editor.name_at(*location, 2).zip(found) {
+                let brackets = if *ty == of.ty() { "" } else { "[]" };
+                let name = format!("{}.{}{brackets}", quoted(&of.schema), quoted(&of.name));
+                self.editor.replace(tokens, name);
             }
         }
         for (location, (parts, oid)) in &self.notes.row_types {
