@@ -151,6 +151,26 @@ SELECT total(v, '1.26', '{1.26}'), total_of_base(v) FROM defaulted WHERE n = 1
 
 SELECT total(1::rate, '60', '{1}')
 
+CREATE FUNCTION second(a anyelement, b anyelement) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT b::text'
+
+CREATE FUNCTION note_second() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN NEW.note := second(NEW.v, '1.26'); RETURN NEW; END$$
+
+CREATE TABLE noted (v rate, g given, note text)
+
+CREATE TRIGGER note BEFORE INSERT ON noted FOR EACH ROW EXECUTE FUNCTION note_second()
+
+INSERT INTO noted VALUES (1, 1), (2, 2) RETURNING note
+
+CREATE FUNCTION add_second(s text, a anyelement, b anyelement) RETURNS text LANGUAGE sql AS 'SELECT concat(s, b)'
+
+CREATE AGGREGATE seconds(anyelement, anyelement) (sfunc = add_second, stype = text)
+
+CREATE FUNCTION keep_first(s anyelement, a anyelement) RETURNS anyelement STRICT LANGUAGE sql AS 'SELECT s'
+
+CREATE AGGREGATE first_of(anyelement) (sfunc = keep_first, stype = anyelement)
+
+SELECT seconds(v, '1.26'), first_of(g ORDER BY g)::text FROM noted
+
 # A routine's handlers do not catch the conversion of its result.
 CREATE FUNCTION as_rate(x numeric) RETURNS rate IMMUTABLE LANGUAGE plpgsql AS 'BEGIN BEGIN RETURN 60 / x; EXCEPTION WHEN check_violation THEN RETURN 1; END; EXCEPTION WHEN others THEN RETURN 2; END'
 

@@ -225,11 +225,14 @@ pub(in crate::bind) fn matter_to_trigger(
     let has_handler = || {
         program_of(routine).is_ok_and(|it| it.code.iter().any(|it| matches!(it.op, Op::Try { .. })))
     };
-    // Other values are converted to the type of an array of a domain, and a handler can catch any failed check.
+    // An array of a domain and a polymorphic routine convert other values to it. A handler can catch its check.
     let is_converted = |column: &Column| {
         column.domain.is_some_and(|domain| match catalog.element_domain(domain) {
             Some(_) => firing.condition.is_some() || may_name(column),
-            None => may_name(column) && has_handler(),
+            None => {
+                may_name(column)
+                    && (has_handler() || reaches(catalog, routine, Routine::is_polymorphic))
+            }
         })
     };
     table.columns.iter().any(is_converted)

@@ -9,6 +9,7 @@ use phantom_types::{KEPT_SCHEMA, TypeId};
 
 use super::rows::wrapped;
 use crate::bind::Binder;
+use crate::bind::expr::domains::domain_of;
 use crate::statement::routine::{Callee, Shape};
 
 /// An aggregate with the two further parameters of its body: the state, and the array.
@@ -59,7 +60,10 @@ pub(super) fn collect_arguments(
     };
     let mut values = Vec::with_capacity(own.len());
     for ((argument, node), ty) in own.iter_mut().zip(&call.args).zip(given) {
-        values.push(if argument.ty == *ty { node.clone() } else { cast(node, argument.ty) });
+        // A literal may have taken the domain of another argument.
+        let domain = domain_of(binder, argument).filter(|_| *ty == TypeId::UNKNOWN);
+        let wanted = domain.map_or(argument.ty, TypeId);
+        values.push(if wanted == *ty { node.clone() } else { cast(node, wanted) });
         *argument = Expr::null(argument.ty);
     }
 

@@ -557,7 +557,9 @@ impl Binder<'_> {
             given.push((place, ty, Argument { value, location }));
         }
 
-        let values = given.iter_mut().filter_map(|(_, ty, it)| match &mut it.value {
+        // The state of an aggregate begins as NULL, whatever its domain.
+        let count = if routine.aggregate.is_some() { chosen.places.len() } else { given.len() };
+        let values = given[..count].iter_mut().filter_map(|(_, ty, it)| match &mut it.value {
             ArgumentValue::Value(value) => Some((*ty, value)),
             ArgumentValue::Row(_) => None,
         });
