@@ -33,7 +33,7 @@ fn is_plain(query: &Query, tables: &[Arc<Table>]) -> bool {
 /// The point plan of a query over the tables of its range table; `None` if it is not one.
 pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> {
     let plain = is_plain(query, tables) && !reads_system_columns(query);
-    // The expressions of a key are evaluated again in the filter, so they must not be volatile. The
+    // The expressions of a key may be evaluated again in the filter, so they must not be volatile. The
     // rows of an INSERT are evaluated once.
     let is_insert = matches!(query.command, Command::Insert(_));
     if !plain || query.is_nested() || !(tables.is_empty() || is_insert) && query.draws() {
@@ -83,14 +83,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         Command::Select | Command::Update { .. } | Command::Delete => {
             let [JoinTree::Relation(0)] = query.from.as_slice() else { return None };
             let table = tables.first()?;
-            // A changed key is a second key, which is unknown until the row is read.
-            if let Command::Update { assignments } = &query.command
-                && assignments.iter().any(|(attnum, _)| table.primary_key.contains(attnum))
-            {
-                return None;
-            }
-            let indexes = written(query, table);
-            if indexes.iter().any(|it| it.index.is_unique || it.index.exclusion.is_some()) {
+            if changes_key(query, table) {
                 return None;
             }
             let mut key_columns = table.primary_key.iter().filter_map(|it| table.column(*it));
@@ -116,6 +109,14 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
             })
         }
     }
+}
+
+/// Whether a statement may change a row's primary key, or its entry in a unique index or an exclusion constraint. That is
+/// a second key, which is unknown until the row is read.
+fn changes_key(query: &Query, table: &Arc<Table>) -> bool {
+    matches!(&query.command, Command::Update { assignments }
+        if assignments.iter().any(|(attnum, _)| table.primary_key.contains(attnum)))
+        || written(query, table).iter().any(|it| it.index.is_unique || it.index.exclusion.is_some())
 }
 
 /// See `PointPlan::watches_locks`.

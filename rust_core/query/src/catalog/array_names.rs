@@ -15,7 +15,8 @@ const NAME_BYTES_MAX: usize = 63;
 const STEM_BYTES_MAX: usize = 56;
 
 fn cut(text: &str, bytes_max: usize) -> &str {
-    &text[..text.floor_char_boundary(bytes_max)]
+    let end = (0..=bytes_max).rfind(|end| text.is_char_boundary(*end));
+    &text[..end.unwrap_or(0)]
 }
 
 /// The number of a name's leading underscores, and the part that all its competitors share.

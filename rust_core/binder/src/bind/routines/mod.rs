@@ -4,15 +4,24 @@
 //! the statement is bound, `staged` decides which calls precede it, and for which it pauses.
 //!
 //! ```text
-//! resolve    overloads, named arguments and defaults    variables  the variables that a statement can read
-//! inline     bodies that become expressions             nested     the statements and expressions of a body
-//! once       volatile values that are reused             presence   NULL, as opposed to a row of NULLs
-//! load       programs, and the types of variables       rows       expressions whose value is a row
-//! triggers   the triggers that a write fires            staged     the plan of a statement with calls
-//! inputs     calls that precede their statement         pauses     calls inside the executor
-//! cascades   the changes that foreign keys make         subqueries bodies that become subqueries
-//! pure       bodies that the executor runs              zones      the time zone of an IMMUTABLE body
-//! table_rows a view's dependency on the table whose rows a function returns
+//! resolve        named arguments, defaults and results
+//! overloads      the choice among routines of one name
+//! variables      the variables that a statement can read
+//! inline         bodies that become expressions
+//! nested         the statements and expressions of a body
+//! once           volatile values that are reused
+//! presence       NULL, as opposed to a row of NULLs
+//! load           programs, and the types of variables
+//! rows           expressions whose value is a row
+//! triggers       the triggers that a write fires
+//! staged         the plan of a statement with calls
+//! inputs         calls that precede their statement
+//! pauses         calls inside the executor
+//! cascades       the changes that foreign keys make
+//! subqueries     bodies that become subqueries
+//! pure           bodies that the executor runs
+//! zones          the time zone of an IMMUTABLE body
+//! table_rows     a view's dependency on the table whose rows a function returns
 //! index_domains  the indexes whose calls would ignore a domain
 //! ```
 
@@ -27,6 +36,7 @@ mod inputs;
 pub(super) mod load;
 pub(super) mod nested;
 pub(super) mod once;
+mod overloads;
 mod pauses;
 pub(super) mod presence;
 pub(super) mod pure;
