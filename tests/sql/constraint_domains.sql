@@ -141,7 +141,7 @@ CREATE FUNCTION total(a anycompatible, b anycompatible, c anycompatiblearray) RE
 
 CREATE FUNCTION total_of_base(a numeric) RETURNS numeric LANGUAGE sql AS $$SELECT total(a, '1.26', '{1.26}')$$
 
-CREATE TABLE defaulted (v rate, w numeric GENERATED ALWAYS AS (either(v, '1.26')) STORED, n int CHECK (n = 0 OR either(v, '1.26') < 1.3))
+CREATE TABLE defaulted (k int DEFAULT 1, v rate, w numeric GENERATED ALWAYS AS (either(v, '1.26')) STORED, n int CHECK (n = 0 OR either(v, '1.26') < 1.3))
 
 INSERT INTO defaulted (v, n) VALUES (NULL, 0), (1, 1) RETURNING w
 

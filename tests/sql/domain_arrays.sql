@@ -126,39 +126,39 @@ INSERT INTO goods VALUES (3, 3) RETURNING label::text
 # Triggers, indexes and partition keys convert other arrays too.
 CREATE DOMAIN rate AS numeric(3, 1) CHECK (VALUE > 0)
 
-CREATE TABLE mixed (rates rate[], plain numeric[], single rate, note text)
+CREATE TABLE mixed (k int DEFAULT 1, rates rate[], plain numeric[], single rate, note text)
 
 CREATE FUNCTION mix() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.note := concat(coalesce(NEW.rates, NEW.plain), NEW.rates || '{1.26}', NEW.rates = '{1.26}'); RETURN NEW; END $$
 
 CREATE TRIGGER mix BEFORE INSERT ON mixed FOR EACH ROW EXECUTE FUNCTION mix()
 
-INSERT INTO mixed VALUES (NULL, '{1.26}'), ('{1.3}', NULL) RETURNING note
+INSERT INTO mixed (rates, plain) VALUES (NULL, '{1.26}'), ('{1.3}', NULL) RETURNING note
 
 CREATE OR REPLACE FUNCTION mix() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.single := NEW.plain[1]; RETURN NEW; EXCEPTION WHEN check_violation THEN NEW.note := 'caught'; RETURN NEW; END $$
 
-INSERT INTO mixed VALUES (NULL, '{-1}'), (NULL, '{1.26}') RETURNING single::text, note
+INSERT INTO mixed (rates, plain) VALUES (NULL, '{-1}'), (NULL, '{1.26}') RETURNING single::text, note
 
 CREATE OR REPLACE FUNCTION mix() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.note := 'fired'; RETURN NEW; END $$
 
 CREATE OR REPLACE TRIGGER mix BEFORE INSERT ON mixed FOR EACH ROW WHEN ((coalesce(NEW.rates, NEW.plain))[1] = 1.3 OR NEW.rates @> '{2.26}') EXECUTE FUNCTION mix()
 
-INSERT INTO mixed VALUES (NULL, '{1.26}'), (NULL, '{1.24}'), ('{2.3}', NULL) RETURNING note
+INSERT INTO mixed (rates, plain) VALUES (NULL, '{1.26}'), (NULL, '{1.24}'), ('{2.3}', NULL) RETURNING note
 
-CREATE TABLE keyed (rates rate[], plain numeric[])
+CREATE TABLE keyed (k int DEFAULT 1, rates rate[], plain numeric[])
 
-CREATE UNIQUE INDEX keyed_once ON keyed (((coalesce(rates, plain))[1]))
+CREATE UNIQUE INDEX keyed_once ON keyed (k, ((coalesce(rates, plain))[1]))
 
-INSERT INTO keyed VALUES (NULL, '{1.26}'), (NULL, '{1.24}')
+INSERT INTO keyed (rates, plain) VALUES (NULL, '{1.26}'), (NULL, '{1.24}')
 
-INSERT INTO keyed VALUES (NULL, '{1.27}') ON CONFLICT (((coalesce(rates, plain))[1])) DO NOTHING
+INSERT INTO keyed (rates, plain) VALUES (NULL, '{1.27}') ON CONFLICT (k, ((coalesce(rates, plain))[1])) DO NOTHING
 
-CREATE TABLE parted (rates rate[], plain numeric[]) PARTITION BY LIST (((CASE WHEN rates IS NULL THEN plain ELSE rates END)[1]))
+CREATE TABLE parted (k int DEFAULT 1, rates rate[], plain numeric[]) PARTITION BY LIST (((CASE WHEN rates IS NULL THEN plain ELSE rates END)[1]))
 
 CREATE TABLE rounded PARTITION OF parted FOR VALUES IN (1.3)
 
 CREATE TABLE others PARTITION OF parted DEFAULT
 
-INSERT INTO parted VALUES (NULL, '{1.26}'), (NULL, '{1.24}') RETURNING tableoid::regclass::text
+INSERT INTO parted (rates, plain) VALUES (NULL, '{1.26}'), (NULL, '{1.24}') RETURNING tableoid::regclass::text
 
 SET client_min_messages = warning
 
