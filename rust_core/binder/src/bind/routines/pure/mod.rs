@@ -194,7 +194,7 @@ fn load_body(binder: &mut Binder<'_>, callee: &Arc<Callee>, routine: &Routine) -
     binder.routines.inlining = entered;
 
     if loaded.has_domains() {
-        // Those constraints are no part of the body: they need not be IMMUTABLE, and may name relations.
+        // A domain's constraints are no part of the body: they need not be IMMUTABLE, and may name relations.
         binder.routines.called.clear();
         binder.routines.indirect.clear();
         binder.dependencies.named.clear();
