@@ -31,7 +31,7 @@ from phantomdb.base.settings import (
 )
 from phantomdb.base.world import Address
 from phantomdb.cli import config_file
-from phantomdb.server.admin.diagnostics import RECENT_LOG
+from phantomdb.server.admin.recent_log import RECENT_LOG
 from phantomdb.server.node.logs import to_stderr
 from phantomdb.server.node.world import RealWorld
 

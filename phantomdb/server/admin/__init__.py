@@ -14,6 +14,7 @@ scaling   /v1/scale
 changes   the routes of the feed and of backups
 consistency  the comparison of indexes and constraints with their tables
 diagnostics  /v1/trends and /v1/diagnostics
+recent_log   the lines of the log that /v1/diagnostics shows
 metrics   /metrics
 reported  the reports of backups and links, for /metrics
 ```

@@ -1,62 +1,16 @@
 """The routes that show the past without users' data: the history of figures, and the recent log."""
 
-import logging
 import platform
-import traceback
-from collections import deque
-from datetime import UTC, datetime
-from pathlib import PurePath
 from urllib.parse import parse_qsl
 
 from phantomdb.base.errors import UsageError
 from phantomdb.control.cluster.trends import SPANS
 from phantomdb.server.admin.calls import Call, Response, Routes
 from phantomdb.server.admin.login import Power
+from phantomdb.server.admin.recent_log import RECENT_LOG
 
 #: This route is needed most without a quorum, so the node's own catalog may decide its login.
 OF_NODE = ("GET", "/v1/diagnostics")
-LINES_MAX = 1_000
-_VALUES_MAX = 16
-
-
-class RecentLog(logging.Handler):
-    """Keeps the last lines of the log without their texts, which may quote rows or statements.
-
-    A line has the message's constant template and its numbers. An exception has its type and stack.
-    """
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.lines: deque[dict[str, object]] = deque(maxlen=LINES_MAX)
-
-    def emit(self, record: logging.LogRecord) -> None:
-        """Keep one line."""
-        # A library may format its messages itself.
-        is_constant = record.name.startswith("phantomdb.") and isinstance(record.msg, str)
-        line = {
-            "time": datetime.fromtimestamp(record.created, UTC).isoformat(timespec="milliseconds"),
-            "level": record.levelname.lower(),
-            "logger": record.name,
-            "template": record.msg if is_constant else "?",
-            "values": _numbers(record.args) if is_constant else [],
-        }
-        if record.exc_info and record.exc_info[0]:
-            line["exception"] = record.exc_info[0].__name__
-            line["stack"] = [
-                f"{PurePath(frame.f_code.co_filename).name}:{number} {frame.f_code.co_qualname}"
-                for frame, number in traceback.walk_tb(record.exc_info[2])
-            ]
-        self.lines.append(line)
-
-
-#: The lines of this process, once the root logger has this handler.
-RECENT_LOG = RecentLog()
-
-
-def _numbers(value: object) -> object:
-    if isinstance(value, list | tuple):
-        return [_numbers(it) for it in value[:_VALUES_MAX]]
-    return value if isinstance(value, int | float) else "?"
 
 
 async def _diagnostics(_call: Call) -> Response:

@@ -1,8 +1,10 @@
 """The recent log keeps no text that may come from a user."""
 
 import logging
+import subprocess
+import sys
 
-from phantomdb.server.admin.diagnostics import RecentLog
+from phantomdb.server.admin.recent_log import RecentLog
 
 
 def test_a_line_keeps_only_its_template_its_numbers_and_its_stack():
@@ -18,3 +20,11 @@ def test_a_line_keeps_only_its_template_its_numbers_and_its_stack():
     assert (own["values"], own["exception"]) == (["?", [7, "?"], "?"], "ValueError")
     assert own["stack"][0].startswith("test_diagnostics.py:")
     assert "zebra" not in str(log.lines)
+
+
+def test_the_command_line_installs_it_without_loading_the_node():
+    script = "import sys, phantomdb.cli.start; print(*sys.modules)"
+    command = [sys.executable, "-P", "-c", script]
+    loaded = subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout
+    assert "phantomdb.server.admin.recent_log" in loaded
+    assert "phantomdb.control" not in loaded
