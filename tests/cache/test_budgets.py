@@ -36,6 +36,7 @@ def test_a_transaction_that_multiplies_its_input_is_rolled_back(raw, commands):
     assert raw("DBSIZE") == ":2"
 
 
+@pytest.mark.slow
 def test_a_command_with_too_large_a_reply_fails_alone_in_its_pipeline(raw):
     raw("HSET", "hash", "field", BLOB)
     large = ["HMGET", "hash", *["field"] * 300]

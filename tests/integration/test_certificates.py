@@ -294,6 +294,7 @@ def test_a_node_that_does_not_encrypt_joins_nobody(tmp_path: Path) -> None:
         assert all("formed cluster" not in node.log.read_text() for node in nodes)
 
 
+@pytest.mark.slow
 def test_a_node_of_another_authority_joins_nobody(tmp_path: Path) -> None:
     ours, other = made_certificates(tmp_path), made_certificates(tmp_path / "other")
     with certified_nodes(tmp_path, [ours, ours, other]) as nodes:

@@ -153,6 +153,7 @@ def test_names_and_rights(cluster: Cluster) -> None:
         db.execute("DROP ROLE guest")
 
 
+@pytest.mark.slow
 def test_a_node_that_is_started_again_has_them_all(tmp_path: Path) -> None:
     with running_cluster(tmp_path, nodes=1) as cluster:
         [node] = cluster.nodes

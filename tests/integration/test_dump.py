@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from kit.cluster import running_cluster
 from kit.databases import fresh_database
+from kit.marks import slow_except
 
 from phantomdb.tools.processes import NodeProcess
 
@@ -147,7 +148,7 @@ def empty(other: NodeProcess) -> int:
 
 
 @pytest.mark.parametrize(
-    "options", [(), ("--inserts",), ("--column-inserts", "--rows-per-insert=3")]
+    "options", slow_except([(), ("--inserts",), ("--column-inserts", "--rows-per-insert=3")], [()])
 )
 def test_a_dump_makes_the_same_database_elsewhere(
     tmp_path: Path, empty: int, options: tuple[str, ...]

@@ -86,6 +86,7 @@ def test_invalid_read_settings_are_refused(
         db.execute(f"SET phantom.follower_reads = {wrong}")
 
 
+@pytest.mark.slow
 def test_a_replica_is_read_while_nobody_leads(tmp_path: Path) -> None:
     """With two of three nodes down, the third still serves clients that accept stale reads."""
     with running_cluster(tmp_path, nodes=3) as cluster:

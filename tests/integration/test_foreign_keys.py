@@ -61,7 +61,12 @@ def write(node: NodeProcess, seed: int, level: str) -> None:
 @pytest.mark.parametrize("when", ["", "DEFERRABLE INITIALLY DEFERRED"])
 @pytest.mark.parametrize(
     ("level", "partitions"),
-    [("read committed", 0), ("read committed", 3), ("repeatable read", 0), ("serializable", 0)],
+    [
+        ("read committed", 0),
+        pytest.param("read committed", 3, marks=pytest.mark.slow),
+        pytest.param("repeatable read", 0, marks=pytest.mark.slow),
+        pytest.param("serializable", 0, marks=pytest.mark.slow),
+    ],
 )
 def test_no_row_is_without_its_parent_whoever_writes(
     shared_cluster: Cluster, level: str, partitions: int, when: str
@@ -172,6 +177,7 @@ def test_a_child_waits_for_a_parent_whose_deletion_is_deferred(shared_cluster: C
         db.execute("DROP TABLE young, elders")
 
 
+@pytest.mark.slow
 def test_very_many_deferred_rows_are_checked(shared_cluster: Cluster) -> None:
     many = "INSERT INTO young SELECT n, n, repeat('x', 100) FROM generate_series(2, 30000) n"
     with session(shared_cluster.nodes[1]) as db:
@@ -196,6 +202,7 @@ def test_very_many_deferred_rows_are_checked(shared_cluster: Cluster) -> None:
         db.execute("DROP TABLE young, elders")
 
 
+@pytest.mark.slow
 def test_a_deferred_check_holds_though_its_leader_is_lost(tmp_path: Path) -> None:
     with running_cluster(tmp_path) as cluster:
         leader = leader_of(cluster, ROWS_GROUP)

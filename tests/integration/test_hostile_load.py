@@ -102,6 +102,7 @@ def test_a_statement_is_cancelled_through_any_node_and_by_its_key_only(
             assert db.query("SELECT 1").values() == [("1",)]
 
 
+@pytest.mark.slow
 def test_a_script_of_thousands_ends_between_two_statements_when_it_is_cancelled(
     shared_cluster: Cluster,
 ) -> None:

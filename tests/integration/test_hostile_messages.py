@@ -125,6 +125,7 @@ def test_a_write_is_not_done_with_a_wrong_message_behind_it(ports: tuple[int, in
             assert db.query("SELECT count(*) FROM messages").values() == [("50",)]
 
 
+@pytest.mark.slow
 def test_large_values_and_texts_are_taken(ports: tuple[int, int]) -> None:
     size = 50 << 20
     for port in ports:

@@ -74,7 +74,9 @@ def held(stack: ExitStack, listener: Address, count: int) -> None:
         stack.enter_context(sock)
 
 
-@pytest.mark.parametrize(("count", "threads"), [(64, 0), (112, 16)])
+@pytest.mark.parametrize(
+    ("count", "threads"), [(64, 0), pytest.param(112, 16, marks=pytest.mark.slow)]
+)
 def test_connections_do_not_take_the_descriptors_of_files(tmp_path, count, threads) -> None:
     with lone_node(tmp_path, with_descriptors(count, threads)) as node, ExitStack() as stack:
         with Frontend.connect(node.pg.port) as db:

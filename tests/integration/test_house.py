@@ -105,6 +105,7 @@ def test_a_folder_that_others_may_write_to_is_refused(tmp_path: Path, mode: int)
     assert stat.S_IMODE(data.stat().st_mode) == mode
 
 
+@pytest.mark.slow
 def test_a_formed_folder_that_others_may_write_to_is_refused_too(tmp_path: Path) -> None:
     with running_cluster(tmp_path, nodes=1) as cluster:
         [node] = cluster.nodes

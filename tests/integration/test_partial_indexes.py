@@ -7,6 +7,7 @@ from threading import Barrier
 import psycopg
 import pytest
 from kit.cluster import session
+from kit.marks import slow_except
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 
@@ -93,7 +94,9 @@ def change(node: NodeProcess, seed: int, level: str) -> None:
                 pass
 
 
-@pytest.mark.parametrize("level", ["read committed", "serializable"])
+@pytest.mark.parametrize(
+    "level", slow_except(["read committed", "serializable"], ["read committed"])
+)
 def test_entries_are_those_of_the_rows_whoever_writes(shared_cluster: Cluster, level: str) -> None:
     nodes = shared_cluster.nodes
     with session(nodes[0]) as db:

@@ -118,6 +118,7 @@ def test_rows_fill_the_shard_that_their_value_names(ask):
     ].endswith(" kB")
 
 
+@pytest.mark.slow
 def test_the_command_line_lists_shards(cluster, ask):
     wait_spread(cluster.nodes)
     node = cluster.nodes[0]

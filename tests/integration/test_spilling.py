@@ -9,6 +9,7 @@ import pytest
 from kit.cluster import running_cluster, session, wait_until
 from kit.descriptors import open_descriptors
 from kit.gauges import metric
+from kit.marks import slow_except
 
 SQL_MEMORY_BYTES = 16 << 20
 NUMBERS = "CREATE TABLE numbers AS SELECT generate_series(1, 12000) AS i"
@@ -44,6 +45,8 @@ QUERIES = {
     "anti join": f"""SELECT i FROM {ROWS} a
         WHERE NOT EXISTS (SELECT FROM {ROWS} b WHERE b.pad = a.pad AND b.i > a.i)""",
 }
+#: One query for each operator that spills, except the costliest.
+QUICK = {"top-n", "groups", "distinct", "partitions", "with", "EXCEPT", "inner join", "full join"}
 ENDLESS = "SELECT repeat(md5(a.i::text), 32) FROM numbers a, numbers b ORDER BY 1"
 
 
@@ -72,7 +75,7 @@ def wait_until_released(node):
     wait_until(node, "the files are closed", lambda: not spill_files(node))
 
 
-@pytest.mark.parametrize("name", QUERIES)
+@pytest.mark.parametrize("name", slow_except(QUERIES, QUICK))
 def test_a_query_that_spills_has_postgresqls_answer(small, oracle, name):
     before = metric(small, "phantomdb_spill_bytes_written_total")
     with psycopg.connect(host="127.0.0.1", port=oracle, user="postgres") as wanted:

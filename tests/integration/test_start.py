@@ -163,6 +163,7 @@ def assert_is_starting_up(starting: NodeProcess, serving: NodeProcess) -> None:
     both.finish()
 
 
+@pytest.mark.slow
 def test_clients_get_57p03_until_a_node_has_a_quorum(node: NodeProcess, tmp_path: Path) -> None:
     world = RealWorld.make()
     cluster = Cluster(tmp_path, nodes=3, clock=world.clock, random=world.random)

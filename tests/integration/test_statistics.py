@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import psycopg
+import pytest
 from kit.cluster import running_cluster, session, wait_ready
 
 from phantomdb.tools.processes import Cluster, NodeProcess
@@ -34,6 +35,7 @@ def test_statistics_reach_all_nodes_and_are_dropped_with_their_table(
                     assert known(db_there, f"known_{n}") == []
 
 
+@pytest.mark.slow
 def test_it_is_kept_over_a_restart(tmp_path: Path) -> None:
     with running_cluster(tmp_path, nodes=1) as cluster:
         node = cluster.nodes[0]

@@ -83,6 +83,7 @@ def test_psql_and_psycopg_are_served_by_a_socket_of_its_user(
         assert db.execute("SELECT 1").fetchone() == (1,)
 
 
+@pytest.mark.slow
 def test_a_socket_that_a_killed_node_left_is_removed_and_one_that_stops_leaves_none(
     node: NodeProcess, folder: Path
 ) -> None:

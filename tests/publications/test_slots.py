@@ -404,6 +404,7 @@ def test_sql_reads_and_copies_a_slot_as_in_postgresql(database):
                     read_by_sql(db, "peek_binary")
 
 
+@pytest.mark.slow
 def test_a_refused_read_by_sql_consumes_nothing(database):
     with database.connect() as db:
         publish(db)

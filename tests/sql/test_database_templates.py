@@ -7,6 +7,7 @@ from pathlib import Path
 import psycopg
 import pytest
 from kit.databases import Database, fresh_database
+from kit.marks import slow_except
 from kit.pg_tools import dump
 from kit.sqlfile import assert_same_answers, statements
 
@@ -60,7 +61,7 @@ def ports(oracle, node):
         run(server, "DROP ROLE template_user")
 
 
-@pytest.mark.parametrize("has_home", [False, True])
+@pytest.mark.parametrize("has_home", slow_except([False, True], [True]))
 def test_a_copy_has_the_same_dump_and_works_without_its_template(ports, has_home):
     with ExitStack() as copies:
         for port in ports:
@@ -213,6 +214,7 @@ SHARDED = [
 ]
 
 
+@pytest.mark.slow
 def test_copies_through_all_nodes_at_once_keep_shards_and_homes(sharding_cluster):
     def use_a_copy(node):
         port = node.pg.port

@@ -108,7 +108,10 @@ def run_file(name, protocol, wanted, found, *, spread=None, disguise=Disguise, p
     return sessions[1].counts
 
 
-@pytest.mark.parametrize("protocol", ["simple", "text", "binary"])
+# "text" differs from "binary" only in the format of values, which "simple" covers.
+@pytest.mark.parametrize(
+    "protocol", slow_except(["simple", "text", "binary"], {"simple", "binary"})
+)
 @pytest.mark.parametrize("name", FILES)
 def test_a_statement_has_postgresqls_answer(
     file_oracle: int, file_node: NodeProcess, name: str, protocol: str

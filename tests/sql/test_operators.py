@@ -79,6 +79,7 @@ def test_each_operator_is_accepted_or_refused_as_in_postgresql(
         assert not differences(both, [f"{operator} {left}", *infix])
 
 
+@pytest.mark.slow
 def test_each_cast_is_accepted_or_refused_as_in_postgresql(both: tuple[Frontend, Frontend]) -> None:
     # Each type is supported, refused by its name, or has no such cast in PostgreSQL either.
     casts = [f"{operand}::{ty}" for ty in CLAIMED["types"] for operand in COLUMNS]

@@ -46,6 +46,7 @@ def test_local_partitioned_and_distributed_tables_are_copied_and_followed(pair):
         pair.assert_equal(*tables)
 
 
+@pytest.mark.slow
 def test_cascades_identities_and_generated_columns_arrive_as_the_source_has_them(pair):
     # The child has the lower OID, so it is copied before its parent.
     pair.both("""

@@ -277,6 +277,7 @@ def test_a_node_without_workers_does_not_listen_for_them(tmp_path):
         assert b"Connection refused" in connect_as_worker(cluster.nodes[0])
 
 
+@pytest.mark.slow
 def test_the_socket_of_workers_closes_on_other_processes(pair):
     pair.both(TABLE)
     pair.subscribe()

@@ -1,5 +1,6 @@
 """The `hstore` and `tsquery` keys of release 50ec0068 outlive the change of their comparisons."""
 
+import pytest
 from kit.backups import restored
 from kit.cluster import running_cluster, session
 from upgrade.archives import unpack
@@ -37,6 +38,7 @@ def test_the_keys_of_a_backup_work(tmp_path):
         check_keys(cluster.nodes[0])
 
 
+@pytest.mark.slow
 def test_the_keys_of_a_cluster_work(tmp_path):
     unpack(FOLDER / "nodes.tar.xz", tmp_path)
     with running_cluster(tmp_path) as cluster:

@@ -53,6 +53,7 @@ def test_its_table_is_there_before_and_after_a_flush(directory: Path) -> None:
         assert rows(node) == [*ROWS, (3, "c")]
 
 
+@pytest.mark.slow
 def test_a_replayed_descriptor_does_not_undo_later_changes(directory: Path) -> None:
     with running_cluster(directory, nodes=1) as cluster:
         [node] = cluster.nodes

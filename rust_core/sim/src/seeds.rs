@@ -27,7 +27,8 @@ pub fn run_all<const N: usize>(
     let mut total = [0; N];
     for seed in seeds.clone() {
         let Ok(counts) = catch_unwind(|| run(seed)) else {
-            panic!("replay: PHANTOM_SEED={seed} cargo test -p {package} --test it {name}");
+            let command = format!("cargo test -p {package} --test it {name} -- --include-ignored");
+            panic!("replay: PHANTOM_SEED={seed} {command}");
         };
         total = std::array::from_fn(|i| total[i] + counts[i]);
     }

@@ -127,6 +127,7 @@ fn full(entries: u64) -> (SimFs, Vec<PathBuf>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flipped_bit_is_reported_or_harmless_but_never_returned() {
     let (fs, files) = full(12);
     assert_eq!(files.len(), 2);

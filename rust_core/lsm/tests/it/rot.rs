@@ -29,6 +29,7 @@ fn named(error: &Error) -> Option<&Path> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flipped_bit_is_reported_or_harmless_but_never_returned() {
     let fs = SimFs::new(5);
     let engine = open(&fs, tiny()).unwrap();

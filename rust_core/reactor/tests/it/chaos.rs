@@ -108,6 +108,7 @@ fn run(seed: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_statement_ends_and_closed_connections_hold_no_resources() {
     let seeds = std::env::var("PHANTOM_SEEDS").map_or(20, |count| count.parse().unwrap());
     let first = std::env::var("PHANTOM_FIRST_SEED").map_or(1, |first| first.parse().unwrap());

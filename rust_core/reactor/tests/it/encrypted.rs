@@ -309,6 +309,7 @@ fn distrusted(cluster: &mut Cluster, n: usize) -> Vec<(bool, String)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_ends_of_a_handshake_that_failed_say_why() {
     let authority = Authority::new();
     let n2 = || Wanted::node("n2");

@@ -308,6 +308,7 @@ fn start_the_stopped(world: &mut World) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn disks_that_fill_and_empty_lose_nothing_acknowledged() {
     let (seeds, [kept]) =
         seeds::run_all(env!("CARGO_PKG_NAME"), "disks_that", 20, |seed| [fill_and_empty(seed)]);

@@ -174,6 +174,7 @@ fn every_form_at_any_depth_is_answered_or_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_deepest_allowed_statement_fits_in_a_quarter_of_the_stack() {
     let database = shop();
     let mut deepest = 0;

@@ -196,6 +196,7 @@ fn common_implications_are_recognized() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_scan_misses_no_row_by_such_an_index() {
     let mut read = 0;
     for seed in 0..300 {

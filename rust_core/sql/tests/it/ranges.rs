@@ -22,6 +22,7 @@ fn order(random: &mut SeededRandom) -> Vec<(&'static str, &'static str)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_first_rows_are_those_of_a_full_sort() {
     let (mut presorted, mut by_range) = (0, 0);
     for seed in 0..300 {

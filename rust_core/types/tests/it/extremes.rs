@@ -210,6 +210,7 @@ fn call(procedure: &Procedure, arguments: &[Datum]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_procedure_ends_the_process_at_the_ends_of_its_arguments() {
     let mut broken = Vec::new();
     for procedure in procedures() {
@@ -307,6 +308,7 @@ fn drawn_text(random: &mut SeededRandom) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_text_ends_the_process() {
     let mut random = SeededRandom::new(7);
     let is_text = |ty: &TypeId| concrete(*ty).is_text();

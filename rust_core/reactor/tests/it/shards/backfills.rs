@@ -87,6 +87,7 @@ fn crash_during(before: Option<&str>, text: &str, stride: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_during_ingestion_loses_and_doubles_no_row() {
     crash_during(None, &load(), 29);
     crash_during(Some(&load()), BUILD, 29);

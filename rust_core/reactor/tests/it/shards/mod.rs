@@ -84,6 +84,7 @@ fn workloads_across_shards_show_no_anomaly_that_their_level_forbids() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn session_threads_show_no_such_anomaly_either() {
     run_seeds("no_such_anomaly", 2);
 }

@@ -115,6 +115,7 @@ fn crash_during_a_split(stride: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_during_a_split_loses_and_doubles_no_row() {
     crash_during_a_split(29);
 }

@@ -107,6 +107,7 @@ fn run(seed: u64) -> [u64; 1] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_node_serves_while_one_link_is_cut() {
     let (seeds, [commits]) = seeds::run_all(env!("CARGO_PKG_NAME"), "one_link_is_cut", 50, run);
     assert!(seeds < 10 || commits > 0, "the workloads have committed nothing");

@@ -294,6 +294,7 @@ fn every_statement_ends_with_a_correct_answer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_statement_ends_with_a_correct_answer_on_session_threads() {
     const MARKS: [&str; 3] = [
         "a_front_reads_under_a_lease",

@@ -20,6 +20,7 @@ fn set_wall(world: &World, nodes: &[usize], offset_ns: i64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wall_clocks_that_jump_end_no_leadership_and_hold_up_no_write() {
     let cases: [(&[usize], i64); 5] = [
         (&[0, 1], 45 * SECOND),

@@ -9,6 +9,7 @@ use phantom_sim::MS;
 const GID: phantom_base::GroupId = GROUPS[1];
 
 #[test]
+#[ignore = "slow"]
 fn a_leadership_outlives_syncs_that_are_slow_everywhere() {
     for sync_ms in [100, 500, 1_000, 2_000] {
         let mut world = started(3);
@@ -24,6 +25,7 @@ fn a_leadership_outlives_syncs_that_are_slow_everywhere() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leader_is_elected_where_syncs_are_slow_and_keeps_its_term() {
     for sync_ms in [500, 2_000] {
         let mut world = started(3);
