@@ -1,4 +1,4 @@
-"""Plain reads take no table lock, so a transaction fails where it would lose an update."""
+"""Plain reads take no table lock, so a transaction fails where it would see an exclusive change."""
 
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of
@@ -64,7 +64,7 @@ def test_the_lock_also_guards_the_other_writes_of_its_holder(sessions):
 def test_transactions_that_could_have_taken_turns_commit(sessions):
     own, other = sessions
     for change, rest in (
-        (LOCKED_UPDATE, "SELECT v FROM t; COMMIT"),
+        (LOCKED_UPDATE, "SELECT v FROM log; COMMIT"),
         ("TRUNCATE t", "INSERT INTO log VALUES (1); COMMIT"),
         ("INSERT INTO t VALUES (1, 100)", WRITE_BACK),
         ("LOCK t", WRITE_BACK),
@@ -188,3 +188,121 @@ def test_values_from_before_and_after_a_restart_are_not_stored_together(sessions
     other.execute("ALTER SEQUENCE s RESTART 200")
     assert outcome(own, f"{insert}; COMMIT") == "40001"
     assert outcome(own, f"BEGIN; {insert}; {insert}; COMMIT") == "COMMIT"
+
+
+OBJECTS = """
+CREATE VIEW listed AS SELECT k FROM t; CREATE SEQUENCE s;
+CREATE MATERIALIZED VIEW m AS SELECT k FROM t; CREATE UNIQUE INDEX ON m (k);
+CREATE TABLE p (v int) PARTITION BY LIST (v); CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1);
+CREATE TABLE p2 PARTITION OF p FOR VALUES IN (2); CREATE TABLE p3 PARTITION OF p FOR VALUES IN (3);
+CREATE TABLE parent (v int); CREATE TABLE child () INHERITS (parent)
+"""
+
+
+def read_again(sessions, read, change):
+    """Return the outcome of a transaction with a change between two equal reads."""
+    own, other = sessions
+    own.execute(f"BEGIN; {read}")
+    other.execute(change)
+    return outcome(own, f"{read}; COMMIT")
+
+
+def test_a_read_is_not_repeated_after_a_schema_change(sessions):
+    sessions[0].execute(OBJECTS)
+    for read, change in (
+        ("TABLE listed", "CREATE OR REPLACE VIEW listed AS SELECT k FROM t WHERE k > 1"),
+        ("TABLE listed", "DROP VIEW listed; CREATE VIEW listed AS SELECT k FROM t"),
+        ("TABLE m", "REFRESH MATERIALIZED VIEW m"),
+        ("TABLE t", "ALTER TABLE t ADD late int"),
+        ("TABLE t", "ALTER TABLE t RENAME late TO later"),
+        ("TABLE t", "ALTER TABLE t DROP later"),
+        ("SELECT v FROM t", "ALTER TABLE t ALTER v TYPE int USING v * 2"),
+        ("SELECT v FROM t", "ALTER TABLE t ALTER v TYPE bigint"),
+        ("SELECT v FROM t", "ALTER TABLE t ENABLE ROW LEVEL SECURITY"),
+        ("SELECT count(*) FROM t", "TRUNCATE t"),
+        ("TABLE p", "TRUNCATE p1"),
+        ("TABLE p", "ALTER TABLE p DETACH PARTITION p3"),
+        ("SELECT v FROM p WHERE v = 2", "DROP TABLE p2"),
+        ("TABLE parent", "ALTER TABLE child NO INHERIT parent"),
+        ("TABLE log", "ALTER TABLE log RENAME TO former; ALTER TABLE child RENAME TO log"),
+        ("SELECT nextval('s')", "ALTER SEQUENCE s RESTART"),
+        ("SELECT nextval('s')", "DROP SEQUENCE s; CREATE SEQUENCE s"),
+    ):
+        assert read_again(sessions, read, change) == "40001", change
+        assert outcome(sessions[0], f"BEGIN; {read}; {read}; COMMIT") == "COMMIT", change
+
+
+def test_a_read_is_repeated_after_a_change_that_alters_no_result(sessions):
+    sessions[0].execute(OBJECTS)
+    for read, change in (
+        ("SELECT k, v FROM t", "ALTER TABLE t ADD late float DEFAULT random()"),
+        ("SELECT k, v FROM t", "ALTER TABLE t RENAME late TO later"),
+        ("SELECT k, v FROM t", "ALTER TABLE t DROP later"),
+        ("TABLE t", "CREATE INDEX ON t (v); GRANT SELECT ON t TO public; ANALYZE t"),
+        ("TABLE t", "BEGIN; LOCK t; COMMIT; UPDATE t SET v = 0"),
+        ("TABLE t", "BEGIN; LOCK log; INSERT INTO log VALUES (1); COMMIT; TRUNCATE log"),
+        ("TABLE m", "DELETE FROM t WHERE k = 8; REFRESH MATERIALIZED VIEW CONCURRENTLY m"),
+        ("SELECT v FROM p WHERE v = 1", "TRUNCATE p2; DROP TABLE p3"),
+        ("TABLE p", "CREATE TABLE p4 (v int); ALTER TABLE p ATTACH PARTITION p4 FOR VALUES IN (4)"),
+        ("SELECT nextval('s')", "ALTER SEQUENCE s OWNED BY log.v"),
+    ):
+        assert read_again(sessions, read, change) == "COMMIT", change
+    own_changes = "TRUNCATE t; TABLE t; ALTER TABLE t DROP v; TABLE t; LOCK t; TABLE t"
+    assert outcome(sessions[0], f"BEGIN; TABLE t; {own_changes}; COMMIT") == "COMMIT"
+
+
+def test_a_column_counts_as_read_after_any_earlier_query(sessions):
+    own, other = sessions
+    own.execute("BEGIN; SELECT k FROM t; TABLE t")
+    other.execute("ALTER TABLE t DROP v")
+    assert outcome(own, "TABLE t") == "40001"
+
+
+@pytest.mark.parametrize("at_leader", [False, True])
+def test_a_read_is_not_repeated_after_the_writes_of_a_holder(sessions, at_leader):
+    own, other = reversed(sessions) if at_leader else sessions
+    own.execute("""
+        INSERT INTO t SELECT generate_series(9, 300), 100; ANALYZE t;
+        CREATE FUNCTION total() RETURNS bigint STABLE LANGUAGE plpgsql
+            AS 'BEGIN RETURN (SELECT sum(v) FROM t); END'""")
+    for read in (
+        "SELECT v FROM t WHERE k = 1",
+        "SELECT v FROM t WHERE k IN (1, 2, 3)",
+        "SELECT v FROM t WHERE k BETWEEN 1 AND 3",
+        "SELECT sum(v) FROM t",
+        "SELECT total() FROM generate_series(1, 2)",
+        "SELECT v FROM t WHERE k = 1 FOR UPDATE",
+        "DELETE FROM t WHERE v < 0",
+    ):
+        assert outcome(own, f"BEGIN; TABLE t; {read}; {read}; COMMIT") == "COMMIT", read
+        own.execute("BEGIN; SELECT v FROM t WHERE k = 2")
+        other.execute(f"BEGIN; {LOCKED_UPDATE} WHERE k = 1; COMMIT")
+        assert outcome(own, f"{read}; ROLLBACK") == "40001", read
+
+
+@pytest.mark.parametrize("sessions", ["distributed"], indirect=True)
+def test_a_shard_notices_the_holder_of_a_local_table(sessions):
+    read = "SELECT count(*) FROM t JOIN log USING (v) WHERE k = 1"
+    change = "BEGIN; LOCK log; INSERT INTO log VALUES (100); COMMIT"
+    assert read_again(sessions, read, change) == "40001"
+
+
+def test_a_reader_passes_an_open_holder_and_a_snapshot_hides_a_committed_one(sessions):
+    assert read_again(sessions, "TABLE t", f"BEGIN; {LOCKED_UPDATE}") == "COMMIT"
+    sessions[0].execute("SET default_transaction_isolation = 'repeatable read'")
+    assert read_again(sessions, "TABLE t", "COMMIT") == "COMMIT"
+
+
+@pytest.mark.parametrize("change", [f"BEGIN; {LOCKED_UPDATE}; COMMIT", "TRUNCATE t"])
+def test_a_rollback_to_a_savepoint_forgets_only_the_reads_after_it(sessions, change):
+    own, other = sessions
+    for reads, expected in (
+        ("TABLE t; SAVEPOINT a; TABLE t; ROLLBACK TO a", "40001"),
+        ("SAVEPOINT a; TABLE t; RELEASE a; SAVEPOINT b; ROLLBACK TO b", "40001"),
+        ("SAVEPOINT a; TABLE t; ROLLBACK TO a", "COMMIT"),
+        ("SAVEPOINT a; SAVEPOINT b; TABLE t; RELEASE b; ROLLBACK TO a", "COMMIT"),
+    ):
+        other.execute("INSERT INTO t VALUES (1, 100) ON CONFLICT DO NOTHING")
+        own.execute(f"BEGIN; {reads}")
+        other.execute(change)
+        assert outcome(own, "TABLE t; COMMIT") == expected, reads

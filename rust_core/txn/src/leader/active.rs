@@ -24,6 +24,7 @@ use super::shards::{OpenChanges, OpenRead};
 use super::steps::{Running, Stepped, StepsJob};
 use super::transactions::Scope;
 use super::transactions::locks::mode_of_write;
+use super::transactions::repeated_reads::{MarkCheck, RepeatedReads};
 use super::transactions::schema::SchemaLocks;
 use super::work::{
     Advisory, AdvisoryAsk, Expected, Origin, Prepare, Query, RowPut, RowSpan, Rows, ShardReply,
@@ -84,6 +85,8 @@ pub struct Active {
     pub reads_checked_upto: Timestamp,
     /// See `Fragment::unlocked_reads`.
     pub unlocked_reads: Option<Arc<super::UnlockedReads>>,
+    /// See `Query::repeated_reads`.
+    pub repeated_reads: RepeatedReads,
 }
 
 impl Active {
@@ -125,6 +128,7 @@ impl Active {
             pieces: Pieces::default(),
             reads_checked_upto: Timestamp::MIN,
             unlocked_reads: None,
+            repeated_reads: Vec::new(),
         }
     }
 
@@ -423,6 +427,8 @@ pub enum Task {
     Read(Box<OpenRead>),
     /// Read a page of changes.
     Changes(Box<OpenChanges>),
+    /// Look for marks, before a fence gets this reply.
+    Marks(Box<(MarkCheck, ShardReply)>),
 }
 
 /// The rows of an entry with intents.
@@ -468,7 +474,7 @@ pub enum TaskOutput {
     Stepped(Box<Stepped>),
     /// System rows.
     SystemRows(Result<SystemRows, Error>),
-    /// The reply to a node that has no replica, or to a read of changes.
+    /// The reply to a node that has no replica, to a read of changes, or to a fence.
     Read(Result<ShardReply, Error>),
 }
 
@@ -478,7 +484,11 @@ impl Task {
         Some(match self {
             Self::Step(running) if running.has_next_result() => return None,
             Self::Fetch(fetch) if fetch.checks.reads.is_some() => Pool::Sql,
-            Self::Fetch(_) | Self::Keys(_) | Self::Evaluate(..) | Self::Scan(..) => Pool::Point,
+            Self::Fetch(_)
+            | Self::Keys(_)
+            | Self::Evaluate(..)
+            | Self::Scan(..)
+            | Self::Marks(_) => Pool::Point,
             Self::Absence(_) | Self::Step(_) | Self::Read(_) | Self::Changes(_) => Pool::Sql,
         })
     }
@@ -515,6 +525,10 @@ impl Task {
             Self::Scan(reader, spans) => TaskOutput::SystemRows(rows::scan(&reader, &spans)),
             Self::Read(read) => TaskOutput::Read(read.run()),
             Self::Changes(read) => TaskOutput::Read(read.run()),
+            Self::Marks(task) => {
+                let (check, reply) = *task;
+                TaskOutput::Read(check.run().map(|()| reply))
+            }
         })
     }
 }
@@ -530,6 +544,7 @@ impl std::fmt::Debug for Task {
             Self::Scan(..) => "scan",
             Self::Read(_) => "read",
             Self::Changes(_) => "read changes",
+            Self::Marks(_) => "check marks",
         })
     }
 }

@@ -349,11 +349,12 @@ impl GroupLeader {
             return;
         };
         let reader = Reader::new(Arc::clone(&context.shared.engine), reading);
-        let check = active.storage_check(context.shared, self.group, &reader);
+        let mut check = active.storage_check(context.shared, self.group, &reader);
         let view = View::new(reader.clone(), &active.overlay);
+        check.marks = self.check_marks(context, request);
 
         // Run the job over that view.
-        match &active.job {
+        match &self.active[request].job {
             Job::Point(job) => {
                 let keys = if let Some(Reads::Keys(keys)) = reads { keys } else { job.full_keys() };
                 match self.watch_locks(context, request, &keys) {
@@ -675,6 +676,7 @@ fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: Re
         let marks = leader.shards.prepared.over(&view, &reads.keys());
         (!reads.pass_cached(&marks)).then(|| Box::new((reads, marks.into_owned())))
     });
+    checks.storage.marks = leader.check_marks(context, request);
     checks.reads = StoredWritesCheck::begin(leader, context, request);
     leader.fetch(context, request, &view, keys, checks);
 }

@@ -33,6 +33,7 @@ use super::leased_storage::LeasedStorage;
 use super::rows::HERE_BYTES_MAX;
 use super::steps::short::{self, QueryCounts};
 use super::storage::whole_key_of;
+use super::transactions::repeated_reads::{RepeatedReads, reads_in};
 use super::work::{Call, Fragment, Work};
 use super::{GroupLeader, Shared};
 use crate::catalog::Catalog;
@@ -213,13 +214,25 @@ impl LeaseReads {
         eval.draws =
             VolatileState::of(&mut self.random).at(now.ms()).with_clock(self.clock.clone());
         if !query.is_point {
-            return self.run_short(fragment.group, (hlc, now), planned, parameters, eval);
+            let answer = self.run_short(fragment.group, (hlc, now), planned, parameters, eval);
+            return answer.filter(|_| self.is_unmarked(fragment.group, &query.repeated_reads));
         }
         let meter = std::mem::replace(&mut eval.meter, Meter::brief());
         let answer = self.evaluate((fragment.group, (hlc, now)), planned, parameters, eval);
         let is_whole = !eval.meter.ran_out() && eval.draws.side_effects().is_empty();
         eval.meter = meter;
-        answer.filter(|_| is_whole).inspect(|_| mark!("a_front_reads_under_a_lease"))
+        answer
+            .filter(|_| is_whole && self.is_unmarked(fragment.group, &query.repeated_reads))
+            .inspect(|_| mark!("a_front_reads_under_a_lease"))
+    }
+
+    /// Whether cached rows of the snapshot that a query has just read show no mark that would fail it.
+    fn is_unmarked(&self, group: GroupId, reads: &RepeatedReads) -> bool {
+        let mut readers = self.snapshot.iter().flat_map(|it| &it.readers);
+        reads.is_empty()
+            || readers.find(|((of, ..), _)| *of == group).is_some_and(|(_, reader)| {
+                reads_in(group, reads).pass_cached(&View::new(reader.clone(), &self.unwritten))
+            })
     }
 
     fn evaluate(

@@ -113,6 +113,7 @@ use transactions::gates::Gates;
 use transactions::intents::AbandonedIntents;
 pub(crate) use transactions::locks::{lost_locks, mode_of};
 pub use transactions::outcomes::expired as expired_outcomes;
+pub use transactions::repeated_reads::RepeatedReads;
 use transactions::schema::SchemaLocks;
 pub use transactions::schema::WRITER;
 pub use transactions::schema::schema_key_in;
@@ -328,6 +329,7 @@ impl GroupLeader {
             query.is_point &= is_small || level == Level::ReadCommitted;
             query.defers = finish == Finish::Keep;
         }
+        let repeated_reads = work.take_repeated_reads();
         let catalog_version = fragment.catalog_version;
         let mut statement = context.shared.memory.share();
         let has_come = known.is_none() && !context.shared.is_here(origin.gateway);
@@ -364,6 +366,7 @@ impl GroupLeader {
         (active.lock_timeout_ms, (active.intents, active.intent_keys), active.prepare) =
             (lock_timeout_ms, committed, prepare);
         active.unlocked_reads = fragment.unlocked_reads;
+        active.repeated_reads = repeated_reads;
         self.active.insert(request, active);
         self.by_origin.insert(origin, request);
         self.begin(context, request);

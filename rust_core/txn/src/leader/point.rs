@@ -337,7 +337,7 @@ pub(super) fn query_job(
     own: &Overlay,
     locks: SchemaLocks<'_>,
 ) -> Result<Option<Job>> {
-    let Query { mut is_point, call, eval, defers, values, built } = query;
+    let Query { mut is_point, call, eval, defers, values, built, .. } = query;
     is_point &= call.size_bytes() <= POINT_BYTES_MAX;
 
     // Give the statement this node's randomness, clock and names.
@@ -371,7 +371,7 @@ pub(super) fn query_job(
     let hidden_keys = match blocker.map_or_else(keys, Err) {
         Ok(keys) => keys,
         Err(blocker) => {
-            let query = Query { is_point, call, eval, defers, values, built };
+            let query = Query { defers, values, built, ..Query::new(call, eval, is_point) };
             return Ok(Some(Job::Blocked(Box::new(query), blocker)));
         }
     };
@@ -384,7 +384,7 @@ pub(super) fn query_job(
         let calls: Calls = calls.collect();
         let Some(is_enough) = context.shared.sequences(locks.set()).draw(&calls, &eval.draws)
         else {
-            let query = Query { is_point, call, eval, defers, values, built };
+            let query = Query { defers, values, built, ..Query::new(call, eval, is_point) };
             return Ok(Some(Job::WantsValues(Box::new(query), calls)));
         };
         // Execution in steps can draw more values.

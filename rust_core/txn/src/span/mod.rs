@@ -99,6 +99,8 @@ pub struct Query {
     pub defers: bool,
     /// The statement's tables that other transactions may have rewritten since the snapshot.
     pub changed_tables: Vec<Arc<Table>>,
+    /// The tables that its transaction has read before, whose marks its fences check.
+    pub repeated_reads: crate::leader::RepeatedReads,
     /// Its distributed plan, of which `planned` is the gateway's part.
     pub pushdown: Option<Pushdown>,
     /// The values of sequences that were drawn for it already.

@@ -454,6 +454,8 @@ fn fence_of(query: &Query, set: u32, at: Timestamp, level: ReleaseLevel) -> Fenc
     // An older leader lacks `WaitPolicy::Pass`.
     let conflicts =
         planned.awaited_conflicts().filter(|_| level >= ReleaseLevel::CURRENT).collect();
+    let is_here = |oid| planned.tables.iter().any(|it| it.oid == oid && it.reads_set(set));
+    let repeated_reads = query.repeated_reads.iter().filter(|(oid, _)| is_here(*oid));
     Fence {
         at,
         reads: reads.into_iter().collect(),
@@ -461,6 +463,7 @@ fn fence_of(query: &Query, set: u32, at: Timestamp, level: ReleaseLevel) -> Fenc
         conflicts,
         tables: Vec::new(),
         records_reads: false,
+        repeated_reads: repeated_reads.copied().collect(),
     }
 }
 

@@ -74,6 +74,7 @@ impl Sessions {
             eval: session.pg.eval(),
             defers: true,
             changed_tables: Vec::new(),
+            repeated_reads: Vec::new(),
             pushdown: None,
             view: None,
             former_locks: None,

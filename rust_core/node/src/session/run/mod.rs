@@ -375,8 +375,10 @@ impl Sessions {
             return self.fail_running(services, id, error);
         }
         let call = Call::Local { planned: planned.clone(), parameters: running.parameters.clone() };
+        let values = running.values.clone();
+        let repeated_reads = session.repeated_reads(services);
         let query = Query::new(call, session.pg.eval(), is_point);
-        let query = Query { values: running.values.clone(), ..query };
+        let query = Query { values, repeated_reads, ..query };
         self.send_work(services, id, group, Work::Query(Box::new(query)));
     }
 

@@ -194,6 +194,7 @@ impl Session {
             eval,
             defers,
             changed_tables,
+            repeated_reads: query.repeated_reads,
             pushdown,
             values,
             view,

@@ -99,12 +99,7 @@ fn begin_checked(
     let extended = Arc::clone(&running.parameters);
     if let Some(planned) = runs.query().filter(|_| running.is_part && runs.step_kind().is_none()) {
         let committed = sessions.catalogs.committed(session);
-        let mut checked =
-            session.unlocked.add(planned, &committed, running.number, services.leaders.hlc());
-        if !session.pg.settings().isolation().is_read_committed() {
-            checked = checked.and_then(|()| session.unlocked.check_repeatable(planned, &committed));
-        }
-        if let Err(error) = checked {
+        if let Err(error) = session.note_unlocked_uses(services, planned, &committed) {
             return sessions.fail_running(services, id, error);
         }
     }

@@ -15,7 +15,7 @@ use phantom_txn::leader::{lost_registration, mark_key};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
-use super::unlocked::{excludes_readers, sets_with_readers};
+use super::unlocked::{excludes_readers, is_altered_sequence, sets_with_readers};
 use crate::session::catalogs::SessionCatalogs;
 use crate::session::decisions::WRITES;
 use crate::session::decisions::change::Change;
@@ -97,10 +97,7 @@ impl Transaction {
         let is_altered = |old: &&Arc<Table>| {
             let new = own.catalog.table_by_oid(old.oid);
             if old.sequence.is_some() {
-                return new.is_some_and(|it| {
-                    it.sequence != old.sequence
-                        || it.storage_id != old.storage_id && it.home() == old.home()
-                });
+                return new.is_some_and(|it| is_altered_sequence(old, it));
             }
             committed.family(old).iter().any(|it| self.modified.contains(&it.oid))
                 && excludes_readers(old, new.map(Arc::as_ref))

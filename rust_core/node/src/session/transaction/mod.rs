@@ -215,6 +215,7 @@ impl Session {
         catalog: &Catalog,
         savepoint: usize,
     ) {
+        self.unlocked.roll_back_to(savepoint);
         let transaction = self.transaction.as_mut().expect("a transaction is open");
         for table in std::mem::take(&mut transaction.locked_reads).values() {
             transaction.state.reads.add_table(table);
@@ -234,6 +235,7 @@ impl Session {
     pub(super) fn release_savepoint(&mut self, savepoint: usize) {
         let transaction = self.transaction.as_mut().expect("a transaction is open");
         transaction.release(savepoint);
+        self.unlocked.release(savepoint);
     }
 }
 

@@ -1,16 +1,16 @@
 //! The relations that a transaction has used without a lock, where PostgreSQL would hold one until its end.
 //!
-//! A transaction that writes must not combine their states from before and after an exclusive change. Descriptors show
-//! a change such as TRUNCATE. Leaders detect the others at the commit (`UnlockedReads`).
+//! A transaction must not combine their states from before and after an exclusive change. Descriptors show a change such
+//! as TRUNCATE. Leaders detect the others, at a repeated read (`RepeatedReads`) and at a writer's commit (`UnlockedReads`).
 
 use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp};
 use phantom_mvcc::key::{group_of_set, set_of_group};
 use phantom_query::bound::{Expr, ExprKind, Query};
-use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
+use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Sequence, Table};
 use phantom_sql::statement::Planned;
-use phantom_txn::leader::{UnlockedReads, changed_since_use};
+use phantom_txn::leader::{RepeatedReads, UnlockedReads, changed_since_use};
 use phantom_types::is_temporary;
 
 use crate::session::TxnServices;
@@ -20,23 +20,57 @@ use crate::session::state::{PendingStatement, Session};
 /// The reads that each group must check.
 pub type ReadChecks = Map<GroupId, Arc<UnlockedReads>>;
 
+/// The limit on `UnlockedUses::later_queries`.
+const LATER_QUERIES_MAX: usize = 32;
+
 /// The first use of each such relation, by OID.
 #[derive(Default)]
 pub struct UnlockedUses {
     uses: Map<u32, FirstUse>,
-    /// The committed catalog at the first of them.
-    first_catalog: Option<Arc<CatalogSnapshot>>,
-    /// Set once a query has read a later state. The transaction can then commit no writes.
+    /// The version of the committed catalog at the first of them.
+    first_version: u64,
+    /// The other queries that have read these tables. A full list stands for queries of all columns.
+    later_queries: Vec<Arc<Planned>>,
+    /// Set once a query with a snapshot has read a later state. The transaction can then commit no writes.
     conflict: Option<Error>,
 }
 
 struct FirstUse {
-    /// The relation's committed descriptor at that time.
+    /// The committed catalog at that time.
+    catalog: Arc<CatalogSnapshot>,
+    /// The relation's descriptor in that catalog.
     relation: Arc<Table>,
+    query: Arc<Planned>,
     at: Timestamp,
     statement: u64,
+    /// The number of savepoints to which a rollback would release PostgreSQL's lock.
+    depth: usize,
     /// Whether it is a sequence from which a later statement has drawn too.
     is_drawn_again: bool,
+}
+
+impl FirstUse {
+    /// Whether the relation was a partition or a child of `table`, and no longer is.
+    fn has_left(&self, table: &Table, catalog: &CatalogSnapshot) -> bool {
+        let oid = self.relation.oid;
+        catalog.table_by_oid(oid).is_none_or(|now| has_other_parents(&self.relation, now))
+            && self.catalog.table_by_oid(table.oid).is_some_and(|former| {
+                self.catalog.family(former).iter().any(|member| member.oid == oid)
+            })
+    }
+
+    /// Whether a sequence has taken the name of the relation, or is the relation in an altered form.
+    fn is_superseded_by(&self, sequence: &Table) -> bool {
+        let former = &self.relation;
+        if former.oid == sequence.oid {
+            return is_altered_sequence(former, sequence);
+        }
+        (&former.schema, &former.name) == (&sequence.schema, &sequence.name)
+    }
+}
+
+fn conflict_over(relation: &Table) -> Error {
+    changed_since_use(&format!("{} \"{}\"", relation.kind(), relation.name))
 }
 
 /// Whether a schema change has given a relation other rows, or has taken it from its name or its parent.
@@ -45,11 +79,23 @@ fn is_replaced(former: &Table, catalog: &CatalogSnapshot) -> bool {
 }
 
 fn replaces(former: &Table, now: &Table) -> bool {
-    let parent = |it: &Table| it.partition.as_ref().map(|of| of.parent);
     now.has_replaced_contents(former)
+        // REFRESH keeps the storage only with CONCURRENTLY.
+        || now.is_materialized() && now.storage_id != former.storage_id
         || (&now.schema, &now.name) != (&former.schema, &former.name)
-        || parent(now) != parent(former)
-        || now.inheritance.parents != former.inheritance.parents
+        || has_other_parents(former, now)
+}
+
+fn has_other_parents(former: &Table, now: &Table) -> bool {
+    let parent = |it: &Table| it.partition.as_ref().map(|of| of.parent);
+    parent(now) != parent(former) || now.inheritance.parents != former.inheritance.parents
+}
+
+/// Whether a sequence was restarted, or has other options than its owning column.
+pub(super) fn is_altered_sequence(former: &Table, now: &Table) -> bool {
+    let options = |table: &Table| table.sequence.map(|it| Sequence { owner: None, ..it });
+    options(now) != options(former)
+        || now.storage_id != former.storage_id && now.home() == former.home()
 }
 
 /// Whether PostgreSQL takes ACCESS EXCLUSIVE for a change of a table. `now` is `None` if it is dropped.
@@ -78,11 +124,10 @@ pub(super) fn excludes_readers(former: &Table, now: Option<&Table>) -> bool {
 
 /// Whether a query may find other rows or values in a relation than it would under a former descriptor.
 fn reads_otherwise(former: &Table, now: &Table, planned: &Planned) -> bool {
-    let mut columns = former.columns.iter().zip(&now.columns);
-    let is_added_or_renamed = |expr: &Expr| {
-        let ExprKind::Column { relation, attnum } = expr.kind else { return false };
-        planned.tables.get(usize::from(relation)).is_some_and(|it| it.oid == now.oid)
-            && former.column(attnum).map(|it| &it.name) != now.column(attnum).map(|it| &it.name)
+    let is_redefined = |attnum| {
+        let [then, now] = [former, now].map(|table| table.column(attnum));
+        then.map(|it| (&it.name, it.ty, it.collation))
+            != now.map(|it| (&it.name, it.ty, it.collation))
     };
     // The owner and the options of a view decide whose policies apply.
     let follows_owner = now.is_view() || now.security.is_enabled;
@@ -90,8 +135,20 @@ fn reads_otherwise(former: &Table, now: &Table, planned: &Planned) -> bool {
         || now.security != former.security
         || follows_owner && now.access.owner != former.access.owner
         || now.is_view() && now.hints != former.hints
-        || columns.any(|(then, now)| now.is_dropped && !then.is_dropped)
-        || has_expr(&planned.query, &is_added_or_renamed)
+        || reads_column(planned, now.oid, &is_redefined)
+}
+
+/// Whether a query reads a column of a table whose number passes a test.
+fn reads_column(planned: &Planned, table: u32, test: &dyn Fn(u16) -> bool) -> bool {
+    has_expr(&planned.query, &|expr| {
+        let ExprKind::Column { relation, attnum } = expr.kind else { return false };
+        planned.tables.get(usize::from(relation)).is_some_and(|it| it.oid == table) && test(attnum)
+    })
+}
+
+/// The OIDs of the sequences from which a query draws.
+fn drawn_sequences(planned: &Planned) -> impl Iterator<Item = u32> {
+    planned.sequences.iter().filter(|(_, calls)| *calls > 0).map(|(oid, _)| *oid)
 }
 
 fn has_expr(query: &Query, test: &dyn Fn(&Expr) -> bool) -> bool {
@@ -144,24 +201,92 @@ pub(in crate::session) fn close_altered_tables(
     transaction.read_checks.keys().next().copied()
 }
 
-impl UnlockedUses {
-    /// Checks and records a query that begins `at` a time. `catalog` is the committed one.
+impl Session {
+    /// Checks and records the running query, which is a part of a transaction. `catalog` is the committed one.
     ///
     /// # Errors
-    /// `40001` if it writes, and the transaction would combine states from before and after a schema change.
-    pub fn add(
+    /// `40001` if the transaction would combine states from before and after a schema change. In PostgreSQL the change
+    /// would have waited.
+    pub(in crate::session) fn note_unlocked_uses(
+        &mut self,
+        services: &TxnServices<'_>,
+        planned: &Arc<Planned>,
+        catalog: &Arc<CatalogSnapshot>,
+    ) -> Result<()> {
+        let has_snapshot = !self.pg.settings().isolation().is_read_committed();
+        self.unlocked.check(planned, catalog, has_snapshot)?;
+
+        let statement = self.running.as_ref().expect("a statement is running").number;
+        let depth = self.transaction.as_ref().map_or(0, |it| it.depth());
+        self.unlocked.add(planned, catalog, statement, depth, services.leaders.hlc());
+        Ok(())
+    }
+
+    /// The relations of the running query whose marks its leaders must check. Older releases have no marks.
+    pub(in crate::session) fn repeated_reads(&self, services: &TxnServices<'_>) -> RepeatedReads {
+        let running = self.running.as_ref().expect("a statement is running");
+        // The commit will check writes that no savepoint can undo.
+        let is_checked_later = || {
+            let transaction = self.transaction.as_ref().filter(|it| !it.has_savepoint());
+            transaction.is_some_and(|it| !it.modified.is_empty() && it.has_written())
+        };
+        let is_needed = !self.unlocked.is_empty()
+            && !is_checked_later()
+            && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1);
+        let Some(planned) = running.query().filter(|_| is_needed) else { return Vec::new() };
+
+        // A snapshot hides the writes of later holders, and no holder can lock a materialized view.
+        let is_read_committed = self.pg.settings().isolation().is_read_committed();
+        let view_ts = running.view_snapshot().map(|snapshot| snapshot.reading.at());
+        let may_differ = |first: &&FirstUse| {
+            first.relation.sequence.is_some()
+                || is_read_committed
+                    && view_ts.is_none_or(|at| at > first.at)
+                    && !first.relation.is_materialized()
+        };
+        let used = planned.tables.iter().filter(|it| it.sequence.is_none()).map(|it| it.oid);
+        used.chain(drawn_sequences(planned))
+            .filter_map(|oid| self.unlocked.uses.get(&oid))
+            .filter(|first| first.statement != running.number)
+            .filter(may_differ)
+            .map(|first| (first.relation.oid, first.at.0))
+            .collect()
+    }
+}
+
+impl UnlockedUses {
+    /// Compares the descriptors of a query's relations with those of the earlier uses.
+    fn check(
         &mut self,
         planned: &Planned,
+        catalog: &CatalogSnapshot,
+        has_snapshot: bool,
+    ) -> Result<()> {
+        if !self.is_empty() && self.first_version != catalog.version() {
+            match self.newer_table(planned, catalog) {
+                // The snapshot's own check protects a reader.
+                Some(table) if has_snapshot => self.conflict = Some(conflict_over(table)),
+                Some(table) => return Err(conflict_over(table)),
+                None => {}
+            }
+            if let Some(relation) = self.redefined_relation(planned, catalog) {
+                return Err(conflict_over(relation));
+            }
+        }
+        self.conflict.as_ref().filter(|_| planned.query.is_write()).cloned().map_or(Ok(()), Err)
+    }
+
+    /// Records a query that begins `at` a time, within `depth` savepoints.
+    fn add(
+        &mut self,
+        planned: &Arc<Planned>,
         catalog: &Arc<CatalogSnapshot>,
         statement: u64,
+        depth: usize,
         at: Timestamp,
-    ) -> Result<()> {
-        if let Some(table) = self.newer_table(planned, catalog) {
-            self.conflict =
-                Some(changed_since_use(&format!("{} \"{}\"", table.kind(), table.name)));
-        }
-        if let Some(error) = self.conflict.as_ref().filter(|_| planned.query.is_write()) {
-            return Err(error.clone());
+    ) {
+        if self.is_empty() {
+            self.first_version = catalog.version();
         }
 
         // A write locks its tables only in the groups where it has rows.
@@ -172,42 +297,63 @@ impl UnlockedUses {
                     && planned.scanned_tables().any(|(_, it)| it.oid == table.oid)
         };
         let read = planned.tables.iter().filter(|it| {
-            is_unlocked(it)
-                && it.colocation != NO_COLOCATION
-                && it.sequence.is_none()
-                && !it.is_materialized()
+            is_unlocked(it) && it.colocation != NO_COLOCATION && it.sequence.is_none()
         });
-        let drawn = planned.sequences.iter().filter(|(_, calls)| *calls > 0).map(|(oid, _)| *oid);
-        let used = read.map(|it| it.oid).chain(drawn).filter_map(|it| catalog.table_by_oid(it));
+        let used = read.map(|it| it.oid).chain(drawn_sequences(planned));
+        let used = used.filter_map(|it| catalog.table_by_oid(it));
+        let mut is_later = false;
         for relation in used.filter(|it| !is_temporary(&it.schema)) {
-            self.first_catalog.get_or_insert_with(|| Arc::clone(catalog));
+            let is_sequence = relation.sequence.is_some();
             let first = self.uses.entry(relation.oid).or_insert_with(|| FirstUse {
+                catalog: Arc::clone(catalog),
                 relation: Arc::clone(relation),
+                query: Arc::clone(planned),
                 at,
                 statement,
+                // The lock on a sequence belongs to the whole transaction.
+                depth: if is_sequence { 0 } else { depth },
                 is_drawn_again: false,
             });
-            first.is_drawn_again |= relation.sequence.is_some() && first.statement != statement;
+            first.is_drawn_again |= is_sequence && first.statement != statement;
+            is_later |= !is_sequence && first.query.hash != planned.hash;
         }
-        Ok(())
+
+        if is_later
+            && self.later_queries.len() < LATER_QUERIES_MAX
+            && self.later_queries.iter().all(|it| it.hash != planned.hash)
+        {
+            self.later_queries.push(Arc::clone(planned));
+        }
     }
 
-    /// Checks that a query of a transaction with a snapshot would repeat its earlier reads. `catalog` is the committed one.
-    ///
-    /// # Errors
-    /// `40001` if another transaction has redefined a relation since then. In PostgreSQL it would have waited.
-    pub fn check_repeatable(&self, planned: &Planned, catalog: &CatalogSnapshot) -> Result<()> {
-        let is_redefined = |table: &&Arc<Table>| {
-            let both = self.uses.get(&table.oid).zip(catalog.table_by_oid(table.oid));
-            both.is_some_and(|(first, now)| {
-                now.version != first.relation.version
-                    && reads_otherwise(&first.relation, now, planned)
+    /// A relation of a query that has got another definition since its first use, if that may alter a result.
+    fn redefined_relation<'c>(
+        &self,
+        planned: &Planned,
+        catalog: &'c CatalogSnapshot,
+    ) -> Option<&'c Arc<Table>> {
+        let is_redefined = |now: &&Arc<Table>| {
+            let first = self.uses.get(&now.oid).filter(|it| it.relation.version != now.version);
+            first.is_some_and(|first| {
+                reads_otherwise(&first.relation, now, planned) || self.has_lost_column(first, now)
             })
         };
-        match planned.tables.iter().find(is_redefined) {
-            Some(table) => Err(changed_since_use(&format!("{} \"{}\"", table.kind(), table.name))),
-            None => Ok(()),
-        }
+        let is_altered = |now: &&Arc<Table>| self.uses.values().any(|it| it.is_superseded_by(now));
+
+        let mut tables = planned.tables.iter().filter_map(|it| catalog.table_by_oid(it.oid));
+        let mut sequences = drawn_sequences(planned).filter_map(|oid| catalog.table_by_oid(oid));
+        tables.find(is_redefined).or_else(|| sequences.find(is_altered))
+    }
+
+    /// Whether a column that the transaction has read is dropped. The drop of another could have preceded it.
+    fn has_lost_column(&self, first: &FirstUse, now: &Table) -> bool {
+        let columns = (1..).zip(first.relation.columns.iter().zip(&now.columns));
+        let dropped = columns.filter(|(_, (then, now))| now.is_dropped && !then.is_dropped);
+        let dropped: Set<u16> = dropped.map(|(attnum, _)| attnum).collect();
+        let mut queries = self.later_queries.iter().chain([&first.query]);
+        !dropped.is_empty()
+            && (self.later_queries.len() == LATER_QUERIES_MAX
+                || queries.any(|it| reads_column(it, now.oid, &|attnum| dropped.contains(&attnum))))
     }
 
     /// If a table has been replaced since it was read: a table of the query that may be a result of that change.
@@ -216,19 +362,32 @@ impl UnlockedUses {
         planned: &'p Planned,
         catalog: &CatalogSnapshot,
     ) -> Option<&'p Arc<Table>> {
-        let first = self.first_catalog.as_ref().filter(|it| it.version() != catalog.version())?;
-        let mut committed =
-            planned.tables.iter().filter(|it| catalog.table_by_oid(it.oid).is_some());
-        let newer = committed.find(|it| {
-            first.table_by_oid(it.oid).is_none_or(|former| is_replaced(former, catalog))
-        })?;
-        let mut read = self.uses.values().filter(|it| it.relation.sequence.is_none());
-        read.any(|it| is_replaced(&it.relation, catalog)).then_some(newer)
+        let read = self.uses.values().filter(|it| it.relation.sequence.is_none());
+        read.filter(|it| is_replaced(&it.relation, catalog)).find_map(|first| {
+            let mut committed =
+                planned.tables.iter().filter(|it| catalog.table_by_oid(it.oid).is_some());
+            committed.find(|table| {
+                let former = first.catalog.table_by_oid(table.oid);
+                former.is_none_or(|it| is_replaced(it, catalog)) || first.has_left(table, catalog)
+            })
+        })
     }
 
     /// Forgets a statement that starts again.
     pub fn remove(&mut self, statement: u64) {
         self.uses.retain(|_, first| first.statement != statement);
+    }
+
+    /// Forgets the reads since the savepoint at this position.
+    pub(super) fn roll_back_to(&mut self, savepoint: usize) {
+        self.uses.retain(|_, first| first.depth <= savepoint);
+    }
+
+    /// Passes the reads since the savepoint at this position to the enclosing one.
+    pub(super) fn release(&mut self, savepoint: usize) {
+        for first in self.uses.values_mut() {
+            first.depth = first.depth.min(savepoint);
+        }
     }
 
     /// Assigns each use to a group of its relation, if possible to a participant of the commit.
@@ -244,18 +403,15 @@ impl UnlockedUses {
         self.conflict.map_or(Ok(()), Err)?;
         let mut checks = ReadChecks::new();
         for (oid, first) in self.uses {
-            if first.relation.sequence.is_some() && !first.is_drawn_again {
+            let is_drawn_once = first.relation.sequence.is_some() && !first.is_drawn_again;
+            if is_drawn_once || first.relation.is_materialized() {
                 continue;
             }
             let now = committed.table_by_oid(oid);
             if now.zip(own).is_some_and(|(now, own)| is_replaced(now, own))
                 && is_replaced(&first.relation, committed)
             {
-                return Err(changed_since_use(&format!(
-                    "{} \"{}\"",
-                    first.relation.kind(),
-                    first.relation.name
-                )));
+                return Err(conflict_over(&first.relation));
             }
 
             // Shards that are newer than the read lack the marks, and the former ones may be gone.

@@ -173,6 +173,11 @@ impl Transaction {
         !self.savepoints.is_empty()
     }
 
+    /// The number of its savepoints.
+    pub(super) fn depth(&self) -> usize {
+        self.savepoints.len()
+    }
+
     /// Sets the snapshot that the transaction reads from now on.
     pub fn set_snapshot(&mut self, snapshot: Snapshot) {
         self.state.read_ts = Some(snapshot.reading.at());

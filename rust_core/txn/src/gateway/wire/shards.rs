@@ -60,6 +60,7 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
     match work {
         ShardWork::Fence(fence) => {
             let (fields, tag) = match (fence.tables.is_empty(), fence.conflicts.is_empty()) {
+                _ if !fence.repeated_reads.is_empty() => (8, 7),
                 _ if fence.records_reads => (7, 7),
                 (true, true) => (4, 0),
                 (false, true) => (5, 7),
@@ -75,6 +76,9 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
             }
             if fields > 6 {
                 out.bool(fence.records_reads)?;
+            }
+            if fields > 7 {
+                out.encode(&fence.repeated_reads)?;
             }
             Ok(())
         }
@@ -118,13 +122,14 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
 pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
     let fields = counted(input)?;
     Ok(match (input.u8()?, fields) {
-        (0, 4) | (7, 5..=7) => ShardWork::Fence(Box::new(Fence {
+        (0, 4) | (7, 5..=8) => ShardWork::Fence(Box::new(Fence {
             at: Timestamp(input.u64()?),
             reads: list(input, read_range)?,
             skips: list(input, read_range)?,
             tables: if fields > 4 { read_tables(input)? } else { Vec::new() },
             conflicts: if fields > 5 { input.decode()? } else { Vec::new() },
             records_reads: fields > 6 && input.bool()?,
+            repeated_reads: if fields > 7 { input.decode()? } else { Vec::new() },
         })),
         (20, 3) => ShardWork::Newest(Timestamp(input.u64()?), read_range(input)?),
         (30, 2) => ShardWork::Run(Run(input.bytes()?.into())),

@@ -27,18 +27,23 @@ pub fn write_work(work: &Work, has_tree: bool, all_settings: bool, out: &mut Out
             if let Some(table) = &query.built {
                 out.array(3)?.u8(30)?.bytes(&table.encode())?;
             }
-            out.array(6 + u64::from(!query.values.is_empty()))?.u8(0)?.bool(query.is_point)?;
+            let has_repeats = !query.repeated_reads.is_empty();
+            let has_values = !query.values.is_empty() || has_repeats;
+            out.array(6 + u64::from(has_values) + u64::from(has_repeats))?;
+            out.u8(0)?.bool(query.is_point)?;
             write_call(&query.call, has_tree, out)?;
             let has_hnsw = matches!(&query.call, Call::Local { planned, .. }
                 if planned.tables.iter().any(|table| table.has_hnsw()));
             let has_additions =
                 matches!(&query.call, Call::Local { planned, .. } if planned.additions != 0);
             write_eval(&query.eval, (has_hnsw, has_additions || all_settings), out)?;
-            if query.values.is_empty() {
-                Ok(())
-            } else {
-                write_list(&query.values, out, write_values)
+            if has_values {
+                write_list(&query.values, out, write_values)?;
             }
+            if has_repeats {
+                out.encode(&query.repeated_reads)?;
+            }
+            Ok(())
         }
         Work::Commit(tables) => write_tables(tables, out.array(2)?.u8(3)?),
         Work::Shard(work) => write_request(work, out.array(2)?.u8(7)?),
@@ -109,7 +114,7 @@ fn write_call(call: &Call, has_tree: bool, out: &mut Out<'_>) -> Written {
 pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
     let fields = counted(input)?;
     Ok(match (input.u8()?, fields) {
-        (0, 6 | 7) => Work::Query(Box::new(read_query(input, fields)?)),
+        (0, 6..=8) => Work::Query(Box::new(read_query(input, fields)?)),
         (30, 3) => {
             let table = Table::decode(input.bytes()?)
                 .map_err(|error| DecodeError::message(&error.message))?;
@@ -168,8 +173,9 @@ fn read_query(input: &mut Decoder<'_>, fields: u64) -> Read<Query> {
     let value = |input: &mut Decoder<'_>| maybe(input, |input| Ok(input.bytes()?.to_vec()));
     let call = Call::Remote { hash, tree, parameters: list(input, value)? };
     let query = Query::new(call, read_eval(input)?, is_point);
-    let values = if fields == 7 { list(input, read_values)? } else { Vec::new() };
-    Ok(Query { values, ..query })
+    let values = if fields > 6 { list(input, read_values)? } else { Vec::new() };
+    let repeated_reads = if fields > 7 { input.decode()? } else { Vec::new() };
+    Ok(Query { values, repeated_reads, ..query })
 }
 
 pub fn write_tables(tables: &[BoundTable], out: &mut Out<'_>) -> Written {

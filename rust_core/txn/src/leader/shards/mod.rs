@@ -33,7 +33,7 @@ pub use self::prepared::PreparedParts;
 pub use self::read::OpenRead;
 pub use self::vote::lost_registration;
 use self::waits::WaitAlarms;
-use super::active::{Job, Stage};
+use super::active::{Job, Stage, Task};
 use super::work::{Fence, Reply, ShardReply, ShardWork};
 use super::{Context, Effect, GroupLeader, RequestId, WRITER};
 
@@ -165,7 +165,12 @@ impl GroupLeader {
         // The gateway waits for its own replica next.
         context.effects.push_back(Effect::Hurry(self.group));
         let reply = ShardReply::Fenced(context.replica.applied(self.group), taken);
-        self.end_with(context, request, reply);
+        let marks = self.check_marks(context, request);
+        if marks.is_empty() {
+            self.end_with(context, request, reply);
+        } else {
+            self.give_to_worker(context, request, Task::Marks(Box::new((marks, reply))));
+        }
     }
 
     /// The newest timestamp up to which all commits are applied here and no more can follow, given a

@@ -17,6 +17,7 @@ pub mod intents;
 pub mod locks;
 pub mod outcomes;
 mod recent;
+pub mod repeated_reads;
 pub mod schema;
 pub mod snapshots;
 pub(super) mod stored_writes;

@@ -15,6 +15,7 @@ use phantom_mvcc::{Reader, View};
 use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Object, PartitionBound, Table};
 
 use super::Transactions;
+use super::repeated_reads::MarkCheck;
 use super::schema::schema_key;
 use crate::catalog::{name_key, number_key, schema_value};
 use crate::leader::active::{Active, Job};
@@ -30,17 +31,19 @@ pub struct StorageCheck {
     catalog: Option<Arc<CatalogSnapshot>>,
     /// Whether the statement reads a replica, and can simply start again at a newer timestamp.
     is_of_replica: bool,
+    /// The tables that may have had an exclusive holder since an earlier read.
+    pub(in crate::leader) marks: MarkCheck,
 }
 
 impl StorageCheck {
     /// A check of these tables of the applied catalog against a snapshot.
     pub fn of(tables: Vec<Arc<Table>>, catalog: Arc<CatalogSnapshot>) -> Self {
-        Self { tables, catalog: Some(catalog), is_of_replica: false }
+        Self { tables, catalog: Some(catalog), ..Self::default() }
     }
 
     /// Whether there is nothing to check.
     pub fn is_empty(&self) -> bool {
-        self.tables.is_empty()
+        self.tables.is_empty() && self.marks.is_empty()
     }
 
     /// Checks that each table's descriptor leads to the rows that its name had in the snapshot.
@@ -48,6 +51,7 @@ impl StorageCheck {
     /// # Errors
     /// `40001` if one does not.
     pub fn run(&self, snapshot: &Reader) -> Result<()> {
+        self.marks.run()?;
         let Some(catalog) = &self.catalog else { return Ok(()) };
         for table in &self.tables {
             if let Some(change) = change_since(snapshot, table, catalog)? {
@@ -184,7 +188,8 @@ impl Active {
         let local = committed.filter(|it| it.colocation != NO_COLOCATION && !it.is_distributed());
         let doubtful = local.filter(|it| !is_unchanged(it));
         let is_of_replica = self.scope.staleness.is_some();
-        StorageCheck { tables: doubtful.cloned().collect(), catalog: Some(catalog), is_of_replica }
+        let tables = doubtful.cloned().collect();
+        StorageCheck { is_of_replica, ..StorageCheck::of(tables, catalog) }
     }
 }
 

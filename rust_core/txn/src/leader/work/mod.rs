@@ -284,12 +284,22 @@ pub struct Query {
     pub values: Vec<SequenceValues>,
     /// Set if the query builds indexes of this descriptor, which is not written yet.
     pub built: Option<Arc<Table>>,
+    /// The tables that its transaction has read before. Exclusive locks of others must not have followed.
+    pub repeated_reads: super::RepeatedReads,
 }
 
 impl Query {
     /// A query for which no values are drawn yet.
     pub fn new(call: Call, eval: EvalContext, is_point: bool) -> Self {
-        Self { is_point, call, eval, defers: false, values: Vec::new(), built: None }
+        Self {
+            is_point,
+            call,
+            eval,
+            defers: false,
+            values: Vec::new(),
+            built: None,
+            repeated_reads: Vec::new(),
+        }
     }
 }
 
@@ -352,6 +362,15 @@ impl Work {
             | Self::Locks
             | Self::Ask(_)
             | Self::Shard(_) => 0,
+        }
+    }
+
+    /// Takes the repeated reads of a query or a fence.
+    pub(super) fn take_repeated_reads(&mut self) -> super::RepeatedReads {
+        match self {
+            Self::Query(query) => std::mem::take(&mut query.repeated_reads),
+            Self::Shard(ShardWork::Fence(fence)) => std::mem::take(&mut fence.repeated_reads),
+            _ => Vec::new(),
         }
     }
 

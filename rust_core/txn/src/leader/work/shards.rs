@@ -59,6 +59,8 @@ pub struct Fence {
     pub tables: Vec<BoundTable>,
     /// Whether the gateway records a serializable statement's reads. Otherwise all of `reads` count as read.
     pub records_reads: bool,
+    /// See `Query::repeated_reads`.
+    pub repeated_reads: crate::leader::RepeatedReads,
 }
 
 /// See `ShardWork::Read`.

@@ -189,6 +189,7 @@ fn serve(order: Order, catalog: &Catalog) -> Result<Query> {
         eval,
         defers: false,
         changed_tables,
+        repeated_reads: Vec::new(),
         pushdown,
         values,
         view: None,
