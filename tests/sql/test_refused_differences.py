@@ -434,3 +434,47 @@ LAST_STATEMENTS = {
 def test_a_refusal_names_its_subject(database, subject):
     with database.connect() as db, pytest.raises(FeatureNotSupported, match=subject):
         db.execute(LAST_STATEMENTS[subject])
+
+
+LAZY_SETS = """
+CREATE TABLE calls (i int); CREATE SEQUENCE s;
+CREATE FUNCTION logged(i int) RETURNS int LANGUAGE plpgsql
+    AS 'BEGIN INSERT INTO calls VALUES (i); RETURN i; END';
+CREATE FUNCTION doubled(i int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 2 * i; END';
+CREATE FUNCTION writing() RETURNS SETOF int LANGUAGE sql
+    AS 'SELECT logged(i) FROM generate_series(1, 3) i';
+CREATE FUNCTION drawing() RETURNS SETOF int8 LANGUAGE sql
+    AS $$ SELECT nextval('s') FROM generate_series(1, 3) $$;
+CREATE FUNCTION standard() RETURNS SETOF int LANGUAGE sql
+    BEGIN ATOMIC SELECT logged(i) FROM generate_series(1, 3) i; END;
+CREATE FUNCTION harmless() RETURNS SETOF int LANGUAGE sql
+    AS 'SELECT logged(0); SELECT doubled(i) FROM generate_series(1, 3) i WHERE random() < 2';
+CREATE FUNCTION eager() RETURNS SETOF int LANGUAGE sql
+    AS 'WITH gone AS (DELETE FROM calls) SELECT logged(i) FROM generate_series(1, 3) i'
+"""
+
+
+@pytest.mark.parametrize("function", ["writing", "drawing", "standard"])
+def test_the_effects_of_a_set_are_not_run_ahead_of_its_reader(database, function):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute(LAZY_SETS)
+        for refused in (
+            "SELECT @() LIMIT 1",
+            "SELECT @() FROM t ORDER BY k LIMIT 1",
+            "SELECT * FROM (SELECT @()) rows LIMIT 1",
+            "SELECT EXISTS (SELECT @())",
+            "SELECT @(), nextval('s')",
+            "DECLARE c CURSOR FOR SELECT @()",
+            "DO $$ DECLARE i int; BEGIN SELECT @() INTO i; END $$",
+        ):
+            with pytest.raises(FeatureNotSupported, match="one row at a time"), db.transaction():
+                db.execute(refused.replace("@", function))
+        for accepted in (
+            "SELECT @()",
+            "SELECT * FROM @() LIMIT 1",
+            "SELECT @() ORDER BY 1 LIMIT 1",
+            "SELECT count(*) FROM (SELECT @()) rows LIMIT 1",
+            "SELECT harmless() LIMIT 1",
+            "SELECT eager() LIMIT 1",
+        ):
+            db.execute(accepted.replace("@", function))

@@ -9,7 +9,7 @@ use phantom_types::{EvalContext, Meter};
 use super::expr::collation;
 use super::query::nearest_ranks::limit_ranked_rows;
 use super::rewrite::{partitions, policies, selectors};
-use super::routines::subqueries;
+use super::routines::{lazy_sets, subqueries};
 use super::scope::Range;
 use super::{Binder, Bound, BoundStatement, Context, access, literals, names, temporary};
 use crate::bind::stored::formulas;
@@ -130,6 +130,7 @@ impl Binder<'_> {
 /// Applies the passes that need a statement's whole query, as it was written.
 fn complete(binder: &mut Binder<'_>, query: &mut Query) -> Result<()> {
     subqueries::inline_sets(binder, query);
+    lazy_sets::check(binder, query)?;
     collation::strip(query);
     forget_unnamed(query);
     super::system_columns::refuse_places(query);

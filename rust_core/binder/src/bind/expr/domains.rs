@@ -150,7 +150,12 @@ pub(in crate::bind) fn check_type_is_known(binder: &Binder<'_>, value: &Expr) ->
 
 /// The words of a routine's body that may be names.
 fn names_in(routine: &Routine) -> Set<String> {
-    let words = routine.source.split(|it: char| !it.is_alphanumeric() && it != '_');
+    names_in_text(&routine.source)
+}
+
+/// The words of a text that may be names.
+pub(in crate::bind) fn names_in_text(text: &str) -> Set<String> {
+    let words = text.split(|it: char| !it.is_alphanumeric() && it != '_');
     words.flat_map(|it| [it.to_owned(), it.to_ascii_lowercase()]).collect()
 }
 

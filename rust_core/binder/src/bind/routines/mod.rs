@@ -19,6 +19,7 @@
 //! pauses         calls inside the executor
 //! cascades       the changes that foreign keys make
 //! subqueries     bodies that become subqueries
+//! lazy_sets      sets whose rows have effects
 //! pure           bodies that the executor runs
 //! zones          the time zone of an IMMUTABLE body
 //! table_rows     a view's dependency on the table whose rows a function returns
@@ -33,6 +34,7 @@ mod executable;
 pub mod index_domains;
 mod inline;
 mod inputs;
+pub(super) mod lazy_sets;
 pub(super) mod load;
 pub(super) mod nested;
 pub(super) mod once;
@@ -82,6 +84,8 @@ pub struct Routines {
     callees: Vec<Arc<Callee>>,
     /// The OIDs of all routines that the statement calls, inlined ones too.
     pub called: Set<u32>,
+    /// The function numbers of the set-returning routines in select lists.
+    listed: Set<u32>,
     /// The routines that the bodies of pure routines call.
     pub indirect: Set<u32>,
     /// While an index's stored text is bound: the only routines that names in bodies can mean.
@@ -256,6 +260,7 @@ impl Binder<'_> {
         };
         if is_set {
             self.check_set_allowed(call)?;
+            self.routines.listed.insert(rows.procedure);
             let mut values = listed_fields(self, call, &rows, &columns)?;
             let selected = |(at, name): (usize, _)| Visible { name, value: values[at].clone() };
             let value = combined(names.iter().cloned().map(selected).collect());
