@@ -478,3 +478,16 @@ def test_the_effects_of_a_set_are_not_run_ahead_of_its_reader(database, function
             "SELECT eager() LIMIT 1",
         ):
             db.execute(accepted.replace("@", function))
+
+
+@pytest.mark.parametrize("rule", ["NOT NULL", "CHECK (VALUE IS NOT NULL)"])
+def test_a_handler_does_not_miss_a_null_in_an_array_of_a_domain(database, rule):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute(f"""
+            CREATE DOMAIN required AS int {rule};
+            CREATE FUNCTION padded(a anyarray) RETURNS anyarray LANGUAGE plpgsql AS $$
+                BEGIN a[2] := NULL; RETURN a; EXCEPTION WHEN others THEN RETURN a; END $$""")
+        for array in ("'{1}'::small[]", "'{1}'::required[]::int[]"):
+            assert db.execute(f"SELECT padded({array})::text").fetchall() == [("{1,NULL}",)]
+        with pytest.raises(FeatureNotSupported, match="array of a NOT NULL domain"):
+            db.execute("SELECT padded('{1}'::required[])")

@@ -7,7 +7,7 @@
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Command, Expr, ExprKind, Query, SubqueryKind};
 use phantom_query::catalog::{
-    CatalogSnapshot, Column, Declared, Mode, Routine, Table, Term, may_ask_for_type,
+    CatalogSnapshot, Check, Column, Declared, Mode, Routine, Table, Term, may_ask_for_type,
 };
 use phantom_types::catalog::{
     DOMAIN_CAST, DOMAIN_TEST, ROW_FIELD, is_polymorphic, procedures_named, signature,
@@ -216,6 +216,31 @@ fn reaches_conversion(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
     reaches(catalog, routine, |it| it.is_polymorphic() && may_convert(it))
 }
 
+fn has_handler(routine: &Routine) -> bool {
+    program_of(routine).is_ok_and(|it| it.code.iter().any(|it| matches!(it.op, Op::Try { .. })))
+}
+
+/// Refuses a call whose handler could catch an error that is not raised here: that of NULL as an element of an array
+/// with a `NOT NULL` domain. A routine cannot tell such a NULL from one that a subscript or an outer join has given.
+fn check_nulls_are_not_handled(
+    catalog: &CatalogSnapshot,
+    routine: &Routine,
+    domain: u32,
+) -> Result<()> {
+    let refuses_null = catalog.types_within(TypeId(domain)).iter().any(|it| {
+        let may_test_null = |check: &Check| check.condition.to_ascii_uppercase().contains("NULL");
+        it.base().is_some_and(|base| base.not_null) || it.checks.iter().any(may_test_null)
+    });
+    if refuses_null && reaches(catalog, routine, has_handler) {
+        let what = format!(
+            "an exception handler in polymorphic function {} on an array of a NOT NULL domain",
+            routine.name
+        );
+        return Err(Error::unsupported(what).with_hint("Cast the array to its base type first."));
+    }
+    Ok(())
+}
+
 /// Whether the domains of NEW and OLD may matter to a trigger's function. Only the interpreter knows them.
 pub(in crate::bind) fn matter_to_trigger(
     catalog: &CatalogSnapshot,
@@ -227,16 +252,13 @@ pub(in crate::bind) fn matter_to_trigger(
         let source = routine.source.to_lowercase();
         column.name.contains('"') || source.contains(&column.name.to_lowercase())
     };
-    let has_handler = || {
-        program_of(routine).is_ok_and(|it| it.code.iter().any(|it| matches!(it.op, Op::Try { .. })))
-    };
     // An array of a domain and a polymorphic routine convert other values to it. A handler can catch its check.
     let is_converted = |column: &Column| {
         column.domain.is_some_and(|domain| match catalog.element_domain(domain) {
             Some(_) => firing.condition.is_some() || may_name(column),
             None => {
                 may_name(column)
-                    && (has_handler() || reaches(catalog, routine, Routine::is_polymorphic))
+                    && (has_handler(routine) || reaches(catalog, routine, Routine::is_polymorphic))
             }
         })
     };
@@ -295,6 +317,9 @@ pub(in crate::bind) fn parameter_domains(
         let is_array = routine.parameters[place].mode == Mode::Variadic;
         if domain.is_some() && is_array && is_asked {
             return Err(Error::unsupported("pg_typeof of a variadic array over a domain"));
+        }
+        if let Some(domain) = domain.filter(|_| has_array && !binder.is_kept()) {
+            check_nulls_are_not_handled(catalog, routine, domain)?;
         }
         domains.extend(domain.filter(|_| value.ty != TypeId::UNKNOWN).map(|it| (place, it)));
     }
