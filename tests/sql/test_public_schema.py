@@ -13,6 +13,11 @@ HOLDERS = [
     "CREATE TEMP TABLE t (s regnamespace[])",
     "CREATE DOMAIN d AS regnamespace; CREATE TYPE c AS (d d[]); CREATE TABLE t (c c[])",
     "CREATE MATERIALIZED VIEW m AS SELECT oid::regnamespace FROM pg_namespace",
+    "CREATE TABLE t AS SELECT '@'::regnamespace::oid",
+    "CREATE TEMP TABLE t AS SELECT ARRAY[1, '@'::regnamespace::oid]",
+    "CREATE MATERIALIZED VIEW m AS SELECT oid FROM pg_namespace",
+    """CREATE DOMAIN d AS oid; CREATE TYPE c AS (d d[]); CREATE TABLE t (c c);
+        INSERT INTO t VALUES (ROW(ARRAY['@'::regnamespace::oid]))""",
     "CREATE VIEW v AS SELECT relname FROM pg_class WHERE relnamespace = '@'::regnamespace",
     "CREATE VIEW v AS SELECT '{@}'::regnamespace[]::text",
     "CREATE VIEW v AS SELECT 1 FROM pg_namespace WHERE oid::regnamespace IN ('@', 'z')",
@@ -56,6 +61,21 @@ def test_a_refused_rename_changes_nothing_and_needs_no_privilege_on_the_table(db
     assert caught.value.diag.message_detail == "Its OID would change, and column z.t.s may hold it."
     db.execute("RESET ROLE")
     assert db.execute("TABLE t").fetchall() == [("public",)]
+
+
+def test_oids_that_the_user_cannot_read_count_as_those_of_the_schema(db):
+    db.execute("CREATE TABLE t AS SELECT 1::oid AS o; GRANT USAGE ON SCHEMA z TO pg_monitor")
+    db.execute(f"GRANT CREATE ON DATABASE {db.info.dbname} TO pg_monitor")
+    db.execute("ALTER SCHEMA public OWNER TO pg_monitor")
+    rename = "SET LOCAL ROLE pg_monitor; ALTER SCHEMA public RENAME TO old"
+    for change in (
+        "GRANT SELECT ON t TO pg_monitor; ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+        "ALTER TABLE t DISABLE ROW LEVEL SECURITY",
+    ):
+        with pytest.raises(psycopg.errors.FeatureNotSupported, match="to or from public"):
+            db.execute(rename)
+        db.execute(change)
+    db.execute(rename)
 
 
 @pytest.mark.parametrize(("schema", "rename"), RENAMES)

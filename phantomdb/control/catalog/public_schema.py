@@ -1,22 +1,15 @@
-"""Refuses a rename to or from `public` while a stored `regnamespace` may name the schema.
+"""Refuses a rename to or from `public` while a stored OID may name the schema.
 
 The core derives the OID of `public` from its name, so such a rename changes a schema's OID. Any
 object of the database may store the old one, and a change receives only the schema's contents. So a
-step searches the system catalogs. It reads no rows, and thus needs no privileges.
+step searches the system catalogs, and the rows of columns that contain an `oid`. It runs as the
+user, to see the transaction's own rows. A column that it cannot read whole counts as a holder.
 """
 
 from phantomdb.base.oids import FIRST_USER_OID
 
-#: The step runs after the rename, when a constant with the old OID prints as a number.
-_CHECK_UNUSED = r"""DO $$ DECLARE
-    types pg_catalog.oid[] := '{{4089,4090}}';
-    old_name pg_catalog.text := pg_catalog.lower({name});
-    found_types pg_catalog.oid[];
-    is_type_hidden boolean;
-    holder pg_catalog.text;
-BEGIN
-    -- The types that contain a regnamespace.
-    LOOP
+#: Extends the variable `types` by all types that contain one of them.
+_ADD_CONTAINING_TYPES = """LOOP
         found_types := ARRAY(
             SELECT t.oid FROM pg_catalog.pg_type t
             WHERE t.oid <> ALL (types) AND (t.typbasetype = ANY (types) OR t.typelem = ANY (types))
@@ -26,7 +19,49 @@ BEGIN
             WHERE c.relkind = 'c' AND c.reltype <> ALL (types) AND a.atttypid = ANY (types));
         EXIT WHEN pg_catalog.cardinality(found_types) = 0;
         types := types || found_types;
-    END LOOP;
+    END LOOP;"""
+
+#: Sets `holder` to a column whose rows may have the OID. The other fields of a row count too.
+_SEARCH_ROWS = r"""types := '{{26,1028,30,1013}}';
+    {add_containing_types}
+    FOR stored IN
+        SELECT n.nspname, c.relname, a.attname,
+            pg_catalog.has_column_privilege(c.oid, a.attnum, 'SELECT')
+                AND pg_catalog.has_schema_privilege(n.oid, 'USAGE')
+                AND NOT pg_catalog.row_security_active(c.oid)
+                AND NOT pg_catalog.pg_is_other_temp_schema(n.oid) AS is_readable
+        FROM pg_catalog.pg_attribute a
+        JOIN pg_catalog.pg_class c ON c.oid = a.attrelid
+        JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+        WHERE a.atttypid = ANY (types) AND a.attnum > 0 AND NOT a.attisdropped
+            AND c.oid >= {first} AND c.relkind IN ('r', 'm') AND c.relispopulated
+            AND n.nspname <> 'pg_large_objects'
+    LOOP
+        EXIT WHEN holder IS NOT NULL;
+        may_hold := true;
+        IF stored.is_readable THEN
+            EXECUTE pg_catalog.format(
+                'SELECT EXISTS (SELECT FROM ONLY %I.%I WHERE %I::pg_catalog.text ~ $1)',
+                stored.nspname, stored.relname, stored.attname)
+            INTO may_hold USING '\m{oid}\M'::pg_catalog.text;
+        END IF;
+        IF may_hold THEN
+            holder := pg_catalog.format(
+                'column %I.%I.%I', stored.nspname, stored.relname, stored.attname);
+        END IF;
+    END LOOP;"""
+
+#: The step runs after the rename, when a constant with the old OID prints as a number.
+_CHECK_UNUSED = r"""DO $$ DECLARE
+    types pg_catalog.oid[] := '{{4089,4090}}';
+    old_name pg_catalog.text := pg_catalog.lower({name});
+    found_types pg_catalog.oid[];
+    is_type_hidden boolean;
+    holder pg_catalog.text;
+    stored record;
+    may_hold boolean;
+BEGIN
+    {add_containing_types}
 
     SELECT pg_catalog.format('column %I.%I.%I', n.nspname, c.relname, a.attname) INTO holder
     FROM pg_catalog.pg_attribute a
@@ -91,6 +126,8 @@ BEGIN
         LIMIT 1;
     END IF;
 
+    {search_rows}
+
     IF holder IS NOT NULL THEN
         RAISE 'renaming a schema to or from public while its OID may be stored is not supported'
             USING ERRCODE = 'feature_not_supported',
@@ -105,4 +142,5 @@ def check_unused(name: str, oid: int) -> str:
     # In hexadecimal, no name can end the quotes of the block.
     encoded = f"pg_catalog.decode('{name.encode().hex()}', 'hex')"
     literal = f"pg_catalog.convert_from({encoded}, 'UTF8')"
-    return _CHECK_UNUSED.format(name=literal, oid=oid, first=FIRST_USER_OID)
+    fields = {"oid": oid, "first": FIRST_USER_OID, "add_containing_types": _ADD_CONTAINING_TYPES}
+    return _CHECK_UNUSED.format(name=literal, search_rows=_SEARCH_ROWS.format(**fields), **fields)
