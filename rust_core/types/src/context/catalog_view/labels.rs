@@ -65,7 +65,43 @@ impl CatalogView {
     pub(crate) fn is_visible_type(&self, ty: TypeId) -> Option<bool> {
         let (_, name) = self.relations.as_ref()?.user_type_name(ty.0)?;
         let is_hidden = TypeId::from_name(&name).is_some_and(|it| !it.is_of_extension());
-        Some(!is_hidden && self.type_of_user(None, &name) == Some(ty))
+        let is_first = self.type_of_user(None, &name) == Some(ty);
+        Some(!is_hidden && is_first && self.row_type_on_path(&name).is_none())
+    }
+
+    /// Whether a relation's name is also that of a type.
+    pub(super) fn has_row_type(&self, relation: u32) -> bool {
+        matches!(self.kind(relation), "table" | "view" | "materialized view")
+    }
+
+    /// The row type of a user's relation, or its array, if that is the first type of this name in the search path.
+    /// Other types hide it, but sequences and indexes do not.
+    pub(super) fn row_type_on_path(&self, name: &str) -> Option<u32> {
+        let relations = self.relations.as_ref()?;
+        let first = self.first_on_path(None, |schema| {
+            if self.type_of_user(Some(schema), name).is_some() {
+                return self.may_use(schema).then_some(None);
+            }
+            let table = relations.oid(schema, name).filter(|it| self.has_row_type(*it));
+            let array = || relations.array_element(schema, name).map(crate::row_array::of);
+            table.or_else(array).filter(|_| self.may_use(schema)).map(Some)
+        });
+        let is_built_in = || {
+            let is_of_core = |it: TypeId| !it.is_of_extension();
+            TypeId::from_name(name).map_or_else(
+                || crate::postgres::TYPES.iter().any(|row| row.name == name),
+                is_of_core,
+            ) || relations.oid("pg_catalog", name).is_some_and(|it| self.has_row_type(it))
+        };
+        first.flatten().filter(|it| *it >= crate::FIRST_USER_OID && !is_built_in())
+    }
+
+    /// The quoted name of a relation's row type, qualified unless the search path leads to it.
+    pub(super) fn row_type_name(&self, relation: u32) -> Option<String> {
+        let (schema, name) = self.relations.as_ref()?.name(relation)?;
+        let is_visible = self.row_type_on_path(&name) == Some(relation);
+        let schema = if is_visible { String::new() } else { quoted(&schema) + "." };
+        Some(schema + &quoted(&name))
     }
 
     /// Whether the extension `vector` is in a schema outside the search path, as it is for `pg_dump`.

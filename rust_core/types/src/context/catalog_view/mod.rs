@@ -381,13 +381,11 @@ impl CatalogView {
     /// The name of a type, which may be one of PostgreSQL's that are absent here. A row type has the OID
     /// of its relation.
     pub fn any_type_name(&self, oid: u32) -> Option<String> {
-        if oid >= crate::FIRST_USER_OID
-            && matches!(self.kind(oid), "table" | "view" | "materialized view")
-        {
-            return self.relation_name(oid);
+        if oid >= crate::FIRST_USER_OID && self.has_row_type(oid) {
+            return self.row_type_name(oid);
         }
         if let Some(table) = crate::row_array::element(oid) {
-            return Some(self.relation_name(table)? + "[]");
+            return Some(self.row_type_name(table)? + "[]");
         }
         let ty = TypeId::from_oid(oid).or(Some(TypeId(oid)).filter(|ty| ty.is_domain()));
         ty.and_then(|ty| self.type_name(ty, -1))

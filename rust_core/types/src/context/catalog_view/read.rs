@@ -31,8 +31,8 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
 
     // Types and signatures have their own syntax.
     if ty == TypeId::REGTYPE {
-        let found = read_type(text, catalog_view)
-            .map(TypeId::shown_oid)
+        let found = visible_row_type(text, catalog_view)
+            .or_else(|| read_type(text, catalog_view).map(TypeId::shown_oid))
             .or_else(|| super::absent_type(text))
             .or_else(|| {
                 let element = without_dimensions(text);
@@ -140,7 +140,22 @@ pub(super) fn qualified(
 /// The row type of the table or view with this name, which has the relation's OID.
 fn row_type(text: &str, catalog_view: &CatalogView) -> Option<u32> {
     let oid = read(TypeId::REGCLASS, text, catalog_view).ok()?;
-    matches!(catalog_view.kind(oid), "table" | "view" | "materialized view").then_some(oid)
+    catalog_view.has_row_type(oid).then_some(oid)
+}
+
+/// The row type or its array that an unqualified name means. A key word such as `integer` names a built-in type.
+fn visible_row_type(text: &str, catalog_view: &CatalogView) -> Option<u32> {
+    let element = without_dimensions(text);
+    let (schema, name) = qualified(element, catalog_view).ok()?;
+    let is_built_in = TypeId::from_sql_name(element).is_some_and(|it| !it.is_of_extension());
+    if schema.is_some() || is_built_in {
+        return None;
+    }
+    let found = catalog_view.row_type_on_path(&name)?;
+    if element == text.trim_end() {
+        return Some(found);
+    }
+    crate::row_array::element(found).is_none().then(|| crate::row_array::of(found))
 }
 
 /// The array of a table's row type, by its own name.
