@@ -137,3 +137,28 @@ def test_prepare_transaction_waits_for_the_last_node(tmp_path):
         wait_until(first, "it is allowed", lambda: result(db, prepare) == "BEGIN")
         db.execute("COMMIT PREPARED 'a'")
         assert result(db, "TABLE t") == [(1,)]
+
+
+@pytest.mark.slow
+def test_a_cursor_locks_its_rows_at_its_start_until_the_last_node_can_check_them(tmp_path):
+    def free_rows():
+        with db.transaction():
+            db.execute("DECLARE c CURSOR FOR TABLE t FOR UPDATE")
+            free = other.execute("TABLE t FOR UPDATE SKIP LOCKED").fetchall()
+            assert db.execute("FETCH ALL FROM c").fetchall() == [(1,)]
+        return free
+
+    (is_old := tmp_path / "old").touch()
+    command = (sys.executable, "-P", "-c", START_AT_LEVEL_0, str(is_old), "start")
+    with running_cluster(tmp_path, command=command) as cluster:
+        first, second, old = cluster.nodes
+        with session(first) as db, session(second) as other:
+            settled(lambda: db.execute("CREATE TABLE t (k int PRIMARY KEY)"))
+            settled(lambda: db.execute("INSERT INTO t VALUES (1)"))
+            settled(lambda: db.execute("DELETE FROM t; INSERT INTO t VALUES (1)"))
+            assert settled(free_rows) == []
+            old.stop()
+            is_old.unlink()
+            old.start()
+            old.wait_ready()
+            wait_until(first, "rows are locked as they are fetched", lambda: settled(free_rows))

@@ -2,11 +2,15 @@
 //!
 //! It takes keys from a listing query, which stays suspended in between, and runs a locking query for them.
 //! It cannot follow a row to another key, so its transaction cannot commit after such a change.
+//! The locking query fails if a key has passed to another row. Its keys are then bisected, to skip only that one.
 
-use phantom_base::Error;
 use phantom_base::sync::Arc;
+use phantom_base::{Error, sqlstate};
+use phantom_query::bound::WaitPolicy;
+use phantom_query::catalog::Table;
+use phantom_statements::routine::view::CursorStep;
 use phantom_statements::routine::{Bound, Source};
-use phantom_statements::statement::{Body, LockingCursor, Prepared};
+use phantom_statements::statement::{Body, KeyReuse, LockingCursor, Prepared};
 use phantom_types::{Array, BATCH_ROWS, Datum};
 
 use crate::code::OPEN;
@@ -16,6 +20,9 @@ use crate::rows::Rows;
 
 /// The limit on how often one fetch binds its query again after schema changes.
 const REBINDS_MAX: u32 = 8;
+
+/// The values of a listed row's key columns.
+type Key = Vec<Datum>;
 
 /// A running `LockingCursor`.
 pub(crate) struct CursorFrame {
@@ -28,6 +35,12 @@ pub(crate) struct CursorFrame {
     listed: Option<Rows>,
     /// While the locking query runs: an array for each key column.
     keys: Vec<Datum>,
+    /// The same keys by row.
+    batch: Vec<Key>,
+    /// The parts of a bisected batch that are still to be locked. The last comes first.
+    parts: Vec<Vec<Key>>,
+    /// See `CursorStep`.
+    lease: Arc<()>,
     rebinds: u32,
     rows: Rows,
     /// The number of rows that the current fetch needs.
@@ -47,6 +60,9 @@ impl CursorFrame {
             variables: (0..parameters.len()).map(source).zip(parameters.iter().cloned()).collect(),
             listed: None,
             keys: Vec::new(),
+            batch: Vec::new(),
+            parts: Vec::new(),
+            lease: Arc::default(),
             rebinds: 0,
             rows: Rows::default(),
             wanted,
@@ -59,6 +75,32 @@ impl CursorFrame {
 
     pub fn size_bytes(&self) -> usize {
         self.rows.size_bytes() + self.listed.as_ref().map_or(0, Rows::size_bytes)
+    }
+
+    /// The query that it waits for, unless that only continues the listing.
+    pub fn step(&self) -> Option<CursorStep> {
+        if self.has_started() {
+            (!self.keys.is_empty()).then(|| CursorStep::Locking(Arc::downgrade(&self.lease)))
+        } else {
+            Some(CursorStep::Listing(Arc::downgrade(&self.lease)))
+        }
+    }
+
+    /// Handles a locking query that has met a replaced row. Returns false if the fetch must fail.
+    pub fn skip_replaced(&mut self, reuse: KeyReuse) -> bool {
+        // SKIP LOCKED may pass over any row that another transaction has changed.
+        let mut locks = self.locking.main_query().into_iter().flat_map(|it| &it.locks);
+        let may_skip = reuse == KeyReuse::Certain || locks.all(|it| it.taken == WaitPolicy::Skip);
+        if !may_skip || self.keys.is_empty() {
+            return false;
+        }
+        self.keys.clear();
+        let mut first = std::mem::take(&mut self.batch);
+        if first.len() > 1 {
+            let second = first.split_off(first.len() / 2);
+            self.parts.extend([second, first]);
+        }
+        true
     }
 
     /// The request that binds the locking query again, if that is the query which has gone stale.
@@ -80,6 +122,9 @@ impl CursorFrame {
             Reply::Bound(Bound::Statement(locking)) => return self.lock_with(locking),
             _ => {}
         }
+        if let Some(part) = self.parts.pop() {
+            return self.lock(part);
+        }
         let Some(listed) = &mut self.listed else { return self.start(&self.cursor.listing, OPEN) };
         let missing = self.wanted.saturating_sub(self.rows.len()).min(BATCH_ROWS);
         if listed.is_empty() && listed.rest.is_none() {
@@ -96,12 +141,18 @@ impl CursorFrame {
         }
 
         // Lock the next rows, whose last columns are their keys.
-        let rows: Vec<Vec<Datum>> = std::iter::from_fn(|| listed.pop()).take(missing).collect();
-        let arrays = &self.cursor.arrays;
-        for (column, ty) in (rows[0].len() - arrays.len()..).zip(arrays) {
-            let keys: Vec<Datum> = rows.iter().map(|row| row[column].clone()).collect();
-            self.keys.push(Datum::Array(Array::of(*ty, &keys).into()));
+        let width = self.cursor.arrays.len();
+        let rows = std::iter::from_fn(|| listed.pop()).take(missing);
+        let batch = rows.map(|mut row| row.split_off(row.len() - width)).collect();
+        self.lock(batch)
+    }
+
+    fn lock(&mut self, batch: Vec<Key>) -> Stop {
+        for (column, ty) in self.cursor.arrays.iter().enumerate() {
+            let values: Vec<Datum> = batch.iter().map(|key| key[column].clone()).collect();
+            self.keys.push(Datum::Array(Array::of(*ty, &values).into()));
         }
+        self.batch = batch;
         self.start(&self.locking, usize::MAX)
     }
 
@@ -113,6 +164,14 @@ impl CursorFrame {
             return Stop::Fail(Error::unsupported(
                 "fetching from a locking cursor whose tables have changed",
             ));
+        }
+        // A truncated or rewritten table has no record of the listed rows' deletions.
+        let is_kept = |former: &Arc<Table>| {
+            let mut now = tables_of(&locking).iter();
+            now.any(|it| it.storage_id == former.storage_id && it.sets().eq(former.sets()))
+        };
+        if !tables_of(&self.locking).iter().all(is_kept) {
+            return Stop::Fail(replaced_table());
         }
         self.locking = locking;
         self.start(&self.locking, usize::MAX)
@@ -132,4 +191,13 @@ impl CursorFrame {
             )),
         }
     }
+}
+
+fn tables_of(statement: &Prepared) -> &[Arc<Table>] {
+    statement.main_query().map_or(&[], |planned| &planned.tables)
+}
+
+fn replaced_table() -> Error {
+    let message = "could not serialize access: another transaction has replaced or moved the rows of a locking cursor's table";
+    Error::new(sqlstate::SERIALIZATION_FAILURE, message).with_hint("Retry the transaction.")
 }

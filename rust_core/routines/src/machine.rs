@@ -2,7 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
-use phantom_statements::routine::view::{OpenView, ViewUse, is_outdated};
+use phantom_statements::routine::view::{CursorStep, OpenView, ViewUse, is_outdated, reuse_of};
 use phantom_statements::routine::{Binding, Bound};
 use phantom_statements::statement::{Body, Prepared};
 use phantom_types::{Datum, RowEvent};
@@ -61,6 +61,8 @@ pub struct Machine {
     /// The rows that the client has requested, if it may fetch the others later.
     wanted: Option<usize>,
     pending_end: Option<PendingEnd>,
+    /// Whether all locking cursors lock their rows when they start.
+    pub locks_at_start: bool,
 }
 
 impl Machine {
@@ -92,6 +94,7 @@ impl Machine {
             below: Vec::new(),
             wanted: None,
             pending_end: None,
+            locks_at_start: false,
         }
     }
 
@@ -104,7 +107,9 @@ impl Machine {
         let (statement, parameters) = &self.statement;
         if let Some(rest) = rest {
             self.frames[0] = continued(rest, wanted);
-        } else if let Some(cursor) = CursorFrame::new(statement, parameters, wanted) {
+        } else if !self.locks_at_start
+            && let Some(cursor) = CursorFrame::new(statement, parameters, wanted)
+        {
             self.frames[0] = Frame::Cursor(cursor);
         } else {
             frame.fetch(wanted);
@@ -128,6 +133,30 @@ impl Machine {
             Frame::Statement(frame) => frame.open_view(),
             Frame::Routine(_) | Frame::Cursor(_) => None,
         })
+    }
+
+    /// The query of a locking cursor that is running, if any.
+    pub fn cursor_step(&self) -> Option<CursorStep> {
+        match self.frames.as_slice() {
+            [.., Frame::Cursor(cursor)] | [.., Frame::Cursor(cursor), Frame::Statement(_)] => {
+                cursor.step()
+            }
+            _ => None,
+        }
+    }
+
+    /// Continues a locking cursor without a row that another transaction has replaced. Returns whether it has handled the error.
+    fn skip_replaced(&mut self, error: &Error, cx: &mut Context<'_>) -> bool {
+        let ([.., Frame::Cursor(cursor)] | [.., Frame::Cursor(cursor), Frame::Statement(_)]) =
+            self.frames.as_mut_slice()
+        else {
+            return false;
+        };
+        let is_handled = reuse_of(error).is_some_and(|reuse| cursor.skip_replaced(reuse));
+        if is_handled && matches!(self.frames.last(), Some(Frame::Statement(_))) {
+            self.pop(cx);
+        }
+        is_handled
     }
 
     /// The relation of the top frame's next statement to the innermost view.
@@ -304,6 +333,7 @@ impl Machine {
             Stop::Fail(error) if phantom_statements::routine::is_stale(&error) => {
                 return self.bind_again(error, cx);
             }
+            Stop::Fail(error) if self.skip_replaced(&error, cx) => Reply::None,
             Stop::Fail(error) => return Ok(Err(Stop::Reraise(self.with_trace(error)))),
             Stop::Reraise(error) => return self.unwind(error, cx),
         }))
@@ -362,7 +392,9 @@ impl Machine {
                 (rows_max == OPEN).then_some(0),
             )
         };
-        if let Some(cursor) = wanted.and_then(|it| CursorFrame::new(statement, &parameters, it)) {
+        if !self.locks_at_start
+            && let Some(cursor) = wanted.and_then(|it| CursorFrame::new(statement, &parameters, it))
+        {
             return self.push(Frame::Cursor(cursor));
         }
         let view = match self.frames.last() {

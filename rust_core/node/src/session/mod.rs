@@ -58,6 +58,7 @@ mod tests;
 mod texts;
 mod transaction;
 
+use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{Clock, Map, Nanos, SecureRandom, SeededRandom, Set};
 use phantom_mvcc::Horizon;
@@ -318,11 +319,14 @@ impl Sessions {
 
     /// Steps a session until it must wait, or has used up its turn.
     fn advance(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+        // Older nodes cannot tell a cursor that a listed key has passed to another row.
+        let has_older_node = ReleaseLevel::of(services.leaders.common_features()) < ReleaseLevel(1);
         for _ in 0..STEPS_A_TURN {
             let Some(session) = self.live.get_mut(id) else { return };
             let catalog_version = self.catalogs.version_of(session);
             session.pg.catalog_is(catalog_version);
             session.pg.stands_by(self.is_standby);
+            session.pg.set_locks_at_start(has_older_node);
             let progress = session.pg.step(services.wall_us);
             self.metrics.tally.follow(&mut session.pg, &mut session.counted);
             session.list_role(&self.directory);

@@ -1,8 +1,57 @@
-//! Finds the tables in which a statement may give rows other primary keys.
+//! Finds the tables in which a statement may give rows other primary keys, or primary keys other rows.
 
 use phantom_base::sync::Arc;
 use phantom_query::bound::{Command, Expr, ExprKind, Insert, Query};
 use phantom_query::catalog::{ForeignKey, Referential, Table};
+
+/// The evidence that a write has put another row under the key of a deleted one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyReuse {
+    /// The former row is gone.
+    Certain,
+    /// The statement also updates rows, and its writes do not show which.
+    Possible,
+}
+
+/// Whether a write of `target` may reach the rows of `table`.
+fn may_reach(target: &Table, table: &Table) -> bool {
+    table.oid == target.oid
+        || table.partition.is_some() && target.partitioning.is_some()
+        || table.has_inheritance() && target.has_inheritance()
+}
+
+/// The tables in which a query both deletes and inserts, each with the meaning of a write over an existing row.
+pub(super) fn reinserted_tables(
+    query: &Query,
+    tables: &[Arc<Table>],
+) -> Vec<(Arc<Table>, KeyReuse)> {
+    let has_write = |table: &Table, is_wanted: fn(&Command) -> bool| {
+        let writes = query.writes().filter(|write| is_wanted(&write.command));
+        writes
+            .filter_map(|write| tables.get(usize::from(write.target)))
+            .any(|it| may_reach(it, table))
+    };
+    let is_update = |command: &Command| {
+        matches!(command, Command::Update { .. } | Command::Insert(Insert { update: Some(_), .. }))
+    };
+    let may_assign = |key: &ForeignKey| {
+        !matches!(key.on_update, Referential::NoAction | Referential::Restrict)
+            || matches!(key.on_delete, Referential::SetNull | Referential::SetDefault)
+    };
+
+    let mut found = Vec::new();
+    for table in tables.iter().filter(|it| !it.primary_key.is_empty()) {
+        if has_write(table, |it| matches!(it, Command::Delete))
+            && has_write(table, |it| matches!(it, Command::Insert(_)))
+        {
+            let may_update =
+                has_write(table, is_update) || table.foreign_keys.iter().any(may_assign);
+            let reuse = if may_update { KeyReuse::Possible } else { KeyReuse::Certain };
+            found.push((Arc::clone(table), reuse));
+        }
+    }
+    found
+}
 
 /// The tables whose primary keys a query may change.
 pub(super) fn rekeyed_tables(query: &Query, tables: &[Arc<Table>]) -> Vec<Arc<Table>> {
@@ -13,10 +62,7 @@ pub(super) fn rekeyed_tables(query: &Query, tables: &[Arc<Table>]) -> Vec<Arc<Ta
         let is_delete = matches!(write.command, Command::Delete);
 
         let is_assigned = |table: &Table| {
-            let may_be_target = table.oid == target.oid
-                || table.partition.is_some() && target.partitioning.is_some()
-                || table.has_inheritance() && target.has_inheritance();
-            may_be_target
+            may_reach(target, table)
                 && table
                     .primary_key
                     .iter()

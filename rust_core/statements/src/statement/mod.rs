@@ -35,6 +35,7 @@ use crate::schema::{
 use crate::settings::{Constraints, Settings};
 use cluster_calls::ClusterCall;
 use internal_requests::{is_internal_request, locks_for_transaction};
+pub use key_changes::KeyReuse;
 pub use literals::LiteralReading;
 use partition_choice::PartitionChoice;
 use routine::NestedUse;
@@ -206,6 +207,8 @@ pub struct Planned {
     pub locks: Vec<RowLock>,
     /// The tables in which it may change primary keys. Its commit must tell their locking cursors.
     pub rekeyed: Vec<Arc<Table>>,
+    /// The tables in which it may delete a row and insert another with the same key. Its commit must tell them too.
+    pub reinserted: Vec<(Arc<Table>, KeyReuse)>,
     /// The CBOR form of the query.
     pub encoded: Arc<[u8]>,
     /// A hash of that form, by which nodes identify the query to each other.
@@ -285,6 +288,7 @@ impl Planned {
         let additions = query.additions();
         Self {
             rekeyed: key_changes::rekeyed_tables(&query, &tables),
+            reinserted: key_changes::reinserted_tables(&query, &tables),
             short_runs: Arc::new(phantom_exec::ShortRuns::new(&query, &tables)),
             shared: asks.session.then(|| SharedPlan::of(&query, &tables)).flatten(),
             query,
@@ -631,6 +635,7 @@ impl Prepared {
             Body::Query(planned) => {
                 planned.has_internal_requests && locks_for_transaction(&planned.query)
                     || !planned.rekeyed.is_empty()
+                    || !planned.reinserted.is_empty()
             }
             Body::Lock(_) | Body::Staged(_) => true,
             _ => false,

@@ -100,6 +100,8 @@ pub struct Transaction {
     pub reads: ReadSet,
     /// Whether reads at a lower level may join `reads` later, so that their groups must know the transaction.
     pub has_locked_reads: bool,
+    /// For the statement that locks a cursor's listed keys, the timestamp of the listing.
+    pub listed_at: Option<Timestamp>,
 }
 
 /// A transaction's writes and locks in one group.
@@ -143,7 +145,7 @@ impl Transaction {
             overlay,
             grant,
             reads,
-            unlocked_reads: None,
+            unlocked_reads: self.listed_at.map(crate::leader::UnlockedReads::of_listing),
         }
     }
 

@@ -15,6 +15,7 @@ use super::rows::{self, Checks, LookupData};
 use super::shards::{BulkAdmission, lost_registration};
 use super::shared::stale_schema;
 use super::transactions::advisory::lost_advisory_locks;
+use super::transactions::listings::ListingCheck;
 use super::transactions::locks::not_available;
 use super::transactions::schema::{SchemaLocks, WRITER};
 use super::transactions::stored_writes::StoredWritesCheck;
@@ -653,7 +654,11 @@ fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: Re
         };
     }
     let reuse = reuse.filter(|it| !it.passes_cached(&leader.shards.prepared.over(&view, &it.keys)));
-    let mut checks = Checks { open, reuse, ..Checks::default() };
+    let prepared = &leader.shards.prepared;
+    let mut checks = match ListingCheck::begin(context.shared, prepared, active, &view, &keys) {
+        Ok(listing) => Checks { open, reuse, listing, ..Checks::default() },
+        Err(error) => return leader.fail(context, request, error),
+    };
     // An INSERT reads the newest rows; its reads are noted once it is evaluated.
     if matches!(&active.job, Job::Point(job) if !job.is_insert()) {
         let has_snapshot = active.scope.has_snapshot();
@@ -661,7 +666,6 @@ fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: Re
             leader.transactions.note_reads(active, &Reads::Keys(keys.clone()));
         }
         if has_snapshot && let Some(snapshot) = leader.transactions.snapshot_view(context, active) {
-            let prepared = &leader.shards.prepared;
             let (now, then) = (prepared.over(&view, &keys), prepared.over(&snapshot, &keys));
             match rows::is_changed_cached(&now, &then, &keys) {
                 Cached::Hit(true) => return leader.fail(context, request, concurrent_update()),

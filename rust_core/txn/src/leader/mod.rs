@@ -111,6 +111,7 @@ pub use transactions::exclusive::{
 };
 use transactions::gates::Gates;
 use transactions::intents::AbandonedIntents;
+pub use transactions::listings::reuse_mark;
 pub(crate) use transactions::locks::{lost_locks, mode_of};
 pub use transactions::outcomes::expired as expired_outcomes;
 pub use transactions::repeated_reads::RepeatedReads;

@@ -14,6 +14,7 @@ use phantom_types::{Batch, Share, ValueRef};
 use super::active::{Answer, Job, Stage, TaskOutput};
 use super::commit::{Put, await_guard, guard_of_statement};
 use super::shared::stale_schema;
+use super::transactions::listings::ListingCheck;
 use super::transactions::outcomes;
 use super::transactions::snapshots::StorageCheck;
 use super::transactions::stored_writes::StoredWritesCheck;
@@ -58,6 +59,7 @@ pub(super) struct Checks {
     pub newest: Option<Box<View>>,
     pub reuse: Option<Box<ReuseCheck>>,
     pub reads: Option<Box<StoredWritesCheck>>,
+    pub listing: Option<Box<ListingCheck>>,
     /// Plain reads, with a view of their marks.
     pub unlocked_reads: Option<Box<(Arc<super::UnlockedReads>, View)>>,
 }
@@ -97,6 +99,7 @@ impl Checks {
             && self.newest.is_none()
             && self.reuse.is_none()
             && self.reads.is_none()
+            && self.listing.is_none()
             && self.unlocked_reads.is_none()
     }
 
@@ -111,6 +114,9 @@ impl Checks {
         }
         if let Some((reads, marks)) = self.unlocked_reads.as_deref() {
             reads.check(marks)?;
+        }
+        if let Some(listing) = &self.listing {
+            listing.run()?;
         }
         if let Some(reuse) = &self.reuse {
             reuse.run(view)?;

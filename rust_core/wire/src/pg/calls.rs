@@ -12,7 +12,7 @@ use phantom_routines::{
 };
 use phantom_sql::needs;
 use phantom_sql::routine::Bound;
-use phantom_sql::routine::view::{OpenView, ViewUse};
+use phantom_sql::routine::view::{CursorStep, OpenView, ViewUse};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Discard, Prepared, Utility};
 use phantom_types::{Datum, RowEvent, TypeId};
@@ -49,6 +49,8 @@ pub(super) struct Calls {
     /// The number of cursor names that the session has generated.
     cursor_names: u64,
     random: Option<SeededRandom>,
+    /// See `Machine::locks_at_start`.
+    locks_at_start: bool,
 }
 
 /// Numbers the views at which a session's machines read.
@@ -149,6 +151,16 @@ impl PgSession {
         (open.collect(), calls.last().map(|call| call.view).unwrap_or_default())
     }
 
+    /// See `Machine::cursor_step`.
+    pub fn cursor_step(&self) -> Option<CursorStep> {
+        self.calls.running.last()?.machine.cursor_step()
+    }
+
+    /// Sets whether the locking cursors of later statements lock all their rows when they start.
+    pub fn set_locks_at_start(&mut self, locks_at_start: bool) {
+        self.calls.locks_at_start = locks_at_start;
+    }
+
     /// The time that the next statement may take, in milliseconds; 0 is no limit. A nested statement gets the rest
     /// of the client's.
     pub fn statement_timeout_ms(&self) -> u64 {
@@ -223,6 +235,7 @@ impl PgSession {
         let (course, events) = course.unwrap_or((StatementShare::Whole, Vec::new()));
         let view = self.calls.views.view_for(course);
         let mut machine = Machine::new(statement, parameters, (course, events), is_alone, view);
+        machine.locks_at_start = self.calls.locks_at_start;
         if let Some((rest, wanted)) = self.portals.fetched_by(&caller) {
             machine.fetch(wanted, rest.continuation.take());
         } else if self.calls.declaring().is_some() {

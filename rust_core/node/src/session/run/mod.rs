@@ -161,7 +161,8 @@ impl Sessions {
         parameters: &[Datum],
     ) {
         let of_forms = if planned.has_application_sql { APPLICATION_SQL } else { 0 };
-        let needed = of_forms | planned.additions;
+        let of_cursor = self.live[id].listed_at().map_or(0, |_| ReleaseLevel(1).bits());
+        let needed = of_forms | of_cursor | planned.additions;
         if needed != 0
             && let Err(refused) = require_features(needed, services.leaders.common_features())
         {

@@ -209,9 +209,16 @@ impl Session {
     pub(in crate::session) fn caller(&mut self, services: &mut TxnServices<'_>) -> Caller {
         let transaction = self.needs_transaction(None).then(|| {
             let (level, read_ts) = self.isolation(services);
+            let listed_at = self.listed_at();
             let transaction = self.transaction(services);
             let has_locked_reads = !transaction.locked_reads.is_empty();
-            Transaction { level, read_ts, has_locked_reads, ..transaction.state().clone() }
+            Transaction {
+                level,
+                read_ts,
+                has_locked_reads,
+                listed_at,
+                ..transaction.state().clone()
+            }
         });
         let lock_timeout_ms = self.pg.settings().lock_timeout_ms();
         Caller { transaction, pid: self.pg.identity().pid, held: self.held(), lock_timeout_ms }

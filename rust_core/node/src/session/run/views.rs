@@ -25,8 +25,10 @@ pub(super) fn enter(
         return Some(begun);
     }
     let is_read_committed = session.pg.settings().isolation().is_read_committed();
+    let cursor_step = session.pg.cursor_step();
     let transaction = session.transaction(services);
     transaction.update_views(&open, usage);
+    transaction.update_listings(cursor_step);
     if !(is_read_committed
         && transaction.views.lacks_snapshot()
         && reads_or_waits(&begun.statement))

@@ -9,7 +9,7 @@
 //! exports snapshots that other sessions import         flush   a full buffer becomes intents
 //! views   the states that running statements read      two_phase  PREPARE TRANSACTION
 //! unlocked  the relations that it has used without a lock
-//! key_changes  the changed primary keys that locking cursors must learn of
+//! key_changes  the changed and reused primary keys that locking cursors must learn of
 //! ```
 
 mod commit;
@@ -30,6 +30,7 @@ use phantom_sql::settings::Isolation;
 use phantom_sql::statement::Planned;
 use phantom_txn::catalog::Catalog;
 use phantom_txn::gateway::{Input, Part, SpanResult};
+use phantom_txn::leader::UnlockedReads;
 use phantom_txn::leader::work::{Level, UncommittedResult};
 use phantom_types::CatalogView;
 use phantom_wire::pg::Outcome;
@@ -91,7 +92,8 @@ impl Session {
     /// The transaction's state for a request to a group. Begins the transaction if there is none.
     pub(super) fn whole_part(&mut self, services: &mut TxnServices<'_>, group: GroupId) -> Part {
         let (level, read_ts) = self.isolation(services);
-        Part { level, read_ts, ..self.transaction(services).state.part(group) }
+        let unlocked_reads = self.listed_at().map(UnlockedReads::of_listing);
+        Part { level, read_ts, unlocked_reads, ..self.transaction(services).state.part(group) }
     }
 
     /// The isolation level and the snapshot of the session's statement, whose transaction begins if there is none.

@@ -142,6 +142,11 @@ impl Views {
         self.stack.iter().any(View::lacks_snapshot)
     }
 
+    /// The snapshot of the innermost view, if it has one of its own.
+    pub(super) fn innermost_snapshot(&self) -> Option<&Snapshot> {
+        self.stack.last()?.snapshot.as_ref()
+    }
+
     /// Gives a snapshot to the views that lack one.
     pub fn set_snapshot(&mut self, snapshot: &Snapshot) {
         for view in self.stack.iter_mut().filter(|view| view.lacks_snapshot()) {

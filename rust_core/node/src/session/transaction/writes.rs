@@ -90,6 +90,8 @@ struct Savepoint {
     tables: usize,
     /// The length of `Transaction::exclusive`.
     exclusive: usize,
+    /// The length of `KeyChanges::reuse_marks`.
+    reuse_marks: usize,
     /// The intents of each group at the savepoint.
     intents: Map<GroupId, Arc<[u64]>>,
     /// The number of advisory locks at the savepoint.
@@ -132,6 +134,7 @@ impl Transaction {
                 groups,
                 reads: ReadSet::default(),
                 has_locked_reads: false,
+                listed_at: None,
             },
             has_begun: false,
             is_ordered: false,
@@ -244,6 +247,7 @@ impl Transaction {
             if let Some(savepoint) = self.savepoints.last_mut() {
                 savepoint.note(group, key.clone(), overlay.get(&key).cloned());
             }
+            self.key_changes.note_buffered(group, tables, overlay, &key, &own);
             overlay.write(key, own.row, own.seen);
         }
 
@@ -326,6 +330,7 @@ impl Transaction {
             bytes: 0,
             tables: self.tables.len(),
             exclusive: self.exclusive.len(),
+            reuse_marks: self.key_changes.reuse_marks.len(),
             intents: groups.map(|(group, it)| (*group, Arc::clone(&it.intents))).collect(),
             locks: self.locks.len(),
             flow,
@@ -351,6 +356,7 @@ impl Transaction {
             (has_locked, from) = (undone.locks, undone.flow);
             self.tables.truncate(undone.tables);
             self.exclusive.truncate(undone.exclusive);
+            self.key_changes.reuse_marks.truncate(undone.reuse_marks);
             self.read_checks.clear();
             for (group, written) in &mut self.state.groups {
                 written.intents = undone.intents.remove(group).unwrap_or_default();

@@ -5,7 +5,9 @@
 
 use std::sync::Weak;
 
-use phantom_base::Error;
+use phantom_base::{Error, sqlstate};
+
+use crate::statement::KeyReuse;
 
 /// Marks the error that restarts a statement.
 const OUTDATED: &str = "OutdatedView";
@@ -55,4 +57,37 @@ pub struct Suspension {
     pub view: Option<u64>,
     /// Lives as long as the cursor.
     pub lease: Weak<()>,
+}
+
+/// The query that a `LockingCursor` is running. The lease identifies the cursor, and lives as long.
+#[derive(Clone, Debug)]
+pub enum CursorStep {
+    /// It starts to list its keys, at the innermost view.
+    Listing(Weak<()>),
+    /// It locks the rows of some listed keys.
+    Locking(Weak<()>),
+}
+
+/// The messages by which a gateway recognises `replaced_row`.
+const REPLACED: &str =
+    "could not serialize access: another transaction has replaced a row of a locking cursor";
+const MAYBE_REPLACED: &str =
+    "could not serialize access: another transaction may have replaced a row of a locking cursor";
+
+/// The error for locking a listed key whose row is no longer the listed one.
+pub fn replaced_row(reuse: KeyReuse) -> Error {
+    let message = if reuse == KeyReuse::Certain { REPLACED } else { MAYBE_REPLACED };
+    Error::new(sqlstate::SERIALIZATION_FAILURE, message)
+        .with_detail("The row has changed since the cursor was opened, and its primary key may have passed to another row.")
+        .with_hint("Retry the transaction.")
+}
+
+/// The argument of `replaced_row`, if an error comes from it, here or at a peer.
+pub fn reuse_of(error: &Error) -> Option<KeyReuse> {
+    match &*error.message {
+        _ if error.sqlstate != sqlstate::SERIALIZATION_FAILURE => None,
+        REPLACED => Some(KeyReuse::Certain),
+        MAYBE_REPLACED => Some(KeyReuse::Possible),
+        _ => None,
+    }
 }

@@ -171,6 +171,12 @@ impl PreparedParts {
         self.decided().any(|(_, prepared)| prepared.part().write_of(key).is_some())
     }
 
+    /// Whether a decided part that commits after `at` deletes a key.
+    pub fn has_deletion_after(&self, key: &[u8], at: Timestamp) -> bool {
+        let later = self.decided().filter(|(commit, _)| *commit > at);
+        later.filter_map(|(_, it)| it.part().write_of(key)).any(|(_, row)| row.is_none())
+    }
+
     /// Whether a decided part with a vote up to `upto` writes a key in `start..end`.
     pub fn has_decided_in(&self, start: &[u8], end: &[u8], upto: Timestamp) -> bool {
         self.decided()

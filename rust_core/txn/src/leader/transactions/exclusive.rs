@@ -6,7 +6,8 @@
 //!
 //! That holder leaves a *mark* in each group of the table: an empty row beside the idempotency keys, which expires with them.
 
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Timestamp, sqlstate};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Admissions, Mode, Owner, View};
@@ -39,7 +40,7 @@ pub fn readers_key(set: u32, table: u32) -> Vec<u8> {
     RelationId::outcomes(set).key(&[&[0xFF, 1], &table.to_be_bytes()[..]].concat())
 }
 
-/// The plain reads of a committing transaction that one group checks.
+/// The reads without locks that one group checks: those of a committing transaction, or the listing of a cursor.
 #[derive(Clone, Debug, Default, PartialEq, Eq, minicbor::Encode, minicbor::Decode)]
 pub struct UnlockedReads {
     /// The OID of each table, with a timestamp from before its first read.
@@ -51,9 +52,17 @@ pub struct UnlockedReads {
     /// Before the commit: the OIDs of the tables that the transaction closes to other readers.
     #[n(2)]
     pub closed: Vec<u32>,
+    /// The timestamp at which a cursor has listed the keys that the request locks (`listings`).
+    #[n(3)]
+    pub listed_at: Option<u64>,
 }
 
 impl UnlockedReads {
+    /// The check of a request that locks keys which were listed `at` a time.
+    pub fn of_listing(at: Timestamp) -> Arc<Self> {
+        Arc::new(Self { listed_at: Some(at.0), ..Self::default() })
+    }
+
     /// The locks on the readers' keys.
     pub(in crate::leader) fn locks(&self) -> impl Iterator<Item = (Vec<u8>, Mode)> {
         let read = self

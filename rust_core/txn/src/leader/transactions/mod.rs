@@ -14,6 +14,7 @@ pub mod commits;
 pub mod exclusive;
 pub mod gates;
 pub mod intents;
+pub mod listings;
 pub mod locks;
 pub mod outcomes;
 mod recent;

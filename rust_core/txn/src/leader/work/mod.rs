@@ -66,7 +66,7 @@ pub struct Fragment {
     pub overlay: Arc<Overlay>,
     /// Keys that a serializable transaction has read elsewhere than at this leader.
     pub reads: Vec<KeyRange>,
-    /// For a commit, the plain reads that exclusive locks of others must not have followed.
+    /// For a commit, the plain reads that exclusive locks of others must not have followed. For a cursor, its listing.
     pub unlocked_reads: Option<Arc<super::UnlockedReads>>,
     /// If the overlay was not sent, the revision of the copy that the leader must have.
     pub known: Option<u64>,
