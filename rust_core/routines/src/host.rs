@@ -41,6 +41,8 @@ pub trait Host {
     fn abandon(&mut self, query: u64);
     /// Keeps a paused query for a later FETCH.
     fn suspend(&mut self, suspension: Suspension);
+    /// Calls `EarlyCursors::note_fetch` for the transaction.
+    fn note_early_fetch(&mut self, cursor: u64, is_read: bool);
     /// Adds a cursor to the session, and returns its name.
     fn open_cursor(&mut self, cursor: OpenedCursor) -> Result<String>;
     /// The columns of one of the session's cursors.

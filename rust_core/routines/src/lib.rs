@@ -14,6 +14,7 @@
 //! large_cast the cast of a large value                        built_in   the functions that run statements
 //! descriptors  the open large objects                         current_row  the rows of WHERE CURRENT OF
 //! locking_cursor  the frame of a cursor that locks rows as they are fetched
+//! early_effects   the effects that a locking cursor has before its rows are fetched
 //! ```
 
 mod actions;
@@ -24,6 +25,7 @@ mod context;
 mod current_row;
 mod deferred;
 mod descriptors;
+mod early_effects;
 mod host;
 mod large_cast;
 mod locking_cursor;
@@ -39,6 +41,7 @@ pub use context::Cache;
 pub use current_row::{CurrentRow, LoopRows};
 pub use deferred::{DeferredMark, DeferredTriggers};
 pub use descriptors::Descriptors;
+pub use early_effects::EarlyCursors;
 pub use host::{Action, Finished, Host, Input, OpenedCursor, PausedQuery};
 pub use large_cast::LargeCast;
 pub use machine::Machine;

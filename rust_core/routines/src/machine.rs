@@ -9,6 +9,7 @@ use phantom_types::{Datum, RowEvent};
 
 use crate::code::OPEN;
 use crate::context::{Cache, Context, Reply, Stop};
+use crate::early_effects::has_lasting_effects;
 use crate::host::{Action, Finished, Host, Input};
 use crate::locking_cursor::CursorFrame;
 use crate::routine::RoutineFrame;
@@ -316,7 +317,7 @@ impl Machine {
                     return Ok(Err(Stop::Fail(error)));
                 }
                 let view = self.view_use();
-                self.effects += u64::from(has_effects(&statement));
+                self.count_effects(&statement);
                 let rows_max = if rows_max == OPEN { usize::MAX } else { rows_max };
                 return Err(Action::Run { statement, parameters, rows_max, view });
             }
@@ -337,6 +338,18 @@ impl Machine {
             Stop::Fail(error) => return Ok(Err(Stop::Reraise(self.with_trace(error)))),
             Stop::Reraise(error) => return self.unwind(error, cx),
         }))
+    }
+
+    /// Records the effects of a statement that is about to run.
+    fn count_effects(&mut self, statement: &Prepared) {
+        self.effects += u64::from(has_effects(statement));
+        if has_lasting_effects(statement) {
+            for frame in &mut self.frames {
+                if let Frame::Statement(frame) = frame {
+                    frame.note_effect();
+                }
+            }
+        }
     }
 
     /// Ends the top frame, and passes its rows to the frame or the commit that waits for them.

@@ -14,6 +14,7 @@ use phantom_types::{Datum, RowEvent};
 use crate::actions::ActionQueue;
 use crate::call::{RunningCall, rows_of};
 use crate::context::{Context, Reply, Step, Stop};
+use crate::early_effects::EarlyEffects;
 use crate::host::PausedQuery;
 use crate::rows::Rows;
 use crate::triggers::Queue;
@@ -75,6 +76,7 @@ pub(crate) struct StatementFrame {
     lease: Option<Arc<()>>,
     /// Whether its query has been suspended, so that it can no longer start again.
     is_continued: bool,
+    early: EarlyEffects,
     /// The changed rows that were reported, and their size.
     events: Vec<RowEvent>,
     event_bytes: usize,
@@ -117,6 +119,7 @@ impl StatementFrame {
             rows_max: usize::MAX,
             lease: None,
             is_continued: false,
+            early: EarlyEffects::default(),
             event_bytes: events.iter().map(RowEvent::size_bytes).sum(),
             events,
             begun_actions: Set::new(),
@@ -159,7 +162,21 @@ impl StatementFrame {
             cx.host.end_savepoint(true);
         }
         self.is_continued = true;
+        self.note_fetch(cx);
         Err(Stop::Suspend(std::mem::take(&mut self.rows)))
+    }
+
+    /// Records that a statement above it has had a lasting effect.
+    pub fn note_effect(&mut self) {
+        if self.lease.is_some() && matches!(self.phase, Phase::Paused(..)) {
+            self.early.note_effect();
+        }
+    }
+
+    /// See `EarlyEffects::note_fetch`.
+    fn note_fetch(&mut self, cx: &mut Context<'_>) -> bool {
+        let planned = self.staged.main_query().filter(|_| self.lease.is_some());
+        planned.is_some_and(|it| self.early.note_fetch(it, self.rows.len(), self.rows_max, cx))
     }
 
     pub fn view(&self) -> FrameView {
@@ -209,6 +226,7 @@ impl StatementFrame {
         }
         self.values.truncate(self.parameter_count);
         self.call = None;
+        self.early = EarlyEffects::default();
         self.rows.clear();
         // The effects of BEFORE STATEMENT triggers stay.
         self.effects + u64::from(self.can_undo_triggers)
@@ -327,6 +345,11 @@ impl StatementFrame {
     pub fn run(&mut self, reply: Reply, cx: &mut Context<'_>) -> Stop {
         if let Err(stop) = self.advance(reply, cx) {
             return stop;
+        }
+        if self.note_fetch(cx) {
+            // Only a fetch beyond the last row makes the calls for the rows that follow it in PostgreSQL.
+            self.is_continued = true;
+            return Stop::Suspend(std::mem::take(&mut self.rows));
         }
         self.delay_keys(cx);
         let mut rows = std::mem::take(&mut self.rows);
@@ -502,6 +525,7 @@ impl StatementFrame {
                 let may_suspend = self.lease.is_some()
                     && (paused.request.number == NEXT_FETCH
                         || paused.request.number >= FIRST_VOLATILE_CALL && locks_first());
+                self.early.has_locked |= paused.request.number == NEXT_FETCH;
                 self.phase = Phase::Paused(paused, Vec::new());
                 if may_suspend {
                     self.suspend(cx)?;

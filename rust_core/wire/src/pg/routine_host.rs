@@ -96,6 +96,11 @@ impl Host for RoutineHost<'_> {
         self.savepoints.requests.send(Request::Suspend(suspension));
     }
 
+    fn note_early_fetch(&mut self, cursor: u64, is_read: bool) {
+        let depth = self.savepoints.transaction.depth();
+        self.savepoints.transaction.early_cursors.note_fetch(cursor, is_read, depth);
+    }
+
     fn open_cursor(&mut self, mut cursor: OpenedCursor) -> Result<String> {
         let Savepoints { transaction, settings, portals, requests, .. } = &mut self.savepoints;
         let name = cursor.name.take().filter(|it| !it.is_empty()).unwrap_or_else(|| {

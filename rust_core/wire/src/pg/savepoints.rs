@@ -103,6 +103,7 @@ impl Savepoints<'_> {
         }
         self.settings.nest(at > 0);
         self.portals.values_mut().for_each(|portal| portal.depth = portal.depth.min(at));
+        self.transaction.early_cursors.note_release(at);
         self.requests.send(Request::Release(at));
     }
 
@@ -115,6 +116,7 @@ impl Savepoints<'_> {
     /// Like `roll_back_to`, but all portals stay.
     pub(super) fn undo_since(&mut self, at: usize) {
         self.portals.current_rows().for_each(|it| it.note_rollback(at));
+        self.transaction.early_cursors.note_rollback(at);
         if let Some(settings) = self.transaction.leave_savepoints(at + 1) {
             self.settings.go_back(*settings);
         }

@@ -14,7 +14,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, SqlState, sqlstate};
 use phantom_query::bound::Command;
 use phantom_query::catalog::ForeignKey;
-use phantom_routines::{DeferredTriggers, Descriptors, LoopRows};
+use phantom_routines::{DeferredTriggers, Descriptors, EarlyCursors, LoopRows};
 use phantom_sql::settings::{Isolation, Settings};
 use phantom_sql::statement::{Body, Prepared, TransactionVerb, TwoPhaseVerb, Utility};
 use phantom_system::Usage;
@@ -61,6 +61,7 @@ pub(super) struct Transaction {
     /// The open large objects.
     pub descriptors: Descriptors,
     pub loop_rows: LoopRows,
+    pub early_cursors: EarlyCursors,
     /// Whether its commit is firing deferred triggers, which may defer further work.
     pub is_firing: bool,
     /// The number of rounds in which its commit has fired them.

@@ -136,6 +136,10 @@ impl PgSession {
             };
         }
 
+        if let Err(error) = self.transaction.early_cursors.check() {
+            return self.pre_commit_outcome(tag, after, Outcome::Failed(error));
+        }
+
         self.on_commit.note_created(&self.settings);
         let settling = self.transaction.take_deferred_check(&mut self.settings);
         let steps = self.on_commit.steps(&self.settings);
