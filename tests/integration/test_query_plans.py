@@ -53,6 +53,28 @@ def test_a_query_gets_its_strategy_and_the_spanning_answer(db, sql, expected):
     assert is_same_answer(sql, planned, spanning)
 
 
+def test_tasks_filter_the_outer_table_of_a_join_that_probes_a_larger_one(sharding_cluster):
+    unmatched = """
+        FROM tenants t WHERE t.tenant % 3 > 0 AND plan >= (SELECT avg(plan) FROM tenants)
+        AND NOT EXISTS (SELECT FROM visits WHERE visit = t.tenant * 4)"""
+    with fresh_database(sharding_cluster.nodes[0].pg.port) as made, made.connect() as db:
+        db.execute(TENANTS + DISTRIBUTE_TENANTS)
+        db.execute("ANALYZE")
+        db.execute("UPDATE pg_class SET reltuples = 1e5 WHERE relname = 'tenants'")
+        db.execute("UPDATE pg_class SET reltuples = 1e6 WHERE relname = 'visits'")
+        for sql in (
+            f"SELECT plan, count(*), min(email) {unmatched} GROUP BY 1",
+            f"SELECT t, ctid {unmatched}",
+            """SELECT * FROM tenants t LEFT JOIN visits v ON visit = t.tenant * 4
+                WHERE plan <> 1 AND coalesce(v.tenant, plan) > 1""",
+        ):
+            assert "gather rows" in strategies_of(db, sql), sql
+            planned, spanning = planned_and_spanning(db, sql)
+            assert planned
+            assert is_same_answer(sql, planned, spanning)
+        assert "gather rows" not in strategies_of(db, f"SELECT array_agg(email) {unmatched}")
+
+
 def test_values_of_every_type_cross_nodes_unchanged(db):
     db.execute("CREATE TYPE mood AS ENUM ('sad', 'glad')")
     values = """amount / 7.00, (amount / 3.0)::real, 'NaN'::float8 * id, id::text::char(4),

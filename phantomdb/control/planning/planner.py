@@ -6,6 +6,7 @@ gateway reads it from all shards, which is always right. A statement that writes
 only pruned, except for the source of a large INSERT.
 """
 
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from phantomdb.control.planning import cuts, lookups, pruning, strategies
@@ -199,7 +200,7 @@ class _Planner:
             if (rest := self._cut(query, runs_once=runs_once)) is not None:
                 query = rest
             elif runs_once:
-                query = self._gather_inner_sides(query)
+                query = self._gather_outer_side(self._gather_inner_sides(query))
 
         def in_expr(expr: Expr) -> Expr:
             if expr.query is None:
@@ -276,21 +277,49 @@ class _Planner:
     def _gather_inner_side(self, query: Query, scan: Scan) -> Query:
         join = next(it for it in query.nodes() if isinstance(it, Join) and it.right == scan)
         movable = [] if join.kind == JoinKind.FULL else conjuncts(join.on)
-        alone = ((it, Query((scan,), filter=it)) for it in movable)
-        own = [
-            it for it, of in alone if of.tables() == [scan.relation] and is_closed(of, self._facts)
-        ]
+        own = self._own_conditions(scan, movable)
         if not self._is_worth_gathering(query, scan, has_filter=bool(own)):
             return query
         on = all_of(it for it in conjuncts(join.on) if it not in own)
         query = _with_right_side(query, scan, scan, on)
-        targets, query = cuts.gather_columns(query, {scan.relation}, self._next_relation)
-        cut = cuts.Cut(Query((scan,), targets, all_of(own)), query)
-        choice = Choice(cut, "gather rows", "the gateway joins, since unmatched rows matter")
-        split = Split(scan.relation, frozenset([scan.relation]), frozenset(), frozenset())
-        rows = self._add_split(choice, split, runs_once=True)
+        query, rows = self._gather(
+            query, scan, own, "the gateway joins, since unmatched rows matter"
+        )
         join = next(it for it in query.nodes() if isinstance(it, Join) and it.right == scan)
         return _with_right_side(query, scan, rows, join.on)
+
+    def _gather_outer_side(self, query: Query) -> Query:
+        """Have tasks scan and filter a large table whose rows the gateway looks up in others."""
+        scan = _outer_side(query)
+        if scan is None or len(self._fragments) >= FRAGMENTS_MAX:
+            return query
+        if strategies.lists_rows(query, self._facts) or self._facts.has_volatile_call(query):
+            return query
+        own = self._own_conditions(scan, conjuncts(query.filter))
+        is_large = self._scans.rows[scan.relation] >= strategies.LOCAL_ROWS_MIN
+        if not own or not is_large or scan.relation in self._scans.undivided:
+            return query
+        if query.limit and not query.grouping:
+            return query  # The gateway may need only the first rows.
+        query = replace(query, filter=all_of(it for it in conjuncts(query.filter) if it not in own))
+        query, rows = self._gather(query, scan, own, "the gateway joins the larger tables")
+        return replace(query, items=(_with_outer_side(query.items[0], rows),))
+
+    def _own_conditions(self, scan: Scan, conditions: Iterable[Expr]) -> list[Expr]:
+        """Return the conditions that tasks can test with one table alone."""
+        alone = ((it, Query((scan,), filter=it)) for it in conditions)
+        return [
+            it for it, of in alone if of.tables() == [scan.relation] and is_closed(of, self._facts)
+        ]
+
+    def _gather(
+        self, query: Query, scan: Scan, conditions: list[Expr], reason: str
+    ) -> tuple[Query, Derived]:
+        """Add a fragment that filters one table. Return the query over its rows, and their item."""
+        targets, query = cuts.gather_columns(query, {scan.relation}, self._next_relation)
+        cut = cuts.Cut(Query((scan,), targets, all_of(conditions)), query)
+        split = Split(scan.relation, frozenset([scan.relation]), frozenset(), frozenset())
+        return query, self._add_split(Choice(cut, "gather rows", reason), split, runs_once=True)
 
     def _is_worth_gathering(self, query: Query, scan: Scan, *, has_filter: bool) -> bool:
         """Whether the gateway would read the whole table anyway, instead of probing its index."""
@@ -319,3 +348,20 @@ def _with_right_side(query: Query, old: Scan, new: Item, on: Expr | None) -> Que
         return replace(item, left=visit(item.left), right=visit(item.right))
 
     return replace(query, items=tuple(map(visit, query.items)))
+
+
+def _outer_side(query: Query) -> Scan | None:
+    """Return the first table of a FROM that only adds tables by left, semi and anti joins."""
+    item = query.items[0] if len(query.items) == 1 else None
+    if not isinstance(item, Join):
+        return None
+    while isinstance(item, Join):
+        if item.kind in (JoinKind.INNER, JoinKind.FULL) or not isinstance(item.right, Scan):
+            return None
+        item = item.left
+    return item if isinstance(item, Scan) else None
+
+
+def _with_outer_side(item: Item, new: Item) -> Item:
+    """Replace the first table of a tree of joins."""
+    return replace(item, left=_with_outer_side(item.left, new)) if isinstance(item, Join) else new

@@ -82,6 +82,14 @@ def _outer_relations(query: Query) -> set[int]:
     return read - own - {window.relation for window in query.windows}
 
 
+def lists_rows(query: Query, facts: Facts) -> bool:
+    """Whether an aggregate of a query shows the order in which its rows arrive."""
+    aggregates = query.grouping.aggregates if query.grouping else ()
+    return any(
+        it.function in facts.listing and not (it.sort or it.is_distinct) for it in aggregates
+    )
+
+
 def choose(query: Query, split: Split, relation: int, facts: Facts, scans: Scans) -> Choice | str:
     """Return the cut that leaves the gateway the least to do, or the reason not to cut.
 
@@ -96,8 +104,7 @@ def choose(query: Query, split: Split, relation: int, facts: Facts, scans: Scans
         added = Size.of(cut.fragment, split, scans).whole - joins.whole
         return added <= NEGLIGIBLE_ROWS and is_closed(cut.fragment, facts)
 
-    aggregates = query.grouping.aggregates if query.grouping else ()
-    if any(it.function in facts.listing and not (it.sort or it.is_distinct) for it in aggregates):
+    if lists_rows(query, facts):
         return "an aggregate without ORDER BY lists its rows in the order of their keys"
     if table.shards is None and _ends_early(query, facts):
         return "one worker finds the first rows sooner"

@@ -74,6 +74,41 @@ def test_a_small_table_does_not_drive_a_large_one_that_it_would_probe():
     assert "more rows again" in found.reason
 
 
+def unmatched(where):
+    """Count the rows of one table that no row of a second has the key of."""
+    return replace(joined(JoinKind.ANTI), filter=where)
+
+
+OWN_CONDITION = equals(column(0, 2), column(0, 3))
+MUCH_LARGER = table(1_500_000, OTHER_SHARDS)
+
+
+@pytest.mark.parametrize("shards", [SHARDS, None])
+def test_tasks_filter_a_large_table_whose_rows_the_gateway_looks_up_in_a_larger_one(shards):
+    found = planned(unmatched(OWN_CONDITION), table(150_000, shards), MUCH_LARGER)
+    [fragment] = found.fragments
+    assert fragment.query == Query((Scan(0),), (Target(column(0, 1)),), OWN_CONDITION)
+    [join] = found.gateway.items
+    assert (join.left.relation, join.right) == (fragment.relation, Scan(1))
+    assert found.gateway.filter is None
+
+
+@pytest.mark.parametrize(
+    ("query", "rows", "functions"),
+    [
+        (unmatched(None), 150_000, {}),
+        (unmatched(OWN_CONDITION), 40_000, {}),
+        (replace(unmatched(OWN_CONDITION), grouping=None, limit=column(0, 1)), 150_000, {}),
+        (unmatched(OWN_CONDITION), 150_000, {"listing": frozenset([COUNT])}),
+        (replace(joined(JoinKind.FULL), filter=OWN_CONDITION), 150_000, {}),
+    ],
+    ids=["no filter", "small", "limit", "array_agg", "full join"],
+)
+def test_the_gateway_scans_the_outer_table_if_tasks_would_not_help(query, rows, functions):
+    facts = Facts((table(rows), MUCH_LARGER), frozenset([EQUALS]), **functions)
+    assert all(it.driver != 0 for it in plan(query, facts).fragments)
+
+
 def test_a_local_table_is_split_only_if_it_is_large_and_scanned():
     by_key = equals(column(0, 1), Expr(Tag.PARAM, INT8, head=(0,)))
     assert planned(count_of(Scan(0)), table(60_000, None)).fragments
