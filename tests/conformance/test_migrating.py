@@ -79,11 +79,13 @@ def run(port, database, text, user="postgres"):
 def test_a_database_of_postgresql_arrives_with_its_roles_triggers_and_sequences(heading, tmp_path):
     with postgres(wal_level="logical") as source, running_cluster(tmp_path, nodes=1) as cluster:
         [target] = cluster.nodes
-        run(source, "postgres", "CREATE DATABASE shop")
+        english = "TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en'"
+        run(source, "postgres", f"CREATE DATABASE shop {english}")
         run(source, "shop", SHOP)
         follow(heading, tmp_path, {5432: source, 5001: target.pg.port})
         for text, user in (
             ("SELECT * FROM sold ORDER BY day", "clerk"),
+            ("SELECT 'a' < 'B'", "clerk"),
             ("INSERT INTO items (name) VALUES ('new') RETURNING id, name", "postgres"),
         ):
             assert run(target.pg.port, "shop", text, user) == run(source, "shop", text, user)
