@@ -247,6 +247,8 @@ def accepted_values(setting: definitions.Setting) -> str:
 
     bounds, _, unit = setting.fields.partition(", Unit::")
     least, most = bounds.replace("_", "").split(", ")
+    if most == "INTMAX / 2":
+        most = str((2**31 - 1) // 2)
     span = f"from {least}" if most.endswith("MAX") else f"{least} to {most}"
     return f"{span}, in {SETTING_UNITS[unit]}" if unit in SETTING_UNITS else span
 

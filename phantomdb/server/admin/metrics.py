@@ -87,7 +87,7 @@ _COUNTERS = {
     "barriers_by_lease": "Read barriers passed at once under a lease.",
     "session_thread_reads": "Reads that a session thread answered without the leader.",
     "worker_queries": "Queries of one group, not by key, that ran on a worker.",
-    "short_queries": "Such queries that needed no worker.",
+    "short_queries": "Queries of one group, not by key, that needed no worker.",
     "kept_plan_queries": "Short queries that ran by the plan of an earlier execution.",
     "barriers_by_round": "Read barriers that waited for a read-index round or for the leader.",
     "support_withdrawn": "Lease promises withdrawn because a peer did not renew them in time.",
