@@ -68,6 +68,7 @@ mod throttle;
 mod transactions;
 mod turns;
 pub mod work;
+mod worker_results;
 
 use std::collections::VecDeque;
 
