@@ -445,6 +445,8 @@ CREATE FUNCTION writing() RETURNS SETOF int LANGUAGE sql
     AS 'SELECT logged(i) FROM generate_series(1, 3) i';
 CREATE FUNCTION drawing() RETURNS SETOF int8 LANGUAGE sql
     AS $$ SELECT nextval('s') FROM generate_series(1, 3) $$;
+CREATE VIEW draws AS SELECT nextval('s') FROM generate_series(1, 3);
+CREATE FUNCTION viewing() RETURNS SETOF int8 LANGUAGE sql AS 'TABLE draws';
 CREATE FUNCTION standard() RETURNS SETOF int LANGUAGE sql
     BEGIN ATOMIC SELECT logged(i) FROM generate_series(1, 3) i; END;
 CREATE FUNCTION harmless() RETURNS SETOF int LANGUAGE sql
@@ -454,7 +456,7 @@ CREATE FUNCTION eager() RETURNS SETOF int LANGUAGE sql
 """
 
 
-@pytest.mark.parametrize("function", ["writing", "drawing", "standard"])
+@pytest.mark.parametrize("function", ["writing", "drawing", "viewing", "standard"])
 def test_the_effects_of_a_set_are_not_run_ahead_of_its_reader(database, function):
     with database.connect() as db, db.transaction(force_rollback=True):
         db.execute(LAZY_SETS)
@@ -464,6 +466,10 @@ def test_the_effects_of_a_set_are_not_run_ahead_of_its_reader(database, function
             "SELECT * FROM (SELECT @()) rows LIMIT 1",
             "SELECT EXISTS (SELECT @())",
             "SELECT @(), nextval('s')",
+            "SELECT @(), currval('s')",
+            "SELECT *, nextval('s') FROM (SELECT @()) rows",
+            "SELECT * FROM (SELECT @()) rows WHERE nextval('s') > 0",
+            "SELECT DISTINCT ON (k) k, @() FROM t ORDER BY k LIMIT 1",
             "DECLARE c CURSOR FOR SELECT @()",
             "DO $$ DECLARE i int; BEGIN SELECT @() INTO i; END $$",
         ):
@@ -474,6 +480,8 @@ def test_the_effects_of_a_set_are_not_run_ahead_of_its_reader(database, function
             "SELECT * FROM @() LIMIT 1",
             "SELECT @() ORDER BY 1 LIMIT 1",
             "SELECT count(*) FROM (SELECT @()) rows LIMIT 1",
+            "SELECT count(*), nextval('s') FROM (SELECT @()) rows",
+            "INSERT INTO calls SELECT @()",
             "SELECT harmless() LIMIT 1",
             "SELECT eager() LIMIT 1",
         ):

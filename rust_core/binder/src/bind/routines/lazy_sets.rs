@@ -24,6 +24,15 @@ const EFFECT_WORDS: [&str; 18] = [
     "merge", "notify", "refresh", "revoke", "set", "share", "truncate", "update",
 ];
 
+/// The behaviour of whatever reads a query's rows.
+#[derive(Clone, Copy)]
+struct Consumer {
+    /// Whether it may leave rows unread.
+    may_stop: bool,
+    /// Whether it has effects between two rows, or reads those of sequences.
+    alternates: bool,
+}
+
 /// Checks the set-returning calls in a statement's select lists.
 ///
 /// # Errors
@@ -33,12 +42,14 @@ pub(in crate::bind) fn check(binder: &Binder<'_>, statement: &mut Query) -> Resu
         return Ok(());
     }
     let mut found = None;
-    find(binder, statement, binder.routines.reader == RowReader::Cursor, &mut found);
+    let may_stop = binder.routines.reader == RowReader::Cursor;
+    find(binder, statement, Consumer { may_stop, alternates: false }, &mut found);
     for_all_nodes(statement, &mut |expr| {
         if let ExprKind::Subquery(it) = &mut expr.kind
             && matches!(it.kind, SubqueryKind::Exists)
         {
-            find(binder, &mut it.nested.query, true, &mut found);
+            let consumer = Consumer { may_stop: true, alternates: false };
+            find(binder, &mut it.nested.query, consumer, &mut found);
         }
     });
 
@@ -50,11 +61,14 @@ pub(in crate::bind) fn check(binder: &Binder<'_>, statement: &mut Query) -> Resu
     })
 }
 
-/// Looks for the name of a function to refuse. `may_stop` says whether the query's reader may leave rows unread.
-fn find(binder: &Binder<'_>, query: &mut Query, may_stop: bool, found: &mut Option<String>) {
+/// Looks for the name of a function to refuse.
+fn find(binder: &Binder<'_>, query: &mut Query, consumer: Consumer, found: &mut Option<String>) {
     let has_limit = query.limit.as_ref().is_some_and(|it| it.kind != ExprKind::Const(Datum::Null));
-    let reads_all_rows = query.grouping.is_some() || query.distinct;
-    let may_stop = (may_stop && !query.is_write() || has_limit) && !reads_all_rows;
+    let reads_all_rows = query.grouping.is_some() || query.distinct && query.distinct_on.is_empty();
+    let may_stop = (consumer.may_stop && !query.is_write() || has_limit) && !reads_all_rows;
+    let has_effects = |expr: &Expr| expr.any(&mut |it| has_effect(binder, it));
+    let alternates = consumer.alternates && !reads_all_rows
+        || query.grouping.is_none() && query.targets.iter().any(|it| has_effects(&it.expr));
 
     let calls = lazy_calls(binder, query);
     let has_several = calls.len() > 1;
@@ -65,15 +79,16 @@ fn find(binder: &Binder<'_>, query: &mut Query, may_stop: bool, found: &mut Opti
                 matches!(it.kind, ExprKind::Column { relation: of, .. } if of == relation)
             })
         });
-        let alternates =
-            query.targets.iter().any(|it| it.expr.any(&mut |it| has_effect(binder, it)));
         if may_stop && !is_sorted || alternates || has_several {
             *found = Some(name);
         }
     }
 
-    let may_stop = may_stop && query.sort.is_empty();
-    query.for_each_query_mut(&mut |inside| find(binder, inside, may_stop, found));
+    let consumer = Consumer {
+        may_stop: may_stop && query.sort.is_empty(),
+        alternates: alternates && query.sort.is_empty() || query.filter.iter().any(has_effects),
+    };
+    query.for_each_query_mut(&mut |inside| find(binder, inside, consumer, found));
 }
 
 /// The relation and the name of each function in a query's select list whose rows have effects.
@@ -105,12 +120,12 @@ fn has_effects_by_row(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
     !writes && may_have_effects(catalog, &routine.source[last.start..][..last.length], false)
 }
 
-/// Whether a call itself may have an effect, apart from its arguments.
+/// Whether a call itself may have an effect or show one, apart from its arguments.
 fn has_effect(binder: &Binder<'_>, expr: &Expr) -> bool {
     let ExprKind::Call(oid, _) = expr.kind else { return false };
     let routine = binder.routines.callee(oid).and_then(|it| it.routine());
     routine.map_or_else(
-        || is_built_in_effect(oid),
+        || is_built_in_effect(oid) || SessionUse::of(expr) == Some(SessionUse::Sequence),
         |it| may_have_effects(binder.context.catalog, &it.source, is_volatile(it)),
     )
 }
@@ -128,7 +143,7 @@ fn is_built_in_effect(oid: u32) -> bool {
         )
 }
 
-/// Whether a text, or a routine that it may call, names a function with an effect or, if it `may_write`, such a command.
+/// Whether a text, or a routine or a view that it may use, names a function with an effect or, if it `may_write`, such a command.
 fn may_have_effects(catalog: &CatalogSnapshot, text: &str, may_write: bool) -> bool {
     let mut pending = vec![(text, may_write)];
     let mut seen = Set::new();
@@ -141,9 +156,12 @@ fn may_have_effects(catalog: &CatalogSnapshot, text: &str, may_write: bool) -> b
             }
             // A standard body names its routines by OID.
             let named = catalog.find_name(&word).chain(word.parse::<u32>().ok());
-            let routines =
-                named.filter(|oid| seen.insert(*oid)).filter_map(|it| catalog.routine(it));
-            pending.extend(routines.map(|it| (it.source.as_str(), is_volatile(it))));
+            for oid in named.filter(|oid| seen.insert(*oid)) {
+                let view = catalog.table_by_oid(oid).and_then(|it| it.view.as_ref());
+                pending.extend(view.map(|it| (it.text.as_str(), false)));
+                pending
+                    .extend(catalog.routine(oid).map(|it| (it.source.as_str(), is_volatile(it))));
+            }
         }
     }
     false
