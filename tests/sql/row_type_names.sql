@@ -15,6 +15,8 @@ CREATE TABLE names_first.date (a int); CREATE TABLE names_first.line (a int); CR
 
 SELECT nspname, typname, t.oid::regtype::text, typarray::regtype::text, format_type(typarray, NULL) FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE nspname IN ('names_first', 'names_second') AND typarray <> 0 ORDER BY 1, 2
 
+SELECT nspname, typname, pg_type_is_visible(t.oid) FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE nspname IN ('names_first', 'names_second') AND typarray <> 0 ORDER BY 1, 2
+
 SELECT name, typnamespace::regnamespace::text, typname FROM unnest('{plain,twice,counted,counted[],_counted,indexed,mood,mood[],color,color[],_color,date,z,_z}'::text[]) name JOIN pg_type ON oid = to_regtype(name) ORDER BY 1
 
 SET search_path = names_second
@@ -22,3 +24,9 @@ SET search_path = names_second
 SELECT 'names_first.twice[]'::regtype::text, 'names_second.twice[]'::regtype::text, 'names_second.mood[]'::regtype::text
 
 RESET search_path
+
+SET client_min_messages = warning
+
+DROP SCHEMA names_first, names_second CASCADE
+
+RESET client_min_messages

@@ -96,6 +96,13 @@ impl CatalogView {
         first.flatten().filter(|it| *it >= crate::FIRST_USER_OID && !is_built_in())
     }
 
+    /// Whether the search path leads to the row type of a user's relation; `None` for other objects.
+    pub(crate) fn is_visible_row_type(&self, relation: u32) -> Option<bool> {
+        let (schema, name) = self.relations.as_ref()?.name(relation)?;
+        (schema != "pg_catalog" && self.has_row_type(relation))
+            .then(|| self.row_type_on_path(&name) == Some(relation))
+    }
+
     /// The quoted name of a relation's row type, qualified unless the search path leads to it.
     pub(super) fn row_type_name(&self, relation: u32) -> Option<String> {
         let (schema, name) = self.relations.as_ref()?.name(relation)?;

@@ -24,12 +24,15 @@ const TABLE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
 const TYPE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     let ty = TypeId(oid_of(&arguments[0])?);
     Ok(match ty.user_type() {
-        Some(of) => cx
-            .format
-            .names
-            .is_visible(crate::row_array::element(ty.0).unwrap_or(ty.0))
-            .or_else(|| cx.format.names.is_visible_type(of))
-            .map_or(Datum::Null, Datum::Bool),
+        Some(of) => {
+            let names = &cx.format.names;
+            let relation = crate::row_array::element(ty.0).unwrap_or(ty.0);
+            names
+                .is_visible_row_type(relation)
+                .or_else(|| names.is_visible(relation))
+                .or_else(|| names.is_visible_type(of))
+                .map_or(Datum::Null, Datum::Bool)
+        }
         None => known(TypeId::from_oid(ty.0).is_some()),
     })
 });
