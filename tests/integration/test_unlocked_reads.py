@@ -251,6 +251,14 @@ def test_a_read_is_repeated_after_a_change_that_alters_no_result(sessions):
     assert outcome(sessions[0], f"BEGIN; TABLE t; {own_changes}; COMMIT") == "COMMIT"
 
 
+@pytest.mark.parametrize("change", [f"BEGIN; {LOCKED_UPDATE}; COMMIT", "TRUNCATE t"])
+def test_a_handler_of_all_errors_does_not_hide_the_conflict(sessions, change):
+    sessions[0].execute("""
+        CREATE FUNCTION total() RETURNS bigint LANGUAGE plpgsql AS
+            'BEGIN RETURN (SELECT sum(v) FROM t); EXCEPTION WHEN others THEN RETURN 0; END'""")
+    assert read_again(sessions, "SELECT total()", change) == "40001"
+
+
 def test_a_column_counts_as_read_after_any_earlier_query(sessions):
     own, other = sessions
     own.execute("BEGIN; SELECT k FROM t; TABLE t")

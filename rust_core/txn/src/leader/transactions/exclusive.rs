@@ -11,6 +11,7 @@ use phantom_base::{Error, Result, Timestamp, sqlstate};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Admissions, Mode, Owner, View};
+use phantom_query::scalar::EXCLUSIVE_CHANGE;
 
 /// The whole key of a table's mark. No encoded idempotency key begins with these bytes.
 pub fn mark_key(set: u32, table: u32) -> Vec<u8> {
@@ -111,9 +112,7 @@ impl UnlockedReads {
 
 /// The error for a transaction that has used a relation both before and after an exclusive change of it.
 pub fn changed_since_use(relation: &str) -> Error {
-    let message = format!(
-        "could not serialize access: {relation} was locked exclusively while this transaction used it"
-    );
+    let message = format!("could not serialize access: {relation} {EXCLUSIVE_CHANGE}");
     Error::new(sqlstate::SERIALIZATION_FAILURE, message)
    .with_hint("Retry the transaction. For a table, LOCK TABLE .. IN ACCESS SHARE MODE before the first read prevents this.")
 }
