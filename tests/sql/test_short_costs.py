@@ -78,6 +78,13 @@ def test_a_warm_statement_makes_few_allocations(quiet_node, db, name):
     assert found["worker_queries"] <= 0.1
 
 
+def test_a_repeated_read_makes_few_more_allocations(quiet_node, db):
+    with db.transaction():
+        found = costs([quiet_node], db, STATEMENTS["by key"])
+    assert found["allocations"] <= ALLOCATIONS_MAX["by key"] + 10
+    assert found["worker_queries"] <= 0.1
+
+
 def test_a_list_of_values_makes_few_allocations_for_each(quiet_node, db):
     values = ", ".join(f"$1 + {it}" for it in range(10))
     found = costs([quiet_node], db, f"SELECT id FROM author WHERE number IN ({values})")
