@@ -251,6 +251,38 @@ def test_a_read_is_repeated_after_a_change_that_alters_no_result(sessions):
     assert outcome(sessions[0], f"BEGIN; TABLE t; {own_changes}; COMMIT") == "COMMIT"
 
 
+def test_a_new_column_fails_only_a_transaction_that_has_missed_it(sessions):
+    own, other = sessions
+    natural = "SELECT k FROM t NATURAL JOIN (TABLE log) l"
+    merge = "MERGE INTO t USING log ON k = log.late WHEN MATCHED THEN UPDATE SET v = 0"
+    own.execute("ALTER TABLE log RENAME v TO late")
+    for first, second, expected in (
+        ("SELECT count(*) FROM t", "TABLE t", "COMMIT"),
+        ("SELECT k FROM t; TABLE log", "UPDATE t SET v = 0 RETURNING *", "COMMIT"),
+        ("TABLE t", merge, "COMMIT"),
+        ("SELECT k FROM t; SELECT to_jsonb(t) FROM t", "TABLE t", "40001"),
+        (natural, natural, "40001"),
+    ):
+        own.execute(f"BEGIN; {first}")
+        other.execute("ALTER TABLE t ADD late int")
+        assert outcome(own, f"{second}; COMMIT") == expected, first
+        own.execute("ALTER TABLE t DROP late")
+
+
+def test_a_reader_goes_on_without_a_partition_that_is_detached_concurrently(sessions):
+    own, other = sessions
+    own.execute(f"{OBJECTS}; INSERT INTO p VALUES (1), (2), (3)")
+    own.execute("BEGIN; TABLE p")
+    other.execute("ALTER TABLE p DETACH PARTITION p1 CONCURRENTLY")
+    other.execute("DROP TABLE p1")
+    assert outcome(own, "SELECT sum(v) FROM p") == [(5,)]
+    assert outcome(own, "DELETE FROM p WHERE v = 3; COMMIT") == "COMMIT"
+
+    other.execute("ALTER TABLE p DETACH PARTITION p2 CONCURRENTLY")
+    other.execute("ALTER TABLE p ATTACH PARTITION p2 FOR VALUES IN (2)")
+    assert read_again(sessions, "TABLE p", "ALTER TABLE p DETACH PARTITION p2") == "40001"
+
+
 @pytest.mark.parametrize("change", [f"BEGIN; {LOCKED_UPDATE}; COMMIT", "TRUNCATE t"])
 def test_a_handler_of_all_errors_does_not_hide_the_conflict(sessions, change):
     sessions[0].execute("""

@@ -9,8 +9,9 @@ from dataclasses import replace
 
 from phantomdb.base.errors import NotSupported
 from phantomdb.control.catalog.decisions import InvalidDefinition, WrongObjectType
-from phantomdb.control.catalog.descriptors import PRIMARY_KEY, Hint, Table
+from phantomdb.control.catalog.descriptors import PRIMARY_KEY, TABLE_ITSELF, Hint, Table
 from phantomdb.control.catalog.formulas import KeyExpression, columns_in
+from phantomdb.control.catalog.publishing import DETACHED
 from phantomdb.control.catalog.sharding import Reference
 
 
@@ -101,6 +102,12 @@ def without_unattached(table: Table, partition: int) -> Table:
     return replace(
         table, hints=tuple(it for it in table.hints if it.name != _unattached(partition))
     )
+
+
+def with_concurrent_detach(table: Table, partition: int) -> Table:
+    """Record DETACH CONCURRENTLY, after which the table's open readers go on."""
+    kept = (it for it in table.hints if it.name != DETACHED)
+    return replace(table, hints=(*kept, Hint(TABLE_ITSELF, 0, DETACHED, str(partition))))
 
 
 def with_complete_indexes(table: Table) -> Table:

@@ -13,6 +13,8 @@ UNLOGGED = Hint(TABLE_ITSELF, 0, "UNLOGGED", "")
 PERSISTENCE = "PERSISTENCE"
 #: The name of a table's hint while CREATE TABLE AS fills it from the catalogs.
 UNLISTED = "UNLISTED"
+#: The name of a table's hint with the OID of the last partition that was detached concurrently.
+DETACHED = "DETACHED"
 
 
 def without_publishing_hints(decision: Decision) -> Decision:
@@ -20,7 +22,7 @@ def without_publishing_hints(decision: Decision) -> Decision:
     objects = dict(decision.objects)
     for oid, table in decision.objects.items():
         if isinstance(table, Table):
-            names = (CONVERTED, UNLOGGED.name, PERSISTENCE, UNLISTED)
+            names = (CONVERTED, UNLOGGED.name, PERSISTENCE, UNLISTED, DETACHED)
             kept = (it for it in table.hints if it.name not in names)
             objects[oid] = replace(table, hints=tuple(kept))
     return replace(decision, objects=objects)

@@ -257,6 +257,8 @@ class AlterTable:
             case {"child": oid, "bound": bound}:
                 child = next(it for it in self.related if it.oid == oid)
                 draft.set_partition(child, convert(bound, tuple[Any, ...]))
+                if action.fields["is_concurrent"] and (parent := draft.get(table.oid)):
+                    draft.put(partitions.with_concurrent_detach(parent, oid))
         return draft.decision()
 
     def _index_with_owner(self, table: Table, numbers: Sequence[int]) -> Decision:

@@ -25,7 +25,7 @@ from phantomdb.control.catalog.descriptors import (
     UserType,
 )
 from phantomdb.control.catalog.formulas import Formula, KeyExpression
-from phantomdb.control.catalog.publishing import CONVERTED
+from phantomdb.control.catalog.publishing import CONVERTED, DETACHED
 from phantomdb.control.catalog.routines.descriptor import Routine, Trigger
 from phantomdb.control.catalog.stored_queries import Policy, View
 
@@ -206,7 +206,7 @@ class Renumbering:
     def _hints(self, hints: Iterable[Hint]) -> Iterator[Hint]:
         # The copy has no history, and the name of a hint may have the OID of a partition.
         for hint in hints:
-            if hint.name not in (TRUNCATED, CONVERTED):
+            if hint.name not in (TRUNCATED, CONVERTED, DETACHED):
                 yield hint._replace(of=self.oid(hint.of), name=self._numbers_in(hint.name))
 
     def _table(self, table: Table) -> Table:

@@ -207,7 +207,9 @@ impl Family<'_> {
 
     fn alter(&self, actions: &[Action], node: &Node) -> Result<Vec<Step>> {
         let alter = match (actions, node) {
-            ([Action::SetPartition(oid, Some(_))], _) => return Ok(self.probes(*oid)),
+            ([Action::SetPartition { child: oid, bound: Some(_), .. }], _) => {
+                return Ok(self.probes(*oid));
+            }
             (_, Node::AlterTableStmt(alter)) => alter,
             _ => return Ok(Vec::new()),
         };

@@ -309,7 +309,8 @@ pub(super) fn set_partition(
             return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
         if child.partition.as_ref().is_some_and(|it| it.parent == parent.oid) {
-            return Ok(Action::SetPartition(child.oid, None));
+            let is_concurrent = command.concurrent;
+            return Ok(Action::SetPartition { child: child.oid, bound: None, is_concurrent });
         }
         return Err(Error::new(
             sqlstate::UNDEFINED_TABLE,
@@ -340,7 +341,8 @@ pub(super) fn set_partition(
     }
     let bound = new_bound(binder, spec, parent, name)?;
     check_definition(&child, parent)?;
-    Ok(Action::SetPartition(child.oid, Some(Partition { parent: parent.oid, bound })))
+    let bound = Some(Partition { parent: parent.oid, bound });
+    Ok(Action::SetPartition { child: child.oid, bound, is_concurrent: false })
 }
 
 /// Refuses a new partition with an index that would stand for its parent's, but that its own partitions lack.

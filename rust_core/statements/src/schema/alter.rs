@@ -229,8 +229,15 @@ pub enum Action {
     ForceSecurity(bool),
     /// A change of a policy.
     Policy(PolicyAction),
-    /// ATTACH PARTITION of the table with this OID, or DETACH PARTITION without a bound.
-    SetPartition(u32, Option<Partition>),
+    /// ATTACH PARTITION, or DETACH PARTITION without a bound.
+    SetPartition {
+        /// The OID of the partition.
+        child: u32,
+        /// Its new place.
+        bound: Option<Partition>,
+        /// CONCURRENTLY.
+        is_concurrent: bool,
+    },
     /// INHERIT or NO INHERIT.
     SetParent {
         /// The OID of the parent.

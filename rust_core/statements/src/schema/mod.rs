@@ -530,7 +530,9 @@ impl SchemaChange {
         }
         contents.extend(self.resting_on_relations(catalog));
         let other = |action: &Action| match action {
-            Action::SetPartition(oid, _) | Action::SetParent { parent: oid, .. } => Some(*oid),
+            Action::SetPartition { child: oid, .. } | Action::SetParent { parent: oid, .. } => {
+                Some(*oid)
+            }
             _ => None,
         };
         let others = match self {

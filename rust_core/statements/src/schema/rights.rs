@@ -414,7 +414,7 @@ impl PrivilegeCheck<'_> {
             match action {
                 Action::Rename(_) | Action::AddIndex(_) => self.may_create(&name.0)?,
                 Action::SetSchema(schema) => self.may_create(schema)?,
-                Action::SetPartition(oid, Some(_)) => {
+                Action::SetPartition { child: oid, bound: Some(_), .. } => {
                     self.owns(self.catalog.relation_name(*oid).as_ref(), Kind::Table)?;
                 }
                 Action::AddForeignKey(key) => self.may_refer([key])?,

@@ -75,7 +75,8 @@ fn check_detachable(
     catalog: &CatalogSnapshot,
 ) -> Result<()> {
     let SchemaChange::AlterTable(alter) = change else { return Ok(()) };
-    let ([Action::SetPartition(_, None)], Some(table)) = (alter.actions.as_slice(), &alter.bound)
+    let ([Action::SetPartition { bound: None, .. }], Some(table)) =
+        (alter.actions.as_slice(), &alter.bound)
     else {
         return Ok(());
     };

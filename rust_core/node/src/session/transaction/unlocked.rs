@@ -8,7 +8,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp};
 use phantom_mvcc::key::{group_of_set, set_of_group};
 use phantom_query::bound::{Expr, ExprKind, Query};
-use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Sequence, Table};
+use phantom_query::catalog::{CatalogSnapshot, Hint, NO_COLOCATION, Sequence, Table};
 use phantom_sql::statement::Planned;
 use phantom_txn::leader::{RepeatedReads, UnlockedReads, changed_since_use};
 use phantom_types::is_temporary;
@@ -29,6 +29,9 @@ pub struct UnlockedUses {
     uses: Map<u32, FirstUse>,
     /// The version of the committed catalog at the first of them.
     first_version: u64,
+    /// The OIDs of the tables that are replaced in the catalog of `compared_version`.
+    replaced: Vec<u32>,
+    compared_version: u64,
     /// The other queries that have read these tables. A full list stands for queries of all columns.
     later_queries: Vec<Arc<Planned>>,
     /// Set once a query with a snapshot has read a later state. The transaction can then commit no writes.
@@ -54,9 +57,21 @@ impl FirstUse {
     fn has_left(&self, table: &Table, catalog: &CatalogSnapshot) -> bool {
         let oid = self.relation.oid;
         catalog.table_by_oid(oid).is_none_or(|now| has_other_parents(&self.relation, now))
+            && !self.is_detached_concurrently(catalog)
             && self.catalog.table_by_oid(table.oid).is_some_and(|former| {
                 self.catalog.family(former).iter().any(|member| member.oid == oid)
             })
+    }
+
+    /// Whether the relation has left its parent by DETACH CONCURRENTLY, which PostgreSQL's readers see at once too.
+    fn is_detached_concurrently(&self, catalog: &CatalogSnapshot) -> bool {
+        let is_last_in = |catalog: &CatalogSnapshot| {
+            let parent =
+                self.relation.partition.as_ref().and_then(|of| catalog.table_by_oid(of.parent));
+            let last = parent.and_then(|it| it.hint((Hint::TABLE, 0), Hint::DETACHED));
+            last.is_some_and(|oid| oid.parse() == Ok(self.relation.oid))
+        };
+        is_last_in(catalog) && !is_last_in(&self.catalog)
     }
 
     /// Whether a sequence has taken the name of the relation, or is the relation in an altered form.
@@ -126,8 +141,9 @@ pub(super) fn excludes_readers(former: &Table, now: Option<&Table>) -> bool {
 fn reads_otherwise(former: &Table, now: &Table, planned: &Planned) -> bool {
     let is_redefined = |attnum| {
         let [then, now] = [former, now].map(|table| table.column(attnum));
-        then.map(|it| (&it.name, it.ty, it.collation))
-            != now.map(|it| (&it.name, it.ty, it.collation))
+        then.zip(now).is_some_and(|(then, now)| {
+            (&then.name, then.ty, then.collation) != (&now.name, now.ty, now.collation)
+        })
     };
     // The owner and the options of a view decide whose policies apply.
     let follows_owner = now.is_view() || now.security.is_enabled;
@@ -263,6 +279,7 @@ impl UnlockedUses {
         has_snapshot: bool,
     ) -> Result<()> {
         if !self.is_empty() && self.first_version != catalog.version() {
+            self.find_replaced(catalog);
             match self.newer_table(planned, catalog) {
                 // The snapshot's own check protects a reader.
                 Some(table) if has_snapshot => self.conflict = Some(conflict_over(table)),
@@ -335,7 +352,9 @@ impl UnlockedUses {
         let is_redefined = |now: &&Arc<Table>| {
             let first = self.uses.get(&now.oid).filter(|it| it.relation.version != now.version);
             first.is_some_and(|first| {
-                reads_otherwise(&first.relation, now, planned) || self.has_lost_column(first, now)
+                reads_otherwise(&first.relation, now, planned)
+                    || self.has_lost_column(first, now)
+                    || self.has_missed_column(first, now, planned)
             })
         };
         let is_altered = |now: &&Arc<Table>| self.uses.values().any(|it| it.is_superseded_by(now));
@@ -350,10 +369,50 @@ impl UnlockedUses {
         let columns = (1..).zip(first.relation.columns.iter().zip(&now.columns));
         let dropped = columns.filter(|(_, (then, now))| now.is_dropped && !then.is_dropped);
         let dropped: Set<u16> = dropped.map(|(attnum, _)| attnum).collect();
-        let mut queries = self.later_queries.iter().chain([&first.query]);
         !dropped.is_empty()
-            && (self.later_queries.len() == LATER_QUERIES_MAX
-                || queries.any(|it| reads_column(it, now.oid, &|attnum| dropped.contains(&attnum))))
+            && self.has_query(first, &|it| {
+                reads_column(it, now.oid, &|attnum| dropped.contains(&attnum))
+            })
+    }
+
+    /// Whether a query reads a new column that an earlier one would have read too. Otherwise the addition could have
+    /// preceded both.
+    fn has_missed_column(&self, first: &FirstUse, now: &Table, planned: &Planned) -> bool {
+        // The join of MERGE has all columns of its target.
+        if planned.query.merge_join().is_some() && planned.may_change(now) {
+            return false;
+        }
+        let former = &first.relation;
+        let may_have_star = |earlier: &Planned| {
+            let mut columns = (1..).zip(&former.columns).filter(|(_, it)| !it.is_dropped);
+            columns.all(|(attnum, _)| reads_column(earlier, now.oid, &|it| it == attnum))
+        };
+        // NATURAL JOIN, or a name in a subquery, would have found the new column.
+        let has_namesake = |earlier: &Planned, name: &str| {
+            earlier.tables.iter().any(|it| it.oid != now.oid && it.attnum(name).is_some())
+        };
+        (1..).zip(&now.columns).skip(former.columns.len()).any(|(attnum, column)| {
+            reads_column(planned, now.oid, &|it| it == attnum)
+                && self.has_query(first, &|earlier| {
+                    earlier.tables.iter().any(|it| it.oid == now.oid)
+                        && (may_have_star(earlier) || has_namesake(earlier, &column.name))
+                })
+        })
+    }
+
+    /// Whether a query that may have read a relation passes a test.
+    fn has_query(&self, first: &FirstUse, test: &dyn Fn(&Planned) -> bool) -> bool {
+        self.later_queries.len() == LATER_QUERIES_MAX
+            || self.later_queries.iter().chain([&first.query]).any(|it| test(it))
+    }
+
+    /// Compares all read tables with a catalog, but only once: a dump reads thousands in one transaction.
+    fn find_replaced(&mut self, catalog: &CatalogSnapshot) {
+        if self.compared_version != catalog.version() {
+            let read = self.uses.values().map(|it| &it.relation).filter(|it| it.sequence.is_none());
+            self.replaced = read.filter(|it| is_replaced(it, catalog)).map(|it| it.oid).collect();
+            self.compared_version = catalog.version();
+        }
     }
 
     /// If a table has been replaced since it was read: a table of the query that may be a result of that change.
@@ -362,7 +421,8 @@ impl UnlockedUses {
         planned: &'p Planned,
         catalog: &CatalogSnapshot,
     ) -> Option<&'p Arc<Table>> {
-        let read = self.uses.values().filter(|it| it.relation.sequence.is_none());
+        // A table may have been forgotten, and read anew.
+        let read = self.replaced.iter().filter_map(|oid| self.uses.get(oid));
         read.filter(|it| is_replaced(&it.relation, catalog)).find_map(|first| {
             let mut committed =
                 planned.tables.iter().filter(|it| catalog.table_by_oid(it.oid).is_some());

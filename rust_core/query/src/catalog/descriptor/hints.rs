@@ -47,6 +47,8 @@ impl Hint {
     pub const TRUNCATED: &str = "TRUNCATED";
     /// The mark of the last rewrite that may have changed a column's values. Each one changes its value.
     pub const CONVERTED: &str = "CONVERTED";
+    /// The OID of the last partition that has left a table by DETACH CONCURRENTLY.
+    pub const DETACHED: &str = "DETACHED";
     /// The mark of an unlogged table. It is as durable as any other, but is published only by name.
     pub const UNLOGGED: &str = "UNLOGGED";
 

@@ -28,7 +28,7 @@ pub(super) enum ActionMessage<'a> {
     CreatePolicy { policy: Bytes },
     AlterPolicy { policy: Bytes },
     DropPolicy { name: &'a str, if_exists: bool },
-    SetPartition { child: u32, bound: Option<Bytes> },
+    SetPartition { child: u32, bound: Option<Bytes>, is_concurrent: bool },
     SetParent { parent: u32, inherits: bool },
     Refresh { is_populated: bool, keeps_rows: bool },
 
@@ -105,8 +105,8 @@ impl<'a> ActionMessage<'a> {
                 Self::DropPolicy { name, if_exists: *if_exists }
             }
             &Action::SetParent { parent, inherits } => Self::SetParent { parent, inherits },
-            Action::SetPartition(child, bound) => {
-                Self::SetPartition { child: *child, bound: bound.as_ref().map(Bytes::part) }
+            &Action::SetPartition { child, ref bound, is_concurrent } => {
+                Self::SetPartition { child, bound: bound.as_ref().map(Bytes::part), is_concurrent }
             }
             &Action::Refresh { is_populated, keeps_rows } => {
                 Self::Refresh { is_populated, keeps_rows }
