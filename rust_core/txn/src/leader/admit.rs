@@ -17,6 +17,7 @@ use super::shared::stale_schema;
 use super::transactions::advisory::lost_advisory_locks;
 use super::transactions::listings::ListingCheck;
 use super::transactions::locks::not_available;
+use super::transactions::repeated_reads::check_marks;
 use super::transactions::schema::{SchemaLocks, WRITER};
 use super::transactions::stored_writes::StoredWritesCheck;
 use super::work::{Level, ShardWork, Verdict};
@@ -349,7 +350,7 @@ impl GroupLeader {
         let reader = Reader::new(Arc::clone(&context.shared.engine), reading);
         let mut check = active.storage_check(context.shared, self.group, &reader);
         let view = View::new(reader.clone(), &active.overlay);
-        check.marks = self.check_marks(context, request);
+        check.marks = check_marks(self, context, request);
 
         // Run the job over that view.
         match &self.active[request].job {
@@ -640,7 +641,7 @@ fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: Re
         let marks = leader.shards.prepared.over(&view, &reads.keys());
         (!reads.pass_cached(&marks)).then(|| Box::new((reads, marks.into_owned())))
     });
-    checks.storage.marks = leader.check_marks(context, request);
+    checks.storage.marks = check_marks(leader, context, request);
     checks.reads = StoredWritesCheck::begin(leader, context, request);
     leader.fetch(context, request, &view, keys, checks);
 }

@@ -34,6 +34,7 @@ pub use self::read::OpenRead;
 pub use self::vote::lost_registration;
 use self::waits::WaitAlarms;
 use super::active::{Job, Stage, Task};
+use super::transactions::repeated_reads::check_marks;
 use super::work::{Fence, Reply, ShardReply, ShardWork};
 use super::{Context, Effect, GroupLeader, RequestId, WRITER};
 
@@ -165,7 +166,7 @@ impl GroupLeader {
         // The gateway waits for its own replica next.
         context.effects.push_back(Effect::Hurry(self.group));
         let reply = ShardReply::Fenced(context.replica.applied(self.group), taken);
-        let marks = self.check_marks(context, request);
+        let marks = check_marks(self, context, request);
         if marks.is_empty() {
             self.end_with(context, request, reply);
         } else {

@@ -48,29 +48,27 @@ pub(in crate::leader) fn reads_in(group: GroupId, reads: &RepeatedReads) -> Unlo
     UnlockedReads { read: reads.clone(), set: set_of_group(group), ..UnlockedReads::default() }
 }
 
-impl GroupLeader {
-    /// Checks the repeated reads of an admitted request as far as cached rows allow, and returns the rest.
-    pub(in crate::leader) fn check_marks(
-        &self,
-        context: &Context<'_>,
-        request: RequestId,
-    ) -> MarkCheck {
-        let active = &self.active[request];
-        let mut check = MarkCheck::default();
-        if active.repeated_reads.is_empty() {
-            return check;
-        }
-
-        // A query in a shard reads local and reference tables from this node's replica.
-        let of_references = active.job.references_at().map(|_| GroupId::ROWS);
-        for group in [self.group].into_iter().chain(of_references) {
-            let reads = reads_in(group, &active.repeated_reads);
-            let (sight, _) = context.shared.horizon.newest(group, &active.scope.intents);
-            let reader = Reader::newest(Arc::clone(&context.shared.engine), sight);
-            let newest = View::new(reader, &active.overlay);
-            let keys = if self.shards.prepared.is_empty() { Vec::new() } else { reads.keys() };
-            check.add(reads, &self.shards.prepared.over(&newest, &keys));
-        }
-        check
+/// Checks the repeated reads of an admitted request as far as cached rows allow, and returns the rest.
+pub(in crate::leader) fn check_marks(
+    leader: &GroupLeader,
+    context: &Context<'_>,
+    request: RequestId,
+) -> MarkCheck {
+    let active = &leader.active[request];
+    let mut check = MarkCheck::default();
+    if active.repeated_reads.is_empty() {
+        return check;
     }
+
+    // A query in a shard reads local and reference tables from this node's replica.
+    let of_references = active.job.references_at().map(|_| GroupId::ROWS);
+    for group in [leader.group].into_iter().chain(of_references) {
+        let reads = reads_in(group, &active.repeated_reads);
+        let (sight, _) = context.shared.horizon.newest(group, &active.scope.intents);
+        let reader = Reader::newest(Arc::clone(&context.shared.engine), sight);
+        let newest = View::new(reader, &active.overlay);
+        let keys = if leader.shards.prepared.is_empty() { Vec::new() } else { reads.keys() };
+        check.add(reads, &leader.shards.prepared.over(&newest, &keys));
+    }
+    check
 }
