@@ -11,9 +11,10 @@ CREATE TABLE parted (k int PRIMARY KEY, v int) PARTITION BY RANGE (k);
 CREATE TABLE low PARTITION OF parted FOR VALUES FROM (0) TO (3);
 CREATE TABLE high PARTITION OF parted DEFAULT;
 CREATE TABLE sharded (k int PRIMARY KEY, v int);
+CREATE TABLE unchanged (k int);
 CREATE VIEW shown AS TABLE t;
 CREATE FUNCTION passes(k int) RETURNS bool LANGUAGE plpgsql
-    AS 'BEGIN PERFORM FROM t WHERE t.k = 1; RETURN true; END';
+    AS 'BEGIN PERFORM FROM unchanged; RETURN true; END';
 INSERT INTO t SELECT k, k FROM generate_series(1, 80) k;
 INSERT INTO keyless TABLE t; INSERT INTO parted TABLE t; INSERT INTO sharded TABLE t
 """

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use phantom_base::Map;
 use phantom_base::sync::{Arc, JobMutex};
-use phantom_query::bound::FIRST_VOLATILE_CALL;
+use phantom_query::bound::{FIRST_VOLATILE_CALL, is_volatile_call};
 use phantom_types::Datum;
 
 use crate::operator::StepContext;
@@ -51,6 +51,7 @@ struct State {
     /// The results of stable calls, by their number and arguments.
     memo: Map<String, Datum>,
     memo_bytes: usize,
+    volatile_calls: u64,
 }
 
 /// The receiver of a request's results.
@@ -82,11 +83,17 @@ impl CallQueue {
         assert!(state.served.is_none(), "a paused query was stepped without its results");
         let (request, pending) = state.posted.pop_front()?;
         state.served = Some(pending);
+        state.volatile_calls += u64::from(is_volatile_call(request.number));
         if request.number >= FIRST_VOLATILE_CALL {
             // The call may change a setting that a stable function reads.
             state.forget_results();
         }
         Some(request)
+    }
+
+    /// The number of requests for volatile calls that the session has taken.
+    pub fn volatile_calls(&self) -> u64 {
+        self.0.lock().volatile_calls
     }
 
     /// Delivers the results of that request.

@@ -11,6 +11,7 @@ use phantom_types::{Datum, EvalContext, RowEvent};
 
 use crate::current_row::{CurrentRow, LoopRows};
 use crate::deferred::DeferredTriggers;
+use crate::early_effects::EarlyCursors;
 use crate::rows::Rows;
 
 /// The operations of a session that complete at once.
@@ -41,8 +42,8 @@ pub trait Host {
     fn abandon(&mut self, query: u64);
     /// Keeps a paused query for a later FETCH.
     fn suspend(&mut self, suspension: Suspension);
-    /// Calls `EarlyCursors::note_fetch` for the transaction.
-    fn note_early_fetch(&mut self, cursor: u64, is_read: bool);
+    /// The transaction's cursors with early calls, and the number of its savepoints.
+    fn early_cursors(&mut self) -> (&mut EarlyCursors, usize);
     /// Adds a cursor to the session, and returns its name.
     fn open_cursor(&mut self, cursor: OpenedCursor) -> Result<String>;
     /// The columns of one of the session's cursors.

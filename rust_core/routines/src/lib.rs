@@ -14,7 +14,7 @@
 //! large_cast the cast of a large value                        built_in   the functions that run statements
 //! descriptors  the open large objects                         current_row  the rows of WHERE CURRENT OF
 //! locking_cursor  the frame of a cursor that locks rows as they are fetched
-//! early_effects   the effects that a locking cursor has before its rows are fetched
+//! early_effects   the calls that a locking cursor makes before its rows are fetched
 //! ```
 
 mod actions;

@@ -9,7 +9,6 @@ use phantom_types::{Datum, RowEvent};
 
 use crate::code::OPEN;
 use crate::context::{Cache, Context, Reply, Stop};
-use crate::early_effects::has_lasting_effects;
 use crate::host::{Action, Finished, Host, Input};
 use crate::locking_cursor::CursorFrame;
 use crate::routine::RoutineFrame;
@@ -317,7 +316,7 @@ impl Machine {
                     return Ok(Err(Stop::Fail(error)));
                 }
                 let view = self.view_use();
-                self.count_effects(&statement);
+                self.count_effects(&statement, &parameters);
                 let rows_max = if rows_max == OPEN { usize::MAX } else { rows_max };
                 return Err(Action::Run { statement, parameters, rows_max, view });
             }
@@ -341,13 +340,13 @@ impl Machine {
     }
 
     /// Records the effects of a statement that is about to run.
-    fn count_effects(&mut self, statement: &Prepared) {
+    fn count_effects(&mut self, statement: &Prepared, parameters: &[Datum]) {
         self.effects += u64::from(has_effects(statement));
-        if has_lasting_effects(statement) {
-            for frame in &mut self.frames {
-                if let Frame::Statement(frame) = frame {
-                    frame.note_effect();
-                }
+        for frame in &mut self.frames {
+            if let Frame::Statement(frame) = frame
+                && let Some(footprint) = frame.early_footprint()
+            {
+                footprint.add_statement(statement, parameters);
             }
         }
     }

@@ -8,13 +8,13 @@ use phantom_query::catalog::Referential;
 use phantom_statements::routine::staged::{Callable, Event, Input, Staged, Verb};
 use phantom_statements::routine::view::{OpenView, Suspension};
 use phantom_statements::schema::SchemaChange;
-use phantom_statements::statement::{Body, Prepared};
+use phantom_statements::statement::{Body, Footprint, Prepared};
 use phantom_types::{Datum, RowEvent};
 
 use crate::actions::ActionQueue;
 use crate::call::{RunningCall, rows_of};
 use crate::context::{Context, Reply, Step, Stop};
-use crate::early_effects::EarlyEffects;
+use crate::early_effects::EarlyCalls;
 use crate::host::PausedQuery;
 use crate::rows::Rows;
 use crate::triggers::Queue;
@@ -76,7 +76,8 @@ pub(crate) struct StatementFrame {
     lease: Option<Arc<()>>,
     /// Whether its query has been suspended, so that it can no longer start again.
     is_continued: bool,
-    early: EarlyEffects,
+    /// Set if it is a cursor that may make volatile calls in order to lock its rows.
+    early: Option<Box<EarlyCalls>>,
     /// The changed rows that were reported, and their size.
     events: Vec<RowEvent>,
     event_bytes: usize,
@@ -119,7 +120,7 @@ impl StatementFrame {
             rows_max: usize::MAX,
             lease: None,
             is_continued: false,
-            early: EarlyEffects::default(),
+            early: None,
             event_bytes: events.iter().map(RowEvent::size_bytes).sum(),
             events,
             begun_actions: Set::new(),
@@ -140,9 +141,18 @@ impl StatementFrame {
                 && (it.query.pauses_for_effects() || self.view == FrameView::Unused)
         });
         if is_lazy && self.is_select() {
+            if self.lease.is_none() && self.has_early_calls() {
+                self.early = Some(Box::default());
+            }
             self.lease.get_or_insert_default();
             self.rows_max = wanted;
         }
+    }
+
+    fn has_early_calls(&self) -> bool {
+        self.staged.main_query().is_some_and(|it| {
+            it.takes_locks() && it.query.has_volatile_call() && !it.query.locks_before_calls()
+        })
     }
 
     /// Stops a cursor that has its rows.
@@ -150,33 +160,24 @@ impl StatementFrame {
         let Some(lease) = self.lease.as_ref().filter(|_| self.rows.len() >= self.rows_max) else {
             return Ok(());
         };
+        let lease = Arc::downgrade(lease);
         if let Phase::Paused(paused, _) = &self.phase {
             let view = if let FrameView::Own(number) = self.view { Some(number) } else { None };
-            cx.host.suspend(Suspension {
-                query: paused.number,
-                view,
-                lease: Arc::downgrade(lease),
-            });
+            cx.host.suspend(Suspension { query: paused.number, view, lease: lease.clone() });
         }
         if std::mem::take(&mut self.can_undo_calls) {
             cx.host.end_savepoint(true);
         }
         self.is_continued = true;
-        self.note_fetch(cx);
+        if let Some(early) = &mut self.early {
+            early.note_fetch(Some(lease), cx)?;
+        }
         Err(Stop::Suspend(std::mem::take(&mut self.rows)))
     }
 
-    /// Records that a statement above it has had a lasting effect.
-    pub fn note_effect(&mut self) {
-        if self.lease.is_some() && matches!(self.phase, Phase::Paused(..)) {
-            self.early.note_effect();
-        }
-    }
-
-    /// See `EarlyEffects::note_fetch`.
-    fn note_fetch(&mut self, cx: &mut Context<'_>) -> bool {
-        let planned = self.staged.main_query().filter(|_| self.lease.is_some());
-        planned.is_some_and(|it| self.early.note_fetch(it, self.rows.len(), self.rows_max, cx))
+    /// See `EarlyCalls::footprint`.
+    pub fn early_footprint(&mut self) -> Option<&mut Footprint> {
+        self.early.as_mut().filter(|_| matches!(self.phase, Phase::Paused(..)))?.footprint()
     }
 
     pub fn view(&self) -> FrameView {
@@ -226,7 +227,7 @@ impl StatementFrame {
         }
         self.values.truncate(self.parameter_count);
         self.call = None;
-        self.early = EarlyEffects::default();
+        self.early = self.early.as_ref().map(|_| Box::default());
         self.rows.clear();
         // The effects of BEFORE STATEMENT triggers stay.
         self.effects + u64::from(self.can_undo_triggers)
@@ -346,10 +347,8 @@ impl StatementFrame {
         if let Err(stop) = self.advance(reply, cx) {
             return stop;
         }
-        if self.note_fetch(cx) {
-            // Only a fetch beyond the last row makes the calls for the rows that follow it in PostgreSQL.
-            self.is_continued = true;
-            return Stop::Suspend(std::mem::take(&mut self.rows));
+        if let Some(Err(error)) = self.early.as_mut().map(|it| it.note_fetch(None, cx)) {
+            return Stop::Fail(error);
         }
         self.delay_keys(cx);
         let mut rows = std::mem::take(&mut self.rows);
@@ -525,7 +524,9 @@ impl StatementFrame {
                 let may_suspend = self.lease.is_some()
                     && (paused.request.number == NEXT_FETCH
                         || paused.request.number >= FIRST_VOLATILE_CALL && locks_first());
-                self.early.has_locked |= paused.request.number == NEXT_FETCH;
+                if let Some(early) = &mut self.early {
+                    early.note_pause(&paused.request, staged);
+                }
                 self.phase = Phase::Paused(paused, Vec::new());
                 if may_suspend {
                     self.suspend(cx)?;

@@ -4,8 +4,10 @@
 //! A query may lock a table inside a subquery of its FROM. The subquery then exports the identities of that
 //! table's rows as extra columns. So do the arms of a UNION ALL of partitions, whose own locks only skip rows.
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
-use phantom_query::bound::{CursorLocks, Derived, Expr, Query, RowLock, WaitPolicy};
+use phantom_query::bound::{CursorLocks, Derived, Expr, ExprKind, Query, RowLock, WaitPolicy};
+use phantom_query::catalog::Table;
 use phantom_types::{Datum, TypeId};
 
 use super::pipeline::one_by_one;
@@ -71,6 +73,24 @@ fn is_watched(Builder { query, inputs, .. }: &Builder<'_>) -> bool {
     })
 }
 
+/// Whether a query has a join, or an order that an index may supply. Its plan then decides when its calls are made.
+fn may_call_later(query: &Query, tables: &[Arc<Table>]) -> bool {
+    let mut is_indexed = |it: &Expr| {
+        let ExprKind::Column { relation, attnum } = it.kind else { return false };
+        tables.get(usize::from(relation)).is_none_or(|table| {
+            let mut keys = table.indexes.iter().flat_map(|index| &index.keys);
+            table.primary_key.contains(&attnum) || keys.any(|key| [0, attnum].contains(&key.column))
+        })
+    };
+    let first_key = query.sort.first().and_then(|key| query.targets.get(usize::from(key.target)));
+    if let Some(key) = first_key {
+        return !key.expr.is_volatile() && key.expr.any(&mut is_indexed);
+    }
+    let mut found = query.has_join();
+    query.for_each_query(&mut |inside| found = found || may_call_later(inside, tables));
+    found
+}
+
 /// Makes a statement wait for its fetches, if it is a cursor in which only subqueries lock rows.
 pub(crate) fn watching_subqueries(inputs: &Inputs, input: Box<dyn Operator>) -> Box<dyn Operator> {
     let session =
@@ -87,6 +107,8 @@ pub(crate) fn watching_subqueries(inputs: &Inputs, input: Box<dyn Operator>) -> 
         limit: None,
         skips_locked: false,
         cut_after: None,
+        may_call_later: inputs.statement.limit.is_none()
+            && may_call_later(&inputs.statement, &inputs.tables),
     }))
 }
 
@@ -218,6 +240,7 @@ impl Builder<'_> {
                 limit,
                 skips_locked: self.query.locks.iter().all(|lock| lock.taken == WaitPolicy::Skip),
                 cut_after: bound.map(|it| with_replacements(self, it)),
+                may_call_later: may_call_later(self.query, &self.inputs.tables),
             })));
         }
 

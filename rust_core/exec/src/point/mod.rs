@@ -13,7 +13,7 @@ mod row;
 mod run;
 
 pub use classify::classify;
-pub use prefix::KeyPrefixes;
+pub use prefix::{KeyPrefixes, only_key};
 pub use run::{Effect, PointRun, TouchedKeys};
 
 use phantom_base::sync::Arc;

@@ -8,7 +8,7 @@ use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query};
 use phantom_query::catalog::Table;
 use phantom_query::equality::has_several_keys;
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::codec;
+use phantom_types::{Datum, codec};
 
 use super::KEYS_MAX;
 use super::classify::{equal_to, written};
@@ -75,4 +75,23 @@ impl KeyPrefixes {
         let ranges = self.0.iter().map(range).collect::<Option<Vec<_>>>()?;
         ranges.into_iter().reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
     }
+}
+
+/// The primary key to which a query or a subquery confines relation 0, which is `table`, by constants and parameters.
+pub fn only_key(query: &Query, table: &Table, parameters: &[Datum]) -> Option<Vec<u8>> {
+    if query.only_table() != Some(0) {
+        let mut found = None;
+        query.for_each_query(&mut |inside| {
+            found = found.take().or_else(|| only_key(inside, table, parameters));
+        });
+        return found;
+    }
+    let conjuncts = query.filter.as_ref()?.conjuncts();
+    let value = |attnum: &u16| {
+        let values = conjuncts.iter().filter_map(|it| equal_to(table, *attnum, it));
+        let mut values = values.filter(|value| !has_several_keys(value.ty));
+        values.find_map(|value| value.known_value(parameters).cloned())
+    };
+    let values: Vec<Datum> = table.primary_key.iter().map(value).collect::<Option<_>>()?;
+    codec::key::lookup(&values).filter(|_| !values.is_empty())
 }

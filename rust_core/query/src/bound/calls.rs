@@ -3,6 +3,7 @@
 //! Such a call is an `ExprKind::Call` or a `SetCall` with a number from `FIRST_SESSION_CALL` on. Its query runs at the
 //! gateway, and the executor pauses there until the session has the result.
 
+use phantom_types::Datum;
 use phantom_types::catalog::{self, Volatility};
 
 use super::{Expr, ExprKind, Query, Rows, SubqueryKind, Test};
@@ -22,6 +23,7 @@ pub const COSTLY_CALL: u32 = 1 << 29;
 /// expression and the guards of its calls agree on the value.
 pub const EVALUATE_ONCE: u32 = u32::MAX;
 /// The number of a call that waits for a cursor's next fetch. It returns the number of rows wanted, or NULL for all.
+/// Its argument is the number of volatile calls that the query has made for rows which are not fetched yet.
 pub const NEXT_FETCH: u32 = u32::MAX - 1;
 /// The number of a call that takes the locks of its pause, unless a row is locked. Its argument and its
 /// result tell whether it has.
@@ -47,6 +49,11 @@ pub fn call_number(position: usize, is_volatile: bool) -> u32 {
 pub fn call_position(number: u32) -> Option<usize> {
     (number >= FIRST_SESSION_CALL)
         .then_some((number & !(FIRST_VOLATILE_CALL | COSTLY_CALL)) as usize)
+}
+
+/// Whether a number is that of a routine or a function that may have effects.
+pub fn is_volatile_call(number: u32) -> bool {
+    (FIRST_VOLATILE_CALL..TRY_LOCKS).contains(&number)
 }
 
 /// The cost of a session's call, for the order of conditions.
@@ -106,6 +113,16 @@ impl Expr {
             ExprKind::Pure(pure, _) => pure.volatility == Volatility::Volatile,
             ExprKind::Subquery(it) => matches!(it.kind, SubqueryKind::Call(FIRST_VOLATILE_CALL..)),
             _ => false,
+        }
+    }
+
+    /// Its value, if it is a constant or a parameter.
+    pub fn known_value<'a>(&'a self, parameters: &'a [Datum]) -> Option<&'a Datum> {
+        match &self.kind {
+            ExprKind::Const(value) => Some(value),
+            ExprKind::Param(at) => parameters.get(usize::from(*at)),
+            ExprKind::Relabel(of) => of.known_value(parameters),
+            _ => None,
         }
     }
 

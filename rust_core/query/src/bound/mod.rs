@@ -29,7 +29,7 @@ mod writes;
 pub use analysis::{Analysis, AnalysisMode, RelationNames};
 pub use calls::{
     Branching, COSTLY_CALL, CursorLocks, EVALUATE_ONCE, FIRST_SESSION_CALL, FIRST_VOLATILE_CALL,
-    LOOKUP_COST, NEXT_FETCH, SessionCalls, TRY_LOCKS, call_number, call_position,
+    LOOKUP_COST, NEXT_FETCH, SessionCalls, TRY_LOCKS, call_number, call_position, is_volatile_call,
 };
 pub use lock::{LockStrength, RowLock, WaitPolicy};
 pub use nested::{

@@ -114,6 +114,16 @@ pub fn is_internal_request(expr: &Expr) -> bool {
     matches!(&expr.kind, ExprKind::Call(oid, _) if of_call(*oid).is_some())
 }
 
+/// Whether a function is an internal request whose effect a commit does not end.
+pub(super) fn outlasts_transaction(oid: u32) -> bool {
+    !matches!(
+        of_call(oid),
+        None | Some(
+            InternalRequest::Lock { is_transactions: true, .. } | InternalRequest::Sleep(_)
+        )
+    )
+}
+
 /// Whether a query requests a lock that lasts until its transaction ends, as that of a message does.
 pub fn locks_for_transaction(query: &Query) -> bool {
     let mut found = false;

@@ -2,6 +2,7 @@
 
 pub mod cluster_calls;
 pub mod described;
+mod footprint;
 pub mod internal_requests;
 mod key_changes;
 mod literals;
@@ -34,6 +35,7 @@ use crate::schema::{
 };
 use crate::settings::{Constraints, Settings};
 use cluster_calls::ClusterCall;
+pub use footprint::Footprint;
 use internal_requests::{is_internal_request, locks_for_transaction};
 pub use key_changes::KeyReuse;
 pub use literals::LiteralReading;
@@ -215,8 +217,6 @@ pub struct Planned {
     pub hash: u128,
     /// The sequences that it draws values from, each with its number of calls.
     pub sequences: Vec<(u32, u32)>,
-    /// Whether it calls `nextval` or changes a setting.
-    pub changes_session: bool,
     /// Whether it has calls whose effects reach the session only when it ends (`SessionUse::Reported`).
     pub reports_effects: bool,
     /// The state that it reads besides its tables.
@@ -284,7 +284,8 @@ impl Planned {
         let mut calls = Calls::default();
         calls.count(&query);
         calls.has_internal_requests |= tables.iter().any(|table| table.oid == LOCKS);
-        let Calls { sequences, reports_effects, asks, has_internal_requests, .. } = calls;
+        let Calls { sequences, reports_effects, asks, has_internal_requests, signals_sessions } =
+            calls;
         let has_application_sql = query.has_application_sql();
         let additions = query.additions();
         Self {
@@ -303,8 +304,7 @@ impl Planned {
             reports_effects,
             asks,
             has_internal_requests,
-            changes_session: calls.changes_session,
-            signals_sessions: calls.signals_sessions,
+            signals_sessions,
             has_application_sql,
             additions,
             explained: None,
@@ -421,10 +421,8 @@ fn calls_any(query: &Query, functions: &[u32]) -> bool {
 
 /// The calls of a query that involve more than its own evaluation.
 #[derive(Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 struct Calls {
     sequences: Vec<(u32, u32)>,
-    changes_session: bool,
     reports_effects: bool,
     asks: StateReads,
     has_internal_requests: bool,
@@ -446,8 +444,6 @@ impl Calls {
 
     fn note(&mut self, expr: &Expr) {
         self.reports_effects |= SessionUse::of(expr) == Some(SessionUse::Reported);
-        self.changes_session |= matches!(expr.kind, ExprKind::Call(NEXTVAL, _))
-            || SessionUse::of(expr) == Some(SessionUse::SetSetting);
         self.asks.session |= is_asked(expr);
         self.asks.position |= session_calls::is_position(expr);
         self.asks.catalog |= matches!(&expr.kind, ExprKind::Call(oid, _) if asks_catalog(*oid));

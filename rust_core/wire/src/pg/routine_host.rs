@@ -3,8 +3,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_routines::{
-    CurrentRow, DeferredTriggers, Descriptors, Host, LoopRows, OpenedCursor, SeededRandom,
-    StatementShare,
+    CurrentRow, DeferredTriggers, Descriptors, EarlyCursors, Host, LoopRows, OpenedCursor,
+    SeededRandom, StatementShare,
 };
 use phantom_sql::routine::Fields;
 use phantom_sql::routine::view::Suspension;
@@ -96,9 +96,9 @@ impl Host for RoutineHost<'_> {
         self.savepoints.requests.send(Request::Suspend(suspension));
     }
 
-    fn note_early_fetch(&mut self, cursor: u64, is_read: bool) {
+    fn early_cursors(&mut self) -> (&mut EarlyCursors, usize) {
         let depth = self.savepoints.transaction.depth();
-        self.savepoints.transaction.early_cursors.note_fetch(cursor, is_read, depth);
+        (&mut self.savepoints.transaction.early_cursors, depth)
     }
 
     fn open_cursor(&mut self, mut cursor: OpenedCursor) -> Result<String> {

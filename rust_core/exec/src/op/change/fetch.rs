@@ -36,6 +36,8 @@ pub(crate) struct FetchParts {
     pub skips_locked: bool,
     /// The number of rows after which another operator has cut the input.
     pub cut_after: Option<u64>,
+    /// Whether PostgreSQL may make the volatile calls row by row, even if a sort or a join makes them first here.
+    pub may_call_later: bool,
 }
 
 /// Pauses the query until its session fetches rows, and then returns that many.
@@ -44,6 +46,11 @@ pub(crate) struct FetchRows {
     batches: VecDeque<Batch>,
     /// The rows of locking subqueries, each with the number of the first result row that may depend on it.
     watched: VecDeque<(u64, LockedRow)>,
+    /// The volatile calls that the input has made for rows which are still buffered, or after its last row. Each entry
+    /// has the number of such a row, and the number of earlier calls.
+    early_calls: VecDeque<(u64, u64)>,
+    /// The number of volatile calls when the input last returned.
+    calls: u64,
     /// The number of rows that fetches have returned or skipped.
     rows_passed: u64,
     bytes: usize,
@@ -66,6 +73,8 @@ impl FetchRows {
             parts,
             batches: VecDeque::new(),
             watched: VecDeque::new(),
+            early_calls: VecDeque::new(),
+            calls: 0,
             rows_passed: 0,
             bytes: 0,
             held: Reservation::new("Row buffer"),
@@ -89,6 +98,29 @@ impl FetchRows {
             self.parts.reads_ahead || self.batches.is_empty()
         };
         !self.is_read && is_below_limit && is_due
+    }
+
+    /// Attributes the latest volatile calls to the next row of the input.
+    fn note_calls(&mut self) {
+        let before = std::mem::replace(&mut self.calls, self.parts.queue.volatile_calls());
+        if self.calls > before {
+            self.early_calls.push_back((self.rows_read, before));
+        }
+    }
+
+    /// Attributes the calls to the end of the input, if they have all preceded its first row and need not.
+    fn postpone_calls(&mut self) {
+        let is_cut = self.parts.cut_after.is_some_and(|bound| self.rows_read >= bound);
+        if self.parts.may_call_later && self.calls > 1 && self.early_calls == [(0, 0)] {
+            self.early_calls[0].0 = self.rows_read.saturating_sub(is_cut.into());
+        }
+    }
+
+    /// The number of calls that only a further fetch would need.
+    fn calls_ahead(&mut self) -> u64 {
+        let due = self.early_calls.partition_point(|(row, _)| *row < self.rows_passed);
+        self.early_calls.drain(..due);
+        self.early_calls.front().map_or(0, |(_, before)| self.calls - before)
     }
 
     /// Whether a row may follow, or the error of `lacks_rows`.
@@ -123,6 +155,7 @@ impl FetchRows {
         while self.needs_input() {
             match self.parts.input.step(cx)? {
                 Progress::Batch(batch) => {
+                    self.note_calls();
                     self.buffer(batch);
                     if self.parts.skips_locked
                         && self.parts.limit.is_some_and(|it| self.rows_read > it)
@@ -134,7 +167,11 @@ impl FetchRows {
                     cx.eval.meter.settle(held);
                 }
                 Progress::Yield => return Ok(false),
-                Progress::Done => self.is_read = true,
+                Progress::Done => {
+                    self.note_calls();
+                    self.postpone_calls();
+                    self.is_read = true;
+                }
             }
         }
         Ok(true)
@@ -160,7 +197,8 @@ impl FetchRows {
         if self.wanted > 0 {
             return;
         }
-        let post = || self.parts.queue.post(NEXT_FETCH, vec![Vec::new()]);
+        let ahead = Datum::Int8(self.calls_ahead().cast_signed());
+        let post = || self.parts.queue.post(NEXT_FETCH, vec![vec![ahead]]);
         if let Some(results) = self.next_fetch.get_or_insert_with(post).poll(cx) {
             let count = results.iter().flatten().flatten().find_map(Datum::as_i64);
             self.wanted = count.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX);
@@ -208,12 +246,16 @@ impl Operator for FetchRows {
         if !self.fill(cx)? || !self.await_locks(cx) {
             return Ok(Progress::Yield);
         }
-        if !self.may_have_rows() {
+        // The calls after the last row belong to the fetch that finds no row.
+        if !self.may_have_rows() && self.calls_ahead() == 0 {
             return Ok(Progress::Done);
         }
         self.await_fetch(cx);
         if self.wanted == 0 || self.needs_input() {
             return Ok(Progress::Yield);
+        }
+        if !self.may_have_rows() {
+            return Ok(Progress::Done);
         }
         let Some(batch) = self.batches.front() else {
             return Err(Error::unsupported(

@@ -30,6 +30,7 @@ impl PgSession {
 
     /// Runs a utility statement, and returns its rows of text.
     pub(super) fn run_utility(&mut self, utility: &Utility) -> Result<Vec<Vec<String>>> {
+        self.transaction.early_cursors.note_statement(|it| it.add_utility(utility));
         match utility {
             Utility::Set { name, value, local } => self.set(name, value.as_deref(), *local)?,
             Utility::SetModes { session, modes } => self.set_modes(*session, modes)?,
