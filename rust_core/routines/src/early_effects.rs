@@ -17,8 +17,6 @@ use phantom_statements::routine::staged::{Callable, Staged};
 use phantom_statements::statement::{Footprint, Planned};
 use phantom_types::{Datum, codec};
 
-use crate::context::Context;
-
 /// One cursor's record of such calls.
 #[derive(Default)]
 pub(crate) struct EarlyCalls {
@@ -57,20 +55,22 @@ impl EarlyCalls {
         self.is_calling.then_some(&mut self.footprint)
     }
 
-    /// Records the end of the cursor's start or of a fetch. `lease` is `None` if its query has ended.
+    /// Records the end of the cursor's start or of a fetch, under `depth` savepoints. `lease` is `None` if its query has ended.
     ///
     /// # Errors
     /// `0A000` if a statement has conflicted with its calls.
-    pub fn note_fetch(&mut self, lease: Option<Weak<()>>, cx: &mut Context<'_>) -> Result<()> {
+    pub fn note_fetch(
+        &mut self,
+        lease: Option<Weak<()>>,
+        cursors: &mut EarlyCursors,
+        depth: usize,
+    ) -> Result<()> {
         let ahead = if lease.is_some() { self.ahead } else { 0 };
         if let Some(lease) = lease.filter(|_| self.number.is_none() && ahead > 0) {
-            let number = *self.number.insert(cx.host.next_view());
             let footprint = std::mem::take(&mut self.footprint);
-            let (cursors, depth) = cx.host.early_cursors();
-            cursors.add(number, lease, footprint, depth);
+            self.number = Some(cursors.add(lease, footprint, depth));
         }
         let Some(number) = self.number else { return Ok(()) };
-        let (cursors, depth) = cx.host.early_cursors();
         cursors.note_fetch(number, ahead, depth)
     }
 }
@@ -151,14 +151,17 @@ impl EarlyEffects {
 /// The cursors of a transaction whose early calls may give other results than in PostgreSQL, by number.
 #[derive(Debug, Default)]
 pub struct EarlyCursors {
+    last_number: u64,
     pending: Map<u64, PendingCalls>,
     /// Closing a cursor does not remove its entry.
     effects: Map<u64, EarlyEffects>,
 }
 
 impl EarlyCursors {
-    /// Records the start of a cursor under `depth` savepoints.
-    fn add(&mut self, number: u64, lease: Weak<()>, footprint: Footprint, depth: usize) {
+    /// Records the start of a cursor under `depth` savepoints, and returns its number.
+    fn add(&mut self, lease: Weak<()>, footprint: Footprint, depth: usize) -> u64 {
+        self.last_number += 1;
+        let number = self.last_number;
         if footprint.has_effect_after(0) {
             let effects = EarlyEffects {
                 opened_at: depth,
@@ -169,6 +172,7 @@ impl EarlyCursors {
             self.effects.insert(number, effects);
         }
         self.pending.insert(number, PendingCalls { lease, footprint, due: 0, has_conflict: false });
+        number
     }
 
     /// Records a fetch under `depth` savepoints, after which `ahead` calls are not due.

@@ -1,5 +1,7 @@
 //! The frame of a staged statement. It runs the stages in order, and makes the calls for which the query pauses.
 
+use std::sync::Weak;
+
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_exec::{CallResults, ForeignKeyChecks};
@@ -169,10 +171,15 @@ impl StatementFrame {
             cx.host.end_savepoint(true);
         }
         self.is_continued = true;
-        if let Some(early) = &mut self.early {
-            early.note_fetch(Some(lease), cx)?;
-        }
+        self.note_fetch(Some(lease), cx)?;
         Err(Stop::Suspend(std::mem::take(&mut self.rows)))
+    }
+
+    /// See `EarlyCalls::note_fetch`.
+    fn note_fetch(&mut self, lease: Option<Weak<()>>, cx: &mut Context<'_>) -> Result<()> {
+        let Some(early) = &mut self.early else { return Ok(()) };
+        let (cursors, depth) = cx.host.early_cursors();
+        early.note_fetch(lease, cursors, depth)
     }
 
     /// See `EarlyCalls::footprint`.
@@ -347,7 +354,7 @@ impl StatementFrame {
         if let Err(stop) = self.advance(reply, cx) {
             return stop;
         }
-        if let Some(Err(error)) = self.early.as_mut().map(|it| it.note_fetch(None, cx)) {
+        if let Err(error) = self.note_fetch(None, cx) {
             return Stop::Fail(error);
         }
         self.delay_keys(cx);
