@@ -72,7 +72,7 @@ use phantom_txn::front::FrontId;
 use phantom_txn::gateway::{self, Gateway, Leaders, Owner};
 use phantom_txn::span::Spans;
 use phantom_types::Sizes;
-use phantom_wire::pg::{Identity, Job, Outcome, Progress, Request};
+use phantom_wire::pg::{Identity, Job, Outcome, Progress, Request, set_locks_at_start};
 
 use crate::health::Profile;
 use catalogs::SessionCatalogs;
@@ -326,7 +326,7 @@ impl Sessions {
             let catalog_version = self.catalogs.version_of(session);
             session.pg.catalog_is(catalog_version);
             session.pg.stands_by(self.is_standby);
-            session.pg.set_locks_at_start(has_older_node);
+            set_locks_at_start(&mut session.pg, has_older_node);
             let progress = session.pg.step(services.wall_us);
             self.metrics.tally.follow(&mut session.pg, &mut session.counted);
             session.list_role(&self.directory);

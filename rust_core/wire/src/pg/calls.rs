@@ -138,6 +138,16 @@ impl Calls {
     }
 }
 
+/// See `Machine::cursor_step`.
+pub fn cursor_step(session: &PgSession) -> Option<CursorStep> {
+    session.calls.running.last()?.machine.cursor_step()
+}
+
+/// Sets whether the locking cursors of later statements lock all their rows when they start.
+pub fn set_locks_at_start(session: &mut PgSession, locks_at_start: bool) {
+    session.calls.locks_at_start = locks_at_start;
+}
+
 impl PgSession {
     /// The number of trigger functions that are running.
     pub fn trigger_depth(&self) -> usize {
@@ -149,16 +159,6 @@ impl PgSession {
         let calls = &self.calls.running;
         let open = calls.iter().flat_map(|call| call.machine.open_views());
         (open.collect(), calls.last().map(|call| call.view).unwrap_or_default())
-    }
-
-    /// See `Machine::cursor_step`.
-    pub fn cursor_step(&self) -> Option<CursorStep> {
-        self.calls.running.last()?.machine.cursor_step()
-    }
-
-    /// Sets whether the locking cursors of later statements lock all their rows when they start.
-    pub fn set_locks_at_start(&mut self, locks_at_start: bool) {
-        self.calls.locks_at_start = locks_at_start;
     }
 
     /// The time that the next statement may take, in milliseconds; 0 is no limit. A nested statement gets the rest

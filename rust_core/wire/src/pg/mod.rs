@@ -41,6 +41,7 @@ mod transaction;
 mod two_phase;
 mod utility;
 
+pub use calls::{cursor_step, set_locks_at_start};
 pub use codec::{MESSAGE_BYTES_MAX, STARTUP_BYTES_MAX};
 pub use conversion::Job;
 pub use message::{LoadEnd, Login, Outcome, Piece, Progress, Request};

@@ -7,6 +7,7 @@ use phantom_sql::routine::view::outdated;
 use phantom_sql::statement::Prepared;
 use phantom_txn::leader::is_snapshot_conflict;
 use phantom_txn::span::Request;
+use phantom_wire::pg::cursor_step;
 
 use crate::session::state::{PendingStatement, Procedure, Running, Stage};
 use crate::session::transaction::{Renewal, Snapshot, has_stored_table};
@@ -25,10 +26,10 @@ pub(super) fn enter(
         return Some(begun);
     }
     let is_read_committed = session.pg.settings().isolation().is_read_committed();
-    let cursor_step = session.pg.cursor_step();
+    let step = cursor_step(&session.pg);
     let transaction = session.transaction(services);
     transaction.update_views(&open, usage);
-    transaction.update_listings(cursor_step);
+    transaction.update_listings(step);
     if !(is_read_committed
         && transaction.views.lacks_snapshot()
         && reads_or_waits(&begun.statement))

@@ -20,6 +20,7 @@ use phantom_txn::gateway::Written;
 use phantom_txn::leader::work::UncommittedResult;
 use phantom_txn::leader::{mark_key, of_key_changes, reuse_mark};
 use phantom_types::is_temporary;
+use phantom_wire::pg::cursor_step;
 
 use super::Transaction;
 use super::unlocked::checks_of;
@@ -141,7 +142,7 @@ impl Session {
     /// If the running statement locks the keys of a cursor: the time of their listing. A transaction with a snapshot
     /// needs none, since it cannot lock any changed row.
     pub(in crate::session) fn listed_at(&self) -> Option<Timestamp> {
-        let CursorStep::Locking(lease) = self.pg.cursor_step()? else { return None };
+        let CursorStep::Locking(lease) = cursor_step(&self.pg)? else { return None };
         let mut listings = self.transaction.as_ref()?.key_changes.listings.iter();
         listings.find(|(other, _)| other.ptr_eq(&lease)).map(|(_, reading)| reading.at())
     }
