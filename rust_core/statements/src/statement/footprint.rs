@@ -31,10 +31,10 @@ enum Object {
 /// The last steps that have used an object.
 #[derive(Clone, Debug, Default)]
 struct LastUses {
-    of_any_part: u64,
-    of_whole: u64,
+    any_part: u64,
+    whole: u64,
     /// By the member's hash.
-    of_members: Map<u64, u64>,
+    members: Map<u64, u64>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -43,10 +43,10 @@ struct Uses(Map<Object, LastUses>);
 impl Uses {
     fn add(&mut self, object: Object, member: Option<u64>, step: u64) {
         let uses = self.0.entry(object).or_default();
-        uses.of_any_part = step;
-        match member.filter(|_| uses.of_members.len() < MEMBERS_MAX) {
-            Some(member) => _ = uses.of_members.insert(member, step),
-            None => uses.of_whole = step,
+        uses.any_part = step;
+        match member.filter(|_| uses.members.len() < MEMBERS_MAX) {
+            Some(member) => _ = uses.members.insert(member, step),
+            None => uses.whole = step,
         }
     }
 
@@ -54,10 +54,10 @@ impl Uses {
     fn overlaps_after(&self, step: u64, other: &Self) -> bool {
         other.0.iter().any(|(object, theirs)| {
             let Some(own) = self.0.get(object) else { return false };
-            let has_member = |member| own.of_members.get(member).is_some_and(|last| *last > step);
-            own.of_whole > step
-                || own.of_any_part > step && theirs.of_whole > 0
-                || theirs.of_members.keys().any(has_member)
+            let has_member = |member| own.members.get(member).is_some_and(|last| *last > step);
+            own.whole > step
+                || own.any_part > step && theirs.whole > 0
+                || theirs.members.keys().any(has_member)
         })
     }
 }

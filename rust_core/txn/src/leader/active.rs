@@ -412,7 +412,7 @@ impl Answer {
 /// A task for a worker. Its data is owned or immutable, so it can run on any thread.
 pub enum Task {
     /// Look up keys, reading from disk if necessary.
-    Fetch(Fetch),
+    Fetch(Box<Fetch>),
     /// Check that the keys of a bulk load are free, then look up other keys.
     Absence(Box<(AbsenceCheck, Fetch)>),
     /// Compute the keys of a point statement.
@@ -496,7 +496,8 @@ impl Task {
     /// Runs one turn of the task on the calling thread.
     pub fn turn(self) -> Turn {
         Turn::Done(match self {
-            Self::Fetch(Fetch { view, keys, checks, wanted, memory }) => {
+            Self::Fetch(fetch) => {
+                let Fetch { view, keys, checks, wanted, memory } = *fetch;
                 if keys.len() > 1 {
                     view.stored().prefetch(keys.iter().map(|key| PlannedRead::Key(key)));
                 }
@@ -510,7 +511,7 @@ impl Task {
             Self::Absence(mut task) => {
                 let (check, fetch) = &mut *task;
                 match check.step(&fetch.view, &fetch.checks.open) {
-                    Ok(Absence::Proven) => return Self::Fetch(task.1).turn(),
+                    Ok(Absence::Proven) => return Self::Fetch(Box::new(task.1)).turn(),
                     Ok(Absence::Open) => return Turn::Again(Self::Absence(task)),
                     Ok(Absence::Refuted) => TaskOutput::Occupied,
                     Err(error) => TaskOutput::Fetched(Err(error)),

@@ -530,7 +530,7 @@ impl GroupLeader {
             Ok(None) => {
                 let memory = context.shared.memory.share();
                 let fetch = Fetch { view: view.into_owned(), keys, checks, wanted, memory };
-                self.give_to_worker(context, request, Task::Fetch(fetch));
+                self.give_to_worker(context, request, Task::Fetch(Box::new(fetch)));
             }
             Err(error) => self.fetched(context, request, Err(error)),
         }
