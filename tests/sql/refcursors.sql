@@ -78,7 +78,7 @@ SELECT 'a'::refcursor, ARRAY['b c']::refcursor[], 'a'::refcursor::text, 'a'::ref
 
 SELECT 'a'::refcursor = 'a'::refcursor
 
-CREATE FUNCTION opened(c refcursor, low int) RETURNS refcursor LANGUAGE plpgsql AS $$BEGIN OPEN c FOR SELECT * FROM paged WHERE k >= low ORDER BY k; RETURN c; END$$
+CREATE FUNCTION opened(c refcursor, low int) RETURNS refcursor LANGUAGE plpgsql AS $$BEGIN OPEN c FOR SELECT * FROM paged WHERE k >= low ORDER BY v; RETURN c; END$$
 
 CREATE FUNCTION next_of(c refcursor) RETURNS bigint LANGUAGE plpgsql AS $$DECLARE k bigint; BEGIN FETCH c INTO k; RETURN k; END$$
 
