@@ -269,6 +269,16 @@ def test_a_new_column_fails_only_a_transaction_that_has_missed_it(sessions):
         own.execute("ALTER TABLE t DROP late")
 
 
+@pytest.mark.parametrize("sessions", ["local"], indirect=True)
+def test_a_query_that_is_bound_again_has_missed_no_column(sessions):
+    own, other = sessions
+    # In some rounds the follower has not heard of the column when it first binds the query.
+    for number in range(60):
+        own.execute("BEGIN; SELECT count(*) FROM t")
+        other.execute(f"ALTER TABLE t ADD late{number} int")
+        assert outcome(own, f"TABLE t LIMIT {number}; COMMIT") == "COMMIT"
+
+
 def test_a_reader_goes_on_without_a_partition_that_is_detached_concurrently(sessions):
     own, other = sessions
     own.execute(f"{OBJECTS}; INSERT INTO p VALUES (1), (2), (3)")
@@ -318,6 +328,46 @@ def test_a_read_is_not_repeated_after_the_writes_of_a_holder(sessions, at_leader
         own.execute("BEGIN; SELECT v FROM t WHERE k = 2")
         other.execute(f"BEGIN; {LOCKED_UPDATE} WHERE k = 1; COMMIT")
         assert outcome(own, f"{read}; ROLLBACK") == "40001", read
+
+
+@pytest.mark.parametrize("at_leader", [False, True])
+@pytest.mark.parametrize(("locked", "written"), [("t", "log"), ("log", "t")])
+def test_the_writes_of_a_holder_are_not_read_in_another_table(sessions, at_leader, locked, written):
+    own, other = reversed(sessions) if at_leader else sessions
+    own.execute("ALTER TABLE log ADD k int PRIMARY KEY; CREATE TABLE apart (v int)")
+    write = f"INSERT INTO {written} (k, v) VALUES (1, 0) ON CONFLICT (k) DO UPDATE SET v = 0"
+    for lock, rest, expected in (
+        ("LOCK {}", "SELECT v FROM {} WHERE k = 1", "40001"),
+        ("LOCK {}", "SELECT sum(v) FROM {}", "40001"),
+        ("LOCK {}, apart", "SELECT sum(v) FROM {}", "40001"),
+        ("TRUNCATE {}", "SELECT sum(v) FROM {}", "40001"),
+        ("TRUNCATE {}", "INSERT INTO apart VALUES (1); DELETE FROM {} WHERE v < 0", "40001"),
+        ("LOCK {}", "TABLE apart", "COMMIT"),
+        ("LOCK apart", "TABLE {}", "COMMIT"),
+        ("LOCK {} IN EXCLUSIVE MODE", "TABLE {}", "COMMIT"),
+    ):
+        own.execute(f"BEGIN; TABLE {locked}")
+        other.execute(f"BEGIN; {write}; {lock.format(locked)}; COMMIT")
+        assert outcome(own, f"{rest.format(written)}; COMMIT") == expected, (lock, rest)
+        assert outcome(own, f"BEGIN; TABLE {locked}; TABLE {written}; COMMIT") == "COMMIT"
+
+
+def test_the_writes_of_a_holder_include_partitions_and_replaced_tables(sessions):
+    own, other = sessions
+    own.execute(OBJECTS)
+    for first, change, second, expected in (
+        ("t", f"{LOCKED_UPDATE}; INSERT INTO p VALUES (1)", "p1", "40001"),
+        ("t", f"{LOCKED_UPDATE}; INSERT INTO p1 VALUES (1)", "p", "40001"),
+        ("t", f"{LOCKED_UPDATE}; TRUNCATE log", "log", "40001"),
+        ("t", f"{LOCKED_UPDATE}; CREATE TABLE copied AS TABLE t", "copied", "40001"),
+        ("p1", "INSERT INTO p2 SELECT 2 FROM p1; TRUNCATE p1", "p2", "40001"),
+        ("p3", "INSERT INTO p2 SELECT 2 FROM p1; TRUNCATE p1", "p2", "COMMIT"),
+        ("m", "INSERT INTO log VALUES (1); REFRESH MATERIALIZED VIEW m", "log", "40001"),
+        ("listed", "DELETE FROM log; CREATE OR REPLACE VIEW listed AS SELECT 1 k", "log", "40001"),
+    ):
+        own.execute(f"BEGIN; TABLE {first}")
+        other.execute(f"BEGIN; {change}; COMMIT")
+        assert outcome(own, f"TABLE {second}; COMMIT") == expected, change
 
 
 @pytest.mark.parametrize("sessions", ["distributed"], indirect=True)

@@ -128,7 +128,7 @@ impl Active {
             pieces: Pieces::default(),
             reads_checked_upto: Timestamp::MIN,
             unlocked_reads: None,
-            repeated_reads: Vec::new(),
+            repeated_reads: RepeatedReads::default(),
         }
     }
 

@@ -33,7 +33,7 @@ use super::leased_storage::LeasedStorage;
 use super::rows::HERE_BYTES_MAX;
 use super::steps::short::{self, QueryCounts};
 use super::storage::whole_key_of;
-use super::transactions::repeated_reads::{RepeatedReads, reads_in};
+use super::transactions::repeated_reads::RepeatedReads;
 use super::work::{Call, Fragment, Work};
 use super::{GroupLeader, Shared};
 use crate::catalog::Catalog;
@@ -231,7 +231,7 @@ impl LeaseReads {
         let mut readers = self.snapshot.iter().flat_map(|it| &it.readers);
         reads.is_empty()
             || readers.find(|((of, ..), _)| *of == group).is_some_and(|(_, reader)| {
-                reads_in(group, reads).pass_cached(&View::new(reader.clone(), &self.unwritten))
+                reads.pass_cached(group, &View::new(reader.clone(), &self.unwritten))
             })
     }
 

@@ -108,7 +108,8 @@ use transactions::advisory::lost_advisory_locks;
 pub use transactions::commits::Commits;
 use transactions::commits::Ended;
 pub use transactions::exclusive::{
-    UnlockedReads, changed_since_use, mark_key, of_key_changes, readers_key,
+    UnlockedReads, changed_since_use, mark_key, of_holder, of_holders_writes, of_key_changes,
+    readers_key,
 };
 use transactions::gates::Gates;
 use transactions::intents::AbandonedIntents;

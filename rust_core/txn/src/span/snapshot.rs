@@ -455,7 +455,8 @@ fn fence_of(query: &Query, set: u32, at: Timestamp, level: ReleaseLevel) -> Fenc
     let conflicts =
         planned.awaited_conflicts().filter(|_| level >= ReleaseLevel::CURRENT).collect();
     let is_here = |oid| planned.tables.iter().any(|it| it.oid == oid && it.reads_set(set));
-    let repeated_reads = query.repeated_reads.iter().filter(|(oid, _)| is_here(*oid));
+    let mut repeated_reads = query.repeated_reads.clone();
+    repeated_reads.again.retain(|(oid, _)| is_here(*oid));
     Fence {
         at,
         reads: reads.into_iter().collect(),
@@ -463,7 +464,7 @@ fn fence_of(query: &Query, set: u32, at: Timestamp, level: ReleaseLevel) -> Fenc
         conflicts,
         tables: Vec::new(),
         records_reads: false,
-        repeated_reads: repeated_reads.copied().collect(),
+        repeated_reads,
     }
 }
 

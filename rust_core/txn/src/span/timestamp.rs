@@ -68,7 +68,7 @@ fn ask_all_leaders(database: Option<u32>, flows: &mut Flows<'_, '_>) -> Bundles 
         conflicts,
         tables,
         records_reads: false,
-        repeated_reads: Vec::new(),
+        repeated_reads: crate::leader::RepeatedReads::default(),
     }));
     let catalog = flows.context.node.catalog.of_database(database);
     let tables = catalog.find(Term::NotLocal).filter_map(|oid| catalog.table_by_oid(oid));

@@ -74,7 +74,7 @@ impl Sessions {
             eval: session.pg.eval(),
             defers: true,
             changed_tables: Vec::new(),
-            repeated_reads: Vec::new(),
+            repeated_reads: phantom_txn::leader::RepeatedReads::default(),
             pushdown: None,
             view: None,
             former_locks: None,

@@ -3,19 +3,16 @@
 use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Result, Set, Timestamp};
-use phantom_mvcc::COVERED;
-use phantom_mvcc::key::{RelationId, group_of_set};
-use phantom_query::catalog::{CatalogSnapshot, Table};
+use phantom_mvcc::key::RelationId;
+use phantom_query::catalog::CatalogSnapshot;
 use phantom_replication::entry::BoundTable;
-use phantom_txn::catalog::key_number;
 use phantom_txn::commit::Commit;
 use phantom_txn::gateway::{self, Gateway, Input, Owner, Start};
+use phantom_txn::leader::lost_registration;
 use phantom_txn::leader::work::{Held, Level, Prepare, ShardWork, Work};
-use phantom_txn::leader::{lost_registration, mark_key};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
-use super::unlocked::{excludes_readers, is_altered_sequence, sets_with_readers};
 use crate::session::catalogs::SessionCatalogs;
 use crate::session::decisions::WRITES;
 use crate::session::decisions::change::Change;
@@ -74,40 +71,7 @@ impl Transaction {
             return;
         }
         super::key_changes::add_marks(self);
-        let mut locked = std::mem::take(&mut self.exclusive);
-        locked.extend(self.altered_relations(committed));
-        for table in locked.iter().filter_map(|it| committed.table_by_oid(*it)) {
-            for set in sets_with_readers(table) {
-                if let Some(written) = self.state.groups.get_mut(&group_of_set(set)) {
-                    Arc::make_mut(&mut written.overlay).write(
-                        mark_key(set, table.oid),
-                        Some(Arc::default()),
-                        COVERED,
-                    );
-                }
-            }
-        }
-    }
-
-    /// The OIDs of the sequences that it alters, and of the tables that it both writes and alters.
-    fn altered_relations(&self, committed: &CatalogSnapshot) -> Vec<u32> {
-        let Some((own, rows)) = self.catalog.as_ref().zip(self.catalog_rows()) else {
-            return Vec::new();
-        };
-        let is_altered = |old: &&Arc<Table>| {
-            let new = own.catalog.table_by_oid(old.oid);
-            if old.sequence.is_some() {
-                return new.is_some_and(|it| is_altered_sequence(old, it));
-            }
-            committed.family(old).iter().any(|it| self.modified.contains(&it.oid))
-                && excludes_readers(old, new.map(Arc::as_ref))
-        };
-        let descriptors = rows
-            .iter()
-            .filter_map(|(key, _)| RelationId::parse(key))
-            .filter(|(of, _)| *of == RelationId::TABLES);
-        let changed = descriptors.filter_map(|(_, key)| committed.table_by_oid(key_number(key)?));
-        changed.filter(is_altered).map(|it| it.oid).collect()
+        super::holders::add_marks(self, committed);
     }
 
     /// A Prepare request for each participant; `None` if one of them has not registered the transaction.
@@ -172,6 +136,7 @@ pub(super) fn group_to_check(
         transaction.read_checks = uses.into_checks(&participants, &committed, own.as_deref())?;
     }
     super::key_changes::add_checks(transaction, &committed);
+    super::holders::add_locks(transaction, &committed, own.as_deref());
     if transaction.read_checks.is_empty() {
         return Ok(None);
     }

@@ -9,12 +9,14 @@
 //! exports snapshots that other sessions import         flush   a full buffer becomes intents
 //! views   the states that running statements read      two_phase  PREPARE TRANSACTION
 //! unlocked  the relations that it has used without a lock
+//! holders  the marks that its exclusive locks leave for such users
 //! key_changes  the changed and reused primary keys that locking cursors must learn of
 //! ```
 
 mod commit;
 mod exports;
 mod flush;
+mod holders;
 pub(super) mod key_changes;
 mod repeated_locks;
 pub(super) mod two_phase;

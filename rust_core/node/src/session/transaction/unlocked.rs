@@ -1,7 +1,7 @@
 //! The relations that a transaction has used without a lock, where PostgreSQL would hold one until its end.
 //!
 //! A transaction must not combine their states from before and after an exclusive change. Descriptors show a change such
-//! as TRUNCATE. Leaders detect the others, at a repeated read (`RepeatedReads`) and at a writer's commit (`UnlockedReads`).
+//! as TRUNCATE. Leaders detect the others, at a later read (`RepeatedReads`) and at a writer's commit (`UnlockedReads`).
 
 use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
@@ -13,6 +13,7 @@ use phantom_sql::statement::Planned;
 use phantom_txn::leader::{RepeatedReads, UnlockedReads, changed_since_use};
 use phantom_types::is_temporary;
 
+use super::holders::marked_for_writes;
 use crate::session::TxnServices;
 use crate::session::catalogs::SessionCatalogs;
 use crate::session::state::{PendingStatement, Session};
@@ -23,6 +24,9 @@ pub type ReadChecks = Map<GroupId, Arc<UnlockedReads>>;
 /// The limit on `UnlockedUses::later_queries`.
 const LATER_QUERIES_MAX: usize = 32;
 
+/// The most tables of earlier statements that a request lists.
+const EARLIER_TABLES_MAX: usize = 1_024;
+
 /// The first use of each such relation, by OID.
 #[derive(Default)]
 pub struct UnlockedUses {
@@ -32,8 +36,8 @@ pub struct UnlockedUses {
     /// The OIDs of the tables that are replaced in the catalog of `compared_version`.
     replaced: Vec<u32>,
     compared_version: u64,
-    /// The other queries that have read these tables. A full list stands for queries of all columns.
-    later_queries: Vec<Arc<Planned>>,
+    /// The other queries that have read these tables, with their statements. A full list stands for queries of all columns.
+    later_queries: Vec<(u64, Arc<Planned>)>,
     /// Set once a query with a snapshot has read a later state. The transaction can then commit no writes.
     conflict: Option<Error>,
 }
@@ -93,7 +97,7 @@ fn is_replaced(former: &Table, catalog: &CatalogSnapshot) -> bool {
     catalog.table_by_oid(former.oid).is_none_or(|now| replaces(former, now))
 }
 
-fn replaces(former: &Table, now: &Table) -> bool {
+pub(super) fn replaces(former: &Table, now: &Table) -> bool {
     now.has_replaced_contents(former)
         // REFRESH keeps the storage only with CONCURRENTLY.
         || now.is_materialized() && now.storage_id != former.storage_id
@@ -238,35 +242,49 @@ impl Session {
         Ok(())
     }
 
-    /// The relations of the running query whose marks its leaders must check. Older releases have no marks.
+    /// The relations whose marks the leaders of the running query must check. Older releases have no marks.
     pub(in crate::session) fn repeated_reads(&self, services: &TxnServices<'_>) -> RepeatedReads {
         let running = self.running.as_ref().expect("a statement is running");
-        // The commit will check writes that no savepoint can undo.
-        let is_checked_later = || {
-            let transaction = self.transaction.as_ref().filter(|it| !it.has_savepoint());
-            transaction.is_some_and(|it| !it.modified.is_empty() && it.has_written())
-        };
+        let mut reads = RepeatedReads::default();
         let is_needed = !self.unlocked.is_empty()
-            && !is_checked_later()
             && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1);
-        let Some(planned) = running.query().filter(|_| is_needed) else { return Vec::new() };
+        let Some(planned) = running.query().filter(|_| is_needed) else { return reads };
 
-        // A snapshot hides the writes of later holders, and no holder can lock a materialized view.
+        // A snapshot hides the writes of later holders.
         let is_read_committed = self.pg.settings().isolation().is_read_committed();
         let view_ts = running.view_snapshot().map(|snapshot| snapshot.reading.at());
-        let may_differ = |first: &&FirstUse| {
-            first.relation.sequence.is_some()
-                || is_read_committed
-                    && view_ts.is_none_or(|at| at > first.at)
-                    && !first.relation.is_materialized()
+        let is_earlier = |first: &&FirstUse| {
+            first.statement != running.number
+                && (first.relation.sequence.is_some()
+                    || is_read_committed && view_ts.is_none_or(|at| at > first.at))
         };
-        let used = planned.tables.iter().filter(|it| it.sequence.is_none()).map(|it| it.oid);
-        used.chain(drawn_sequences(planned))
-            .filter_map(|oid| self.unlocked.uses.get(&oid))
-            .filter(|first| first.statement != running.number)
-            .filter(may_differ)
-            .map(|first| (first.relation.oid, first.at.0))
-            .collect()
+        let listed = |first: &FirstUse| (first.relation.oid, first.at.0);
+
+        // The commit will check writes that no savepoint can undo. No holder can lock a materialized view.
+        let transaction = self.transaction.as_ref().filter(|it| !it.has_savepoint());
+        if !transaction.is_some_and(|it| !it.modified.is_empty() && it.has_written()) {
+            let used = planned.tables.iter().filter(|it| it.sequence.is_none()).map(|it| it.oid);
+            reads.again = used
+                .chain(drawn_sequences(planned))
+                .filter_map(|oid| self.unlocked.uses.get(&oid))
+                .filter(|first| is_earlier(first) && !first.relation.is_materialized())
+                .map(listed)
+                .collect();
+        }
+
+        let tables = self.unlocked.uses.values().filter(|it| it.relation.sequence.is_none());
+        reads.earlier = tables.filter(is_earlier).map(listed).collect();
+        if reads.earlier.len() > EARLIER_TABLES_MAX {
+            let since = reads.earlier.iter().map(|(_, since)| *since).min();
+            reads.earlier = since.map(|it| (RepeatedReads::ANY_TABLE, it)).into_iter().collect();
+        }
+        if !reads.earlier.is_empty() {
+            let stored = planned.tables.iter().filter(|it| it.colocation != NO_COLOCATION);
+            reads.tables = stored.map(|it| marked_for_writes(it)).collect();
+            reads.tables.sort_unstable();
+            reads.tables.dedup();
+        }
+        reads
     }
 }
 
@@ -337,9 +355,9 @@ impl UnlockedUses {
 
         if is_later
             && self.later_queries.len() < LATER_QUERIES_MAX
-            && self.later_queries.iter().all(|it| it.hash != planned.hash)
+            && self.later_queries.iter().all(|(_, it)| it.hash != planned.hash)
         {
-            self.later_queries.push(Arc::clone(planned));
+            self.later_queries.push((statement, Arc::clone(planned)));
         }
     }
 
@@ -403,7 +421,8 @@ impl UnlockedUses {
     /// Whether a query that may have read a relation passes a test.
     fn has_query(&self, first: &FirstUse, test: &dyn Fn(&Planned) -> bool) -> bool {
         self.later_queries.len() == LATER_QUERIES_MAX
-            || self.later_queries.iter().chain([&first.query]).any(|it| test(it))
+            || test(&first.query)
+            || self.later_queries.iter().any(|(_, it)| test(it))
     }
 
     /// Compares all read tables with a catalog, but only once: a dump reads thousands in one transaction.
@@ -436,6 +455,7 @@ impl UnlockedUses {
     /// Forgets a statement that starts again.
     pub fn remove(&mut self, statement: u64) {
         self.uses.retain(|_, first| first.statement != statement);
+        self.later_queries.retain(|(of, _)| *of != statement);
     }
 
     /// Forgets the reads since the savepoint at this position.

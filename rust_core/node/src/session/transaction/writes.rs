@@ -45,6 +45,8 @@ pub struct Transaction {
     pub(super) modified: phantom_base::Set<u32>,
     /// The OIDs of the tables of its LOCK TABLE statements in ACCESS EXCLUSIVE mode.
     pub exclusive: Vec<u32>,
+    /// The group and number of each mark that its commit has locked for `holders`.
+    pub(super) paired_marks: phantom_base::Set<(GroupId, u32)>,
     /// The plain reads, or the closed tables, that no request has carried yet.
     pub(super) read_checks: super::unlocked::ReadChecks,
     /// The groups that have checked the others, and hold their tables for it.
@@ -144,6 +146,7 @@ impl Transaction {
             exported: None,
             tables: Vec::new(),
             modified: phantom_base::Set::new(),
+            paired_marks: phantom_base::Set::new(),
             locks: OwnLocks::default(),
             exclusive: Vec::new(),
             read_checks: Map::new(),

@@ -129,7 +129,11 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
             tables: if fields > 4 { read_tables(input)? } else { Vec::new() },
             conflicts: if fields > 5 { input.decode()? } else { Vec::new() },
             records_reads: fields > 6 && input.bool()?,
-            repeated_reads: if fields > 7 { input.decode()? } else { Vec::new() },
+            repeated_reads: if fields > 7 {
+                input.decode()?
+            } else {
+                crate::leader::RepeatedReads::default()
+            },
         })),
         (20, 3) => ShardWork::Newest(Timestamp(input.u64()?), read_range(input)?),
         (30, 2) => ShardWork::Run(Run(input.bytes()?.into())),

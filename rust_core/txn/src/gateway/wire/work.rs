@@ -174,7 +174,8 @@ fn read_query(input: &mut Decoder<'_>, fields: u64) -> Read<Query> {
     let call = Call::Remote { hash, tree, parameters: list(input, value)? };
     let query = Query::new(call, read_eval(input)?, is_point);
     let values = if fields > 6 { list(input, read_values)? } else { Vec::new() };
-    let repeated_reads = if fields > 7 { input.decode()? } else { Vec::new() };
+    let repeated_reads =
+        if fields > 7 { input.decode()? } else { crate::leader::RepeatedReads::default() };
     Ok(Query { values, repeated_reads, ..query })
 }
 

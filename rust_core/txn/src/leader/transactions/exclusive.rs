@@ -26,6 +26,30 @@ pub fn of_key_changes(table: u32) -> u32 {
     table | KEY_CHANGES
 }
 
+/// The bit of the marks with which a holder pairs the tables that it has locked with those that it has written.
+const PAIRED: u32 = 1 << 30;
+
+/// The number of a table's mark in the groups where its holder has written other tables.
+pub fn of_holder(table: u32) -> u32 {
+    table | PAIRED
+}
+
+/// The number of the mark of a table that the holder of another has written.
+pub fn of_holders_writes(table: u32) -> u32 {
+    table | PAIRED | KEY_CHANGES
+}
+
+/// Whether the mark with a number is newer than a timestamp. Blocks on the disk.
+pub(super) fn is_marked(newest: &View, set: u32, (number, since): (u32, u64)) -> Result<bool> {
+    Ok(newest.get(&mark_key(set, number))?.is_some_and(|it| it.version().0 > since))
+}
+
+/// Like `is_marked`, but also true if that would need the disk.
+pub(super) fn may_be_marked(newest: &View, set: u32, (number, since): (u32, u64)) -> bool {
+    !matches!(newest.get_cached(&mark_key(set, number)),
+        Ok(Cached::Hit(mark)) if mark.as_ref().is_none_or(|it| it.version().0 <= since))
+}
+
 fn conflict(marked: u32) -> Error {
     if marked & KEY_CHANGES == 0 {
         return changed_since_use("a table or sequence");
@@ -93,16 +117,13 @@ impl UnlockedReads {
 
     /// Whether cached rows alone show that no table was marked since it was read.
     pub(in crate::leader) fn pass_cached(&self, newest: &View) -> bool {
-        self.read.iter().all(|(table, since)| {
-            matches!(newest.get_cached(&mark_key(self.set, *table)),
-                Ok(Cached::Hit(mark)) if mark.as_ref().is_none_or(|it| it.version().0 <= *since))
-        })
+        !self.read.iter().any(|read| may_be_marked(newest, self.set, *read))
     }
 
     /// Compares the reads with the marks. Blocks on the disk.
     pub(in crate::leader) fn check(&self, newest: &View) -> Result<()> {
         for (table, since) in &self.read {
-            if newest.get(&mark_key(self.set, *table))?.is_some_and(|it| it.version().0 > *since) {
+            if is_marked(newest, self.set, (*table, *since))? {
                 return Err(conflict(*table));
             }
         }

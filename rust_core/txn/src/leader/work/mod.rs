@@ -298,7 +298,7 @@ impl Query {
             defers: false,
             values: Vec::new(),
             built: None,
-            repeated_reads: Vec::new(),
+            repeated_reads: super::RepeatedReads::default(),
         }
     }
 }
@@ -370,7 +370,7 @@ impl Work {
         match self {
             Self::Query(query) => std::mem::take(&mut query.repeated_reads),
             Self::Shard(ShardWork::Fence(fence)) => std::mem::take(&mut fence.repeated_reads),
-            _ => Vec::new(),
+            _ => super::RepeatedReads::default(),
         }
     }
 

@@ -189,7 +189,7 @@ fn serve(order: Order, catalog: &Catalog) -> Result<Query> {
         eval,
         defers: false,
         changed_tables,
-        repeated_reads: Vec::new(),
+        repeated_reads: crate::leader::RepeatedReads::default(),
         pushdown,
         values,
         view: None,
