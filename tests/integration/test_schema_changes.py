@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, session
+from kit.waiting import connections
 
 from phantomdb.tools.processes import Cluster
 
@@ -37,6 +38,26 @@ def test_a_transaction_makes_tables_and_fills_them_through_every_node(
             db.execute(f"DROP TABLE made_{n}, beside_{n}")
             with pytest.raises(psycopg.errors.UndefinedTable):
                 other.execute(f"SELECT * FROM beside_{n}")
+
+
+def test_a_node_that_is_behind_refuses_no_statement_that_a_change_has_allowed(shared_cluster):
+    leader = leader_of(shared_cluster, ROWS_GROUP)
+    follower = next(node for node in shared_cluster.nodes if node is not leader)
+    cases = (
+        ("ALTER TABLE t ADD late int", "SELECT late FROM t"),
+        ("ALTER TABLE t ADD late int", "INSERT INTO t VALUES (1, 2, 3)"),
+        ("ALTER TABLE t ALTER v TYPE text", "INSERT INTO t VALUES (1, 'one')"),
+        ("ALTER TABLE t ADD UNIQUE (v)", "INSERT INTO t VALUES (1, 2) ON CONFLICT (v) DO NOTHING"),
+        ("ALTER TABLE t DROP v", "SELECT v FROM t, (SELECT 1 v) other"),
+    )
+    with connections(leader, follower) as (changing, behind):
+        # In some rounds the follower has not heard of the change when it binds the statement.
+        for change, statement in cases * 6:
+            changing.execute("CREATE TABLE t (k int, v int)")
+            behind.execute("TABLE t", prepare=False)
+            changing.execute(change)
+            behind.execute(statement, prepare=False)
+            behind.execute("DROP TABLE t")
 
 
 def test_a_drop_and_writers_wait_for_each_other(shared_cluster: Cluster) -> None:

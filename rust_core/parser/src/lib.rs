@@ -42,6 +42,9 @@ pub use values::is_alone;
 /// The stack that `parse` needs at `DEPTH_MAX`, in bytes.
 pub const STACK_BYTES: usize = 64 << 20;
 
+/// The PostgreSQL routine that the parser's errors name.
+pub const PARSER_ROUTINE: &str = "scanner_yyerror";
+
 /// One statement of a text.
 #[derive(Debug)]
 pub struct Statement {

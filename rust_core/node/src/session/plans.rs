@@ -1,6 +1,6 @@
 //! Preparation of statements: from the plan cache, or else on the parse pool.
 //!
-//! An unknown name causes one barrier on the catalog's group and a second try, because the table may be new.
+//! An error of the binder causes one barrier on the catalog's group and a second try, because this node may be behind.
 //!
 //! Long texts go to one dedicated worker. It splits scripts a chunk at a time, alternating between sessions,
 //! so cancelling a script takes at most one chunk.
@@ -9,12 +9,11 @@ use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, sqlstate};
 use phantom_sql::bind::{SessionObjects, Splitter};
-use phantom_sql::parse::{CHUNK_BYTES, Shape};
+use phantom_sql::parse::{CHUNK_BYTES, PARSER_ROUTINE, Shape};
 use phantom_sql::routine::Binding;
 use phantom_sql::schema::Exemptions;
 use phantom_sql::statement;
 use phantom_sql::statement::partition_choice::Selection;
-use phantom_types::ENUM_IN;
 use phantom_wire::pg::{Outcome, Piece, named_statements};
 
 use super::decisions::colocation::recheck_change;
@@ -223,7 +222,7 @@ impl Sessions {
             return; // The session has abandoned this request.
         }
 
-        // A missing object or privilege may be due to a stale catalog, so catch up and retry once.
+        // An error or a missing privilege may be due to a stale catalog, so catch up and retry once.
         let unknown = match &prepared.result {
             Ok(bound) => {
                 bound.statement().is_some_and(|it| refuses_role(session.pg.settings(), it))
@@ -326,17 +325,11 @@ impl Sessions {
     }
 }
 
-/// Whether an error may only mean that this node's catalog is behind: an unknown table, schema, type,
-/// routine or enum label, or a missing privilege.
+/// Whether an error may only mean that this node's catalog is behind. A new column, type or index can mend nearly any,
+/// except the parser's, an exceeded limit, a cancellation and an internal one.
 fn may_be_new(error: &Error) -> bool {
-    let unknown = [
-        sqlstate::UNDEFINED_TABLE,
-        sqlstate::INVALID_SCHEMA_NAME,
-        sqlstate::UNDEFINED_OBJECT,
-        sqlstate::UNDEFINED_FUNCTION,
-        sqlstate::INSUFFICIENT_PRIVILEGE,
-    ];
-    unknown.contains(&error.sqlstate) || error.place.routine == ENUM_IN
+    let class = &error.sqlstate.as_str()[..2];
+    error.place.routine != PARSER_ROUTINE && !["53", "54", "57", "XX"].contains(&class)
 }
 
 /// The outcome of binding a statement again: an error if its result type has changed.
