@@ -22,6 +22,14 @@ CREATE FUNCTION is_unset(key int) RETURNS bool LANGUAGE plpgsql
 CREATE FUNCTION is_on() RETURNS bool LANGUAGE plpgsql
     AS $$BEGIN PERFORM FROM notes;
         RETURN current_setting('app.state', true) IS DISTINCT FROM 'off'; END$$;
+CREATE TABLE parts (k int PRIMARY KEY) PARTITION BY RANGE (k);
+CREATE TABLE low PARTITION OF parts FOR VALUES FROM (0) TO (50);
+CREATE TABLE high PARTITION OF parts DEFAULT;
+CREATE FUNCTION is_absent(key int) RETURNS bool LANGUAGE plpgsql
+    AS 'BEGIN RETURN NOT EXISTS (SELECT FROM parts WHERE k = key); END';
+CREATE FUNCTION emptied() RETURNS bool LANGUAGE plpgsql AS 'BEGIN TRUNCATE log; RETURN true; END';
+CREATE FUNCTION is_unnamed() RETURNS bool LANGUAGE plpgsql AS $$BEGIN
+    RETURN (SELECT setting <> 'named' FROM pg_settings WHERE name = 'application_name'); END$$;
 CREATE FUNCTION passes(k int) RETURNS bool LANGUAGE plpgsql
     AS 'BEGIN PERFORM random() FROM t; RETURN true; END'
 """
@@ -103,6 +111,13 @@ INTERLEAVED = [
         "FETCH c; INSERT INTO log SELECT k FROM t; FETCH c",
     ),
     declared("SELECT logged(k) FROM t WHERE has_room() LIMIT 9 FOR UPDATE", "FETCH ALL c"),
+    looped("is_absent(k)", "INSERT INTO low VALUES (r.k + 1);"),
+    looped("emptied()", "INSERT INTO log VALUES (r.k);"),
+    looped("set_config('TimeZone', (k % 12)::text, true) <> ''", "PERFORM logged(r.k);"),
+    looped("nextval('s') > 0", "ALTER SEQUENCE s RESTART;"),
+    looped("is_unnamed()", "SET LOCAL application_name = 'named';"),
+    looped("has_room() AND plain = 0 ORDER BY plain, k", "INSERT INTO log VALUES (r.k);"),
+    looped("k IN (SELECT k FROM t WHERE has_room())", "INSERT INTO log VALUES (r.k);"),
 ]
 
 

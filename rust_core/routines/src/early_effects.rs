@@ -45,7 +45,7 @@ impl EarlyCalls {
             self.footprint.begin_step(staged.main_query().and_then(|it| subject_of(it, request)));
             let callable = call_position(request.number).map(|at| &staged.callables[at]);
             if matches!(callable, Some(Callable::Routine(_))) {
-                self.footprint.add_routine();
+                self.footprint.add_environment();
             }
         }
     }

@@ -6,8 +6,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
-use phantom_query::bound::{CursorLocks, Derived, Expr, ExprKind, Query, RowLock, WaitPolicy};
+use phantom_query::bound::{
+    CursorLocks, Derived, Expr, ExprKind, Query, RowLock, SubqueryKind, WaitPolicy,
+};
 use phantom_query::catalog::Table;
+use phantom_query::equality::is_equality;
 use phantom_types::{Datum, TypeId};
 
 use super::pipeline::one_by_one;
@@ -82,13 +85,35 @@ fn may_call_later(query: &Query, tables: &[Arc<Table>]) -> bool {
             table.primary_key.contains(&attnum) || keys.any(|key| [0, attnum].contains(&key.column))
         })
     };
-    let first_key = query.sort.first().and_then(|key| query.targets.get(usize::from(key.target)));
-    if let Some(key) = first_key {
+    let mut keys = query.sort.iter().filter_map(|key| query.targets.get(usize::from(key.target)));
+    if let Some(key) = keys.find(|key| !is_fixed(query, &key.expr)) {
         return !key.expr.is_volatile() && key.expr.any(&mut is_indexed);
     }
-    let mut found = query.has_join();
+
+    // PostgreSQL may plan IN as a join.
+    let mut is_join = |it: &Expr| {
+        matches!(&it.kind, ExprKind::Subquery(of)
+            if matches!(of.kind, SubqueryKind::Any) && of.nested.query.has_volatile_call())
+    };
+    let mut found = query.has_join()
+        || !query.sort.is_empty()
+        || query.filter.iter().any(|filter| filter.any(&mut is_join));
     query.for_each_query(&mut |inside| found = found || may_call_later(inside, tables));
     found
+}
+
+/// Whether a query's filter gives a sort key the same value in all rows, so that PostgreSQL does not sort by it.
+fn is_fixed(query: &Query, key: &Expr) -> bool {
+    query.filter.iter().flat_map(Expr::conjuncts).any(|conjunct| {
+        let ExprKind::Call(procedure, sides) = &conjunct.kind else { return false };
+        let is_key = |side: &Expr| match &side.kind {
+            ExprKind::Relabel(of) => of.kind == key.kind,
+            kind => *kind == key.kind,
+        };
+        is_equality(*procedure)
+            && sides.iter().any(is_key)
+            && sides.iter().any(|side| !side.reads_columns() && !side.is_volatile())
+    })
 }
 
 /// Makes a statement wait for its fetches, if it is a cursor in which only subqueries lock rows.

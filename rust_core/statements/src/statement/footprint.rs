@@ -12,7 +12,7 @@ use phantom_types::Datum;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::internal_requests::outlasts_transaction;
-use super::session_calls::{CURRVAL, LASTVAL};
+use super::session_calls::{CURRVAL, LASTVAL, RAW};
 use super::{Body, Planned, Prepared, SessionUse, Utility};
 use crate::settings::FORMATS;
 
@@ -104,8 +104,8 @@ impl Footprint {
             || self.written.overlaps_after(step, &other.written)
     }
 
-    /// Adds the state on which any routine depends.
-    pub fn add_routine(&mut self) {
+    /// Adds the state on which any routine or query depends.
+    pub fn add_environment(&mut self) {
         self.read(Object::Catalog, None);
         for name in FORMATS.into_iter().chain(["search_path", "role", "session_authorization"]) {
             self.read(Object::Settings, Some(setting(name)));
@@ -155,6 +155,10 @@ impl Footprint {
         for (relation, table) in planned.scanned_tables() {
             self.read(Object::Table(table.oid), row_of(relation));
         }
+        // A plan that has yet to choose its partitions scans only their parent.
+        for table in tables.iter().filter(|it| planned.choice.is_some() && it.partition.is_some()) {
+            self.read(Object::Table(table.oid), None);
+        }
 
         // A write may reach other rows than the one that it has found.
         let cascades = ForeignKeyChecks::of_statement(query, tables).children;
@@ -187,10 +191,15 @@ impl Footprint {
             if let Some(Datum::Registered(_, of)) = first { Some(u64::from(*of)) } else { None };
         let name = || first?.as_str().map(setting);
         if *oid == NEXTVAL || SETVAL.contains(oid) {
+            // ALTER SEQUENCE writes the catalog.
+            self.read(Object::Catalog, None);
             return self.write(Object::Sequences, sequence);
         }
         if matches!(*oid, CURRVAL | LASTVAL | LAST_VALUE) || STATE.contains(oid) {
             return self.read(Object::Sequences, sequence);
+        }
+        if *oid == RAW {
+            return self.read(Object::Settings, name());
         }
         match SessionUse::of(call) {
             Some(SessionUse::ReadSetting) => self.read(Object::Settings, name()),

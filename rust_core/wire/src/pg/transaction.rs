@@ -262,9 +262,10 @@ impl PgSession {
         let goes_on = self.note_steps(&statement, &parameters);
         let is_cleared = self.on_commit.note_statement(&self.settings, &statement);
 
-        self.transaction
-            .early_cursors
-            .note_statement(|it| it.add_statement(&statement, &parameters));
+        self.transaction.early_cursors.note_statement(|footprint| {
+            footprint.add_environment();
+            footprint.add_statement(&statement, &parameters);
+        });
         let is_write = statement.is_write();
         if is_write {
             self.portals.note_write();
