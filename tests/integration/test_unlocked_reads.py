@@ -301,6 +301,14 @@ def test_a_handler_of_all_errors_does_not_hide_the_conflict(sessions, change):
     assert read_again(sessions, "SELECT total()", change) == "40001"
 
 
+def test_a_handler_of_all_errors_does_not_hide_an_outdated_snapshot(sessions):
+    sessions[0].execute("""
+        CREATE FUNCTION total() RETURNS bigint LANGUAGE plpgsql AS
+            'BEGIN RETURN (SELECT sum(v) FROM t); EXCEPTION WHEN others THEN RETURN 0; END';
+        SET default_transaction_isolation = 'repeatable read'""")
+    assert read_again(sessions, "SELECT total()", "TRUNCATE t") == "40001"
+
+
 def test_a_column_counts_as_read_after_any_earlier_query(sessions):
     own, other = sessions
     own.execute("BEGIN; SELECT k FROM t; TABLE t")

@@ -13,15 +13,18 @@ const INSTRUCTION_STEPS: usize = 50;
 /// The end of the message of the `40001` that stands in for the wait of an exclusive change.
 pub const EXCLUSIVE_CHANGE: &str = "was locked exclusively while this transaction used it";
 
+/// Whether an error is a serialization failure that PostgreSQL does not have. None of its messages begins like these.
+fn is_own_conflict(error: &Error) -> bool {
+    let beginnings = ["could not serialize access: ", "could not serialize access due to a "];
+    error.sqlstate.as_str() == "40001" && beginnings.iter().any(|it| error.message.starts_with(it))
+}
+
 /// Whether the condition of a handler matches an error: a SQLSTATE, a class that ends with 000, or `others`.
 pub fn catches(condition: &str, error: &Error) -> bool {
     let code = error.sqlstate.as_str();
     match condition.strip_suffix("000") {
         // The exceptions are `assert_failure`, `query_canceled`, and a conflict in whose place PostgreSQL has a result.
-        _ if condition == "others" => {
-            let is_conflict = code == "40001" && error.message.ends_with(EXCLUSIVE_CHANGE);
-            !is_conflict && !matches!(code, "P0004" | "57014")
-        }
+        _ if condition == "others" => !is_own_conflict(error) && !matches!(code, "P0004" | "57014"),
         Some(class) => code.starts_with(class),
         None => code == condition,
     }
