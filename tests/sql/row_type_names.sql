@@ -19,6 +19,13 @@ SELECT nspname, typname, pg_type_is_visible(t.oid) FROM pg_type t JOIN pg_namesp
 
 SELECT name, typnamespace::regnamespace::text, typname FROM unnest('{plain,twice,counted,counted[],_counted,indexed,mood,mood[],color,color[],_color,date,z,_z}'::text[]) name JOIN pg_type ON oid = to_regtype(name) ORDER BY 1
 
+# A schema without USAGE is not in the path.
+CREATE ROLE names_reader; GRANT USAGE ON SCHEMA names_second TO names_reader; SET ROLE names_reader
+
+SELECT nspname, typname, pg_type_is_visible(t.oid), t.oid::regtype::text FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE typname IN ('mood', 'color') AND nspname LIKE 'names%' ORDER BY 1, 2
+
+RESET ROLE; REVOKE USAGE ON SCHEMA names_second FROM names_reader; DROP ROLE names_reader
+
 SET search_path = names_second
 
 SELECT 'names_first.twice[]'::regtype::text, 'names_second.twice[]'::regtype::text, 'names_second.mood[]'::regtype::text

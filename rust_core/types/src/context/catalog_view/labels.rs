@@ -65,7 +65,10 @@ impl CatalogView {
     pub(crate) fn is_visible_type(&self, ty: TypeId) -> Option<bool> {
         let (_, name) = self.relations.as_ref()?.user_type_name(ty.0)?;
         let is_hidden = TypeId::from_name(&name).is_some_and(|it| !it.is_of_extension());
-        let is_first = self.type_of_user(None, &name) == Some(ty);
+        let first = self.first_on_path(None, |schema| {
+            self.type_of_user(Some(schema), &name).filter(|_| self.may_use(schema))
+        });
+        let is_first = first == Some(ty);
         Some(!is_hidden && is_first && self.row_type_on_path(&name).is_none())
     }
 
