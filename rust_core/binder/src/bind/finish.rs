@@ -8,6 +8,7 @@ use phantom_types::{EvalContext, Meter};
 
 use super::expr::collation;
 use super::query::nearest_ranks::limit_ranked_rows;
+use super::query::volatile_sets;
 use super::rewrite::{partitions, policies, selectors};
 use super::routines::{lazy_sets, subqueries};
 use super::scope::Range;
@@ -109,6 +110,7 @@ impl Binder<'_> {
         simplify(&mut query);
         let tables = tables_of(&query, self.context);
         limit_ranked_rows(self, &mut query, &tables)?;
+        volatile_sets::tie_to_rows(self, &mut query, &tables)?;
         let choice = if self.shows_plan { None } else { selectors::choice_of(self, &mut query)? };
         let planned = match choice {
             Some(choice) => {

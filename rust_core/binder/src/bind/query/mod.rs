@@ -23,5 +23,6 @@ pub(super) mod set;
 mod shown;
 mod traversal;
 mod view_functions;
+pub(super) mod volatile_sets;
 pub(super) mod with;
 mod zipped;
