@@ -437,7 +437,7 @@ def test_a_refusal_names_its_subject(database, subject):
 
 
 LAZY_SETS = """
-CREATE TABLE calls (i int); CREATE SEQUENCE s;
+CREATE TABLE calls (i int); CREATE TABLE results (i int); CREATE SEQUENCE s;
 CREATE FUNCTION logged(i int) RETURNS int LANGUAGE plpgsql
     AS 'BEGIN INSERT INTO calls VALUES (i); RETURN i; END';
 CREATE FUNCTION doubled(i int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 2 * i; END';
@@ -481,7 +481,7 @@ def test_the_effects_of_a_set_are_not_run_ahead_of_its_reader(database, function
             "SELECT @() ORDER BY 1 LIMIT 1",
             "SELECT count(*) FROM (SELECT @()) rows LIMIT 1",
             "SELECT count(*), nextval('s') FROM (SELECT @()) rows",
-            "INSERT INTO calls SELECT @()",
+            "INSERT INTO results SELECT @()",
             "SELECT harmless() LIMIT 1",
             "SELECT eager() LIMIT 1",
         ):

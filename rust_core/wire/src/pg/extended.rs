@@ -321,6 +321,9 @@ impl PgSession {
                 },
                 Err(error) => self.fail_extended(&error),
             },
+            Body::Staged(staged) if rows_max > 0 && staged.fetch_refusal.is_some() => {
+                staged.fetch_refusal.iter().for_each(|error| self.fail_extended(error));
+            }
             Body::Query(_) | Body::Staged(_) | Body::Schema(_) | Body::Lock(_) => {
                 let fetch = for_execute(name, rows_max, formats);
                 // Drivers replace the unnamed portal with their next statement.

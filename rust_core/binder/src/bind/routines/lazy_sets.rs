@@ -1,9 +1,10 @@
 //! Refuses the calls of set-returning SQL functions whose effects would differ from PostgreSQL's.
 //!
 //! In a select list, PostgreSQL runs the last query of such a function one row at a time. Here it runs to its end first.
-//! That shows if the query has effects, and its rows are left unread or alternate with other effects.
+//! That shows if the query has effects or locks, and its rows are left unread or alternate with other effects.
 
 use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{LimitOption, SelectStmt, a_const};
 use phantom_base::{Error, Result, Set};
 use phantom_query::bound::{Expr, ExprKind, JoinTree, Query, Rows, SubqueryKind};
 use phantom_query::catalog::{CatalogSnapshot, Language, NEXTVAL, Routine, Volatility};
@@ -11,6 +12,7 @@ use phantom_types::catalog::procedures_named;
 use phantom_types::{Datum, TypeId};
 
 use super::for_all_nodes;
+use super::shared_state::SharedState;
 use crate::bind::expr::domains::names_in_text;
 use crate::bind::rewrite::items;
 use crate::bind::{Binder, inner};
@@ -25,74 +27,110 @@ const EFFECT_WORDS: [&str; 18] = [
 ];
 
 /// The behaviour of whatever reads a query's rows.
-#[derive(Clone, Copy)]
-struct Consumer {
+#[derive(Clone, Copy, Default)]
+struct Consumer<'s> {
     /// Whether it may leave rows unread.
     may_stop: bool,
     /// Whether it has effects between two rows, or reads those of sequences.
     alternates: bool,
+    /// The state that it uses between two rows, if it writes them.
+    written: Option<&'s SharedState>,
 }
 
-/// Checks the set-returning calls in a statement's select lists.
+/// A call in a select list whose rows PostgreSQL computes one at a time.
+struct LazyCall {
+    relation: u16,
+    name: String,
+    has_effects: bool,
+    /// Whether it may lock several rows.
+    has_locks: bool,
+    state: SharedState,
+}
+
+/// Checks the set-returning calls in a statement's select lists, and prepares `Staged::fetch_refusal`.
 ///
 /// # Errors
 /// `0A000`.
-pub(in crate::bind) fn check(binder: &Binder<'_>, statement: &mut Query) -> Result<()> {
+pub(in crate::bind) fn check(binder: &mut Binder<'_>, statement: &mut Query) -> Result<()> {
     if binder.routines.listed.is_empty() {
         return Ok(());
     }
+    let written = statement.is_write().then(|| SharedState::of_write(binder, statement));
+    let consumer = Consumer {
+        may_stop: binder.routines.reader == RowReader::Cursor,
+        alternates: binder.routines.cursor.is_some(),
+        written: written.as_ref(),
+    };
     let mut found = None;
-    let may_stop = binder.routines.reader == RowReader::Cursor;
-    find(binder, statement, Consumer { may_stop, alternates: false }, &mut found);
+    find(binder, statement, consumer, &mut found);
     for_all_nodes(statement, &mut |expr| {
         if let ExprKind::Subquery(it) = &mut expr.kind
             && matches!(it.kind, SubqueryKind::Exists)
         {
-            let consumer = Consumer { may_stop: true, alternates: false };
+            let consumer = Consumer { may_stop: true, ..Consumer::default() };
             find(binder, &mut it.nested.query, consumer, &mut found);
         }
     });
+    if let Some(name) = found {
+        return Err(refusal(&name));
+    }
 
-    found.map_or(Ok(()), |name| {
-        let what =
-            format!("running the effects of set-returning function {name} one row at a time");
-        Err(Error::unsupported(what)
-            .with_hint("Call the function in FROM, where it runs to its end."))
-    })
+    // Only Execute shows whether a client fetches the rows in parts.
+    find(binder, statement, Consumer { may_stop: true, ..consumer }, &mut found);
+    binder.routines.fetch_refusal = found.as_deref().map(refusal);
+    Ok(())
+}
+
+fn refusal(name: &str) -> Error {
+    let what = format!("running the effects of set-returning function {name} one row at a time");
+    Error::unsupported(what).with_hint("Call the function in FROM, where it runs to its end.")
 }
 
 /// Looks for the name of a function to refuse.
-fn find(binder: &Binder<'_>, query: &mut Query, consumer: Consumer, found: &mut Option<String>) {
+fn find(
+    binder: &Binder<'_>,
+    query: &mut Query,
+    consumer: Consumer<'_>,
+    found: &mut Option<String>,
+) {
     let has_limit = query.limit.as_ref().is_some_and(|it| it.kind != ExprKind::Const(Datum::Null));
     let reads_all_rows = query.grouping.is_some() || query.distinct && query.distinct_on.is_empty();
     let may_stop = (consumer.may_stop && !query.is_write() || has_limit) && !reads_all_rows;
     let has_effects = |expr: &Expr| expr.any(&mut |it| has_effect(binder, it));
-    let alternates = consumer.alternates && !reads_all_rows
-        || query.grouping.is_none() && query.targets.iter().any(|it| has_effects(&it.expr));
+    let has_listed_effect =
+        query.grouping.is_none() && query.targets.iter().any(|it| has_effects(&it.expr));
+    let alternates = consumer.alternates && !reads_all_rows || has_listed_effect;
+    let written = consumer.written.filter(|_| !reads_all_rows);
 
     let calls = lazy_calls(binder, query);
-    let has_several = calls.len() > 1;
-    for (relation, name) in calls {
+    let with_effects = calls.iter().filter(|it| it.has_effects).count();
+    for call in calls {
         // Other sort keys are applied before the call.
         let is_sorted = query.sort.iter().any(|key| {
             query.targets[usize::from(key.target)].expr.any(&mut |it| {
-                matches!(it.kind, ExprKind::Column { relation: of, .. } if of == relation)
+                matches!(it.kind, ExprKind::Column { relation, .. } if relation == call.relation)
             })
         });
-        if may_stop && !is_sorted || alternates || has_several {
-            *found = Some(name);
+        let is_left_unread = may_stop && (call.has_effects || call.has_locks);
+        let has_neighbour = has_listed_effect || with_effects > usize::from(call.has_effects);
+        let meets_write = written.is_some_and(|it| it.overlaps(&call.state));
+        let is_sensitive = call.has_effects || !call.state.is_empty();
+        let is_unfinished =
+            !is_sorted && (is_left_unread || meets_write || is_sensitive && alternates);
+        if is_unfinished || is_sensitive && has_neighbour {
+            *found = Some(call.name);
         }
     }
 
     let consumer = Consumer {
         may_stop: may_stop && query.sort.is_empty(),
         alternates: alternates && query.sort.is_empty() || query.filter.iter().any(has_effects),
+        written: written.filter(|_| query.sort.is_empty()),
     };
     query.for_each_query_mut(&mut |inside| find(binder, inside, consumer, found));
 }
 
-/// The relation and the name of each function in a query's select list whose rows have effects.
-fn lazy_calls(binder: &Binder<'_>, query: &mut Query) -> Vec<(u16, String)> {
+fn lazy_calls(binder: &Binder<'_>, query: &mut Query) -> Vec<LazyCall> {
     let mut all = Vec::new();
     for item in items(&mut query.from) {
         if let JoinTree::Derived(derived) = item
@@ -100,24 +138,48 @@ fn lazy_calls(binder: &Binder<'_>, query: &mut Query) -> Vec<(u16, String)> {
         {
             let listed = of.iter().filter(|it| binder.routines.listed.contains(&it.procedure));
             let routines = listed.filter_map(|it| binder.routines.callee(it.procedure)?.routine());
-            let lazy = routines.filter(|it| has_effects_by_row(binder.context.catalog, it));
-            all.extend(lazy.map(|it| (derived.relation, it.name.clone())));
+            let catalog = binder.context.catalog;
+            all.extend(routines.filter_map(|it| lazy_call(catalog, it, derived.relation)));
         }
     }
     all
 }
 
-/// Whether a routine in SQL ends with a query that only calls may give effects, and may have such a call.
-fn has_effects_by_row(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
+/// Describes the call of a routine, if that is in SQL and ends with a query that writes nothing by itself.
+fn lazy_call(catalog: &CatalogSnapshot, routine: &Routine, relation: u16) -> Option<LazyCall> {
     let statements = (routine.language == Language::Sql).then(|| parse::parse(&routine.source));
-    let Some(last) = statements.and_then(|it| it.ok()?.pop()) else { return false };
-    let Node::SelectStmt(select) = &last.node else { return false };
+    let last = statements?.ok()?.pop()?;
+    let Node::SelectStmt(select) = &last.node else { return None };
     let mut commons = select.with_clause.iter().flat_map(|it| &it.ctes);
     let writes = commons.any(|common| {
         matches!(inner(Some(common)), Some(Node::CommonTableExpr(it))
             if !matches!(inner(it.ctequery.as_deref()), Some(Node::SelectStmt(_))))
     });
-    !writes && may_have_effects(catalog, &routine.source[last.start..][..last.length], false)
+    let text = &routine.source[last.start..][..last.length];
+    (!writes).then(|| LazyCall {
+        relation,
+        name: routine.name.clone(),
+        has_effects: may_have_effects(catalog, text, false),
+        has_locks: may_use(catalog, text, false, |text, _| has_locking_clause(text))
+            && !has_one_row(select),
+        state: SharedState::of_text(catalog, text),
+    })
+}
+
+fn has_locking_clause(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    let words: Vec<&str> = text
+        .split(|it: char| !it.is_alphanumeric() && it != '_')
+        .filter(|it| !it.is_empty())
+        .collect();
+    words.windows(2).any(|it| matches!(it, ["for" | "key", "update" | "share"]))
+}
+
+/// Whether a query has `LIMIT 1`.
+fn has_one_row(select: &SelectStmt) -> bool {
+    let Some(Node::AConst(limit)) = inner(select.limit_count.as_deref()) else { return false };
+    select.limit_option() != LimitOption::WithTies
+        && matches!(&limit.val, Some(a_const::Val::Ival(count)) if count.ival == 1)
 }
 
 /// Whether a call itself may have an effect or show one, apart from its arguments.
@@ -145,15 +207,28 @@ fn is_built_in_effect(oid: u32) -> bool {
 
 /// Whether a text, or a routine or a view that it may use, names a function with an effect or, if it `may_write`, such a command.
 fn may_have_effects(catalog: &CatalogSnapshot, text: &str, may_write: bool) -> bool {
+    may_use(catalog, text, may_write, |text, may_write| {
+        names_in_text(text).iter().any(|word| {
+            may_write && EFFECT_WORDS.contains(&word.as_str())
+                || procedures_named(word).any(|it| is_built_in_effect(it.oid))
+        })
+    })
+}
+
+/// Whether a test holds for a text, or for a routine or a view that it may use. It also gets whether that may write.
+fn may_use(
+    catalog: &CatalogSnapshot,
+    text: &str,
+    may_write: bool,
+    is_match: impl Fn(&str, bool) -> bool,
+) -> bool {
     let mut pending = vec![(text, may_write)];
     let mut seen = Set::new();
     while let Some((text, may_write)) = pending.pop() {
+        if is_match(text, may_write) {
+            return true;
+        }
         for word in names_in_text(text) {
-            if may_write && EFFECT_WORDS.contains(&word.as_str())
-                || procedures_named(&word).any(|it| is_built_in_effect(it.oid))
-            {
-                return true;
-            }
             // A standard body names its routines by OID.
             let named = catalog.find_name(&word).chain(word.parse::<u32>().ok());
             for oid in named.filter(|oid| seen.insert(*oid)) {

@@ -45,6 +45,7 @@ pub(super) mod pure;
 mod resolve;
 mod rows;
 mod shared_names;
+mod shared_state;
 pub(super) mod staged;
 pub mod stars;
 pub(super) mod subqueries;
@@ -86,6 +87,8 @@ pub struct Routines {
     pub called: Set<u32>,
     /// The function numbers of the set-returning routines in select lists.
     listed: Set<u32>,
+    /// See `Staged::fetch_refusal`.
+    fetch_refusal: Option<Error>,
     /// The routines that the bodies of pure routines call.
     pub indirect: Set<u32>,
     /// While an index's stored text is bound: the only routines that names in bodies can mean.

@@ -139,6 +139,8 @@ fn staged(binder: &mut Binder<'_>, mut query: Query, triggers: Triggers) -> Resu
         outputs: outputs.unwrap_or_default(),
         deferred: Set::new(),
         locking: binder.routines.locking.take().map(Arc::new),
+        listed_sets: binder.routines.listed.clone(),
+        fetch_refusal: binder.routines.fetch_refusal.take(),
     })
 }
 

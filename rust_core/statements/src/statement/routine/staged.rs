@@ -5,7 +5,7 @@
 //! an ordinary query, which pauses for its calls.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Map, Set};
+use phantom_base::{Error, Map, Set};
 pub use phantom_query::bound::Event;
 use phantom_query::catalog::built_in_routines::vector_columns;
 use phantom_query::catalog::{Table, Timing, Trigger};
@@ -41,6 +41,10 @@ pub struct Staged {
     pub deferred: Set<u32>,
     /// The queries that run instead if it is fetched in parts, so that only the fetched rows are locked.
     pub locking: Option<Arc<crate::statement::LockingCursor>>,
+    /// The call numbers of the set-returning routines in select lists.
+    pub listed_sets: Set<u32>,
+    /// The error for fetching it in parts, if the effects of such a routine would then run ahead of the fetches.
+    pub fetch_refusal: Option<Error>,
 }
 
 /// A value that a statement needs at most once. Computing it first lets the statement run by key, without a pause.
@@ -78,6 +82,8 @@ impl Staged {
             outputs: Vec::new(),
             deferred: Set::new(),
             locking: None,
+            listed_sets: Set::new(),
+            fetch_refusal: None,
         }
     }
 
