@@ -115,7 +115,7 @@ impl CursorFrame {
         match reply {
             Reply::Rows(rows, _) if self.keys.is_empty() => self.listed = Some(rows),
             Reply::Rows(rows, _) => {
-                self.rows.append(rows);
+                self.add_locked(rows);
                 self.keys.clear();
                 self.rebinds = 0;
             }
@@ -145,6 +145,25 @@ impl CursorFrame {
         let rows = std::iter::from_fn(|| listed.pop()).take(missing);
         let batch = rows.map(|mut row| row.split_off(row.len() - width)).collect();
         self.lock(batch)
+    }
+
+    /// Adds the rows of a batch in the order of the listing, even if their sort keys have changed since.
+    fn add_locked(&mut self, mut locked: Rows) {
+        let end = self.locking.columns.len();
+        let key_columns = end - self.cursor.arrays.len()..end;
+        let mut placed = Vec::with_capacity(locked.len());
+        let mut position = 0;
+        while let Some(mut row) = locked.pop() {
+            // Most rows follow the one before.
+            let key: Key = row.drain(key_columns.clone()).collect();
+            let mut candidates = (position..self.batch.len()).chain((0..position).rev());
+            position = candidates.find(|at| self.batch[*at] == key).unwrap_or(position);
+            placed.push((position, row));
+        }
+        placed.sort_by_key(|(position, _)| *position);
+        for (_, row) in placed {
+            self.rows.push(row);
+        }
     }
 
     fn lock(&mut self, batch: Vec<Key>) -> Stop {

@@ -121,8 +121,9 @@ fn parts(
     };
     environment.is_cursor = false;
     environment.cursor_part = Some(CursorPart::Listing);
-    let listing =
-        bind(&listing_text(select, &keys)?, &environment).filter(|it| it.cursor.is_some())?;
+    let select = with_keys(select, &keys)?;
+    let listing_text = text_of(&Node::SelectStmt(Box::new(select.clone()))).ok()?;
+    let listing = bind(&listing_text, &environment).filter(|it| it.cursor.is_some())?;
 
     // The arrays of keys are further variables.
     let first_array = environment.shapes.len();
@@ -131,21 +132,21 @@ fn parts(
     environment.shapes.extend(arrays.iter().copied().map(Shape::of));
     environment.cursor_part =
         Some(CursorPart::Locking { has_keys: binder.routines.is_named_cursor });
-    let text = locking_text(select, &keys, &names)?;
+    let text = locking_text(&select, &keys, &names)?;
     let locking = bind(&text, &environment)?;
     let binding = Arc::new(Binding::Sql(text.into(), Usage::Statement, environment));
     Some(LockingCursor { listing, locking, binding, first_array, arrays })
 }
 
 /// The query with its keys as last columns.
-fn listing_text(select: &SelectStmt, keys: &[String]) -> Option<String> {
+fn with_keys(select: &SelectStmt, keys: &[String]) -> Option<SelectStmt> {
     let mut listing = select.clone();
     for key in keys {
         let val = Some(Box::new(node(parsed(key).ok()?)));
         let target = protobuf::ResTarget { name: "?key?".to_owned(), val, ..Default::default() };
         listing.target_list.push(node(Node::ResTarget(Box::new(target))));
     }
-    text_of(&Node::SelectStmt(Box::new(listing))).ok()
+    Some(listing)
 }
 
 /// The query for only the keys in the named arrays.
