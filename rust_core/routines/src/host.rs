@@ -6,7 +6,7 @@ use phantom_exec::{CallRequest, CallResults};
 use phantom_statements::routine::view::{Suspension, ViewUse};
 use phantom_statements::routine::{Binding, Bound, Fields};
 use phantom_statements::settings::{Replaced, Settings};
-use phantom_statements::statement::{FetchRows, Prepared};
+use phantom_statements::statement::{FetchRows, LastValues, Prepared};
 use phantom_types::{Datum, EvalContext, RowEvent};
 
 use crate::current_row::{CurrentRow, LoopRows};
@@ -18,6 +18,8 @@ use crate::rows::Rows;
 pub trait Host {
     /// The session's settings.
     fn settings(&self) -> &Settings;
+    /// The values that the session has drawn last from sequences.
+    fn last_values(&self) -> &LastValues;
     /// The context for evaluating expressions.
     fn eval(&self) -> EvalContext;
     /// The version of the catalog that the session sees.

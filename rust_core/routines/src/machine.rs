@@ -11,7 +11,7 @@ use crate::code::OPEN;
 use crate::context::{Cache, Context, Reply, Stop};
 use crate::host::{Action, Finished, Host, Input};
 use crate::locking_cursor::CursorFrame;
-use crate::routine::RoutineFrame;
+use crate::routine::{Loop, RoutineFrame};
 use crate::rows::{Continuation, Rows};
 use crate::statement::{FrameView, StatementFrame, StatementShare, has_effects};
 
@@ -273,7 +273,7 @@ impl Machine {
     fn handle(&mut self, stop: Stop, cx: &mut Context<'_>) -> Result<Result<Reply, Stop>, Action> {
         Ok(Ok(match stop {
             Stop::Ask(action @ Action::EndTransaction { .. }) => {
-                return self.end_transaction(action).map(Err);
+                return self.end_transaction(action, cx).map(Err);
             }
             Stop::Ask(action) => {
                 if let Action::Bind(binding) = &action
@@ -365,7 +365,10 @@ impl Machine {
     }
 
     /// Returns the action that ends the transaction, unless a loop must fetch its last rows first.
-    fn end_transaction(&mut self, action: Action) -> Result<Stop, Action> {
+    fn end_transaction(&mut self, action: Action, cx: &Context<'_>) -> Result<Stop, Action> {
+        if let Err(error) = self.loops().try_for_each(|it| it.hold(cx)) {
+            return Ok(Stop::Fail(error));
+        }
         let unread = self
             .rows_of_loops()
             .enumerate()
@@ -379,11 +382,15 @@ impl Machine {
     }
 
     fn rows_of_loops(&mut self) -> impl Iterator<Item = &mut Rows> {
+        self.loops().filter_map(Loop::rows)
+    }
+
+    fn loops(&mut self) -> impl Iterator<Item = &mut Loop> {
         let routines = self
             .frames
             .iter_mut()
             .filter_map(|it| if let Frame::Routine(it) = it { Some(it) } else { None });
-        routines.flat_map(|it| it.rows_of_loops())
+        routines.flat_map(|it| it.loops())
     }
 
     /// Pushes the frame of a staged statement.

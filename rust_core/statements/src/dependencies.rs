@@ -16,6 +16,8 @@ pub struct Dependencies {
     pub is_single_use: bool,
     /// True if the statement reads a per-session value, such as the role or the current schema.
     pub asks_session: bool,
+    /// True if such a value comes from the search path.
+    pub asks_path: bool,
     /// The qualified names that were looked up, and whether each existed.
     pub looked_for: RefCell<Vec<(TableName, bool)>>,
     /// The OIDs that literals name, as `'t'::regclass` does.
@@ -37,6 +39,7 @@ impl Dependencies {
     pub fn record_in(self, mut prepared: Prepared, catalog: &CatalogSnapshot) -> Prepared {
         prepared.is_single_use |= self.is_single_use;
         prepared.asks_session |= self.asks_session;
+        prepared.asks_path |= self.asks_path;
         prepared.looked_for.extend(self.looked_for.into_inner());
         prepared.named.extend(self.named);
         prepared.view_dependencies.extend(self.relations);

@@ -12,6 +12,7 @@ use phantom_statements::statement;
 use phantom_types::{Datum, TypeId};
 
 use super::cursors::{self, Cursors};
+use super::domain_nulls;
 use super::errors::{self, matches};
 use super::loops::{Loop, rows_of};
 use super::operands::{Answer, Operands};
@@ -113,8 +114,8 @@ impl Body {
         !self.code.loaded.is_sql && !is_dynamic
     }
 
-    /// The remaining rows of the loops around its current instruction.
-    pub fn rows_of_loops(&mut self) -> impl Iterator<Item = &mut Rows> {
+    /// The loops around its current instruction.
+    pub fn loops(&mut self) -> impl Iterator<Item = &mut Loop> {
         // A handler, or an EXIT from an outer block, may have left a loop without ending it.
         let ended = self.code.loaded.program.code.iter().enumerate().filter_map(|(start, it)| {
             match it.op {
@@ -127,7 +128,7 @@ impl Body {
         for number in ended {
             self.loops.remove(&number);
         }
-        self.loops.values_mut().filter_map(Loop::rows)
+        self.loops.values_mut()
     }
 
     pub fn is_protected(&self) -> bool {
@@ -300,6 +301,14 @@ impl Body {
             self.operands.evaluate((code, operand), &self.variables, reply, cx)?;
         }
 
+        if let Op::Assign { target: Target { slot, field: None, .. }, .. } | Op::Init { slot, .. } =
+            op
+            && let Some(value) = self.operands.values.first()
+        {
+            let fields = self.operands.fields(&code.operands[self.at][0]);
+            domain_nulls::check_expression(&code.loaded, *slot, (fields, value), cx)?;
+        }
+
         // Execute the instruction, and return the target of any jump.
         match op {
             Op::Assign { target, .. } => match &self.operands.values[0] {
@@ -318,11 +327,7 @@ impl Body {
                     .loops
                     .get_mut(number)
                     .ok_or_else(|| Error::internal("a loop has not begun"))?;
-                let is_over_cursor = instruction.is_some_and(|it| it.what == "FOR over cursor");
-                running.fill(
-                    std::mem::replace(reply, Reply::None),
-                    !cx.may_commit && !is_over_cursor,
-                )?;
+                running.fill(std::mem::replace(reply, Reply::None), cx)?;
                 return Ok((!running.advance(targets, &mut self.variables, cx)?).then_some(*exit));
             }
             op => {
@@ -497,10 +502,9 @@ impl Body {
             let mut answer = rows_of(&mut self.operands.answer)?;
             let count = answer.rows.count;
             let returned = if is_set { answer.rows.len() } else { 1 };
-            self.variables.note_result(
-                &answer.plan.fields,
-                (0..returned).filter_map(|at| answer.rows.get(at)),
-            );
+            let rows = || (0..returned).filter_map(|at| answer.rows.get(at));
+            domain_nulls::check_result(&loaded, &answer.plan.fields, rows(), cx)?;
+            self.variables.note_result(&answer.plan.fields, rows());
             let appended = result::append(&loaded, &mut answer, &mut self.result, cx);
             self.operands.answer = Some(answer);
             appended?;
@@ -527,6 +531,7 @@ impl Body {
         if let Some(fields) =
             self.code.operands[self.at].first().and_then(|it| self.operands.fields(it))
         {
+            domain_nulls::check_result(&loaded, fields, row.as_deref().into_iter(), cx)?;
             self.variables.note_result(fields, row.as_deref().into_iter());
         }
         if is_next {

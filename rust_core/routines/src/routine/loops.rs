@@ -3,6 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_statements::routine::program::{Over, Target};
+use phantom_statements::statement::{LaterFetch, LoopSettings};
 use phantom_types::{Array, Datum, TypeId};
 
 use super::operands::Answer;
@@ -16,12 +17,23 @@ const FIRST_ROWS: usize = 10;
 const LATER_ROWS: usize = 50;
 
 /// A running FOR loop.
-pub(super) struct Loop {
+pub(crate) struct Loop {
     values: Values,
     /// Whether its body has run.
     pub has_run: bool,
     /// The slot of its cursor, and its lease in `LoopRows`.
     cursor: Option<(usize, Arc<()>)>,
+    /// Set while PostgreSQL would have further rows of its query to fetch.
+    fetches: Option<Box<Fetches>>,
+}
+
+/// The fetches in which PostgreSQL would compute a loop's rows, each with the settings of its time.
+struct Fetches {
+    settings: LoopSettings,
+    /// The number of rows that the body has got.
+    read: u64,
+    /// The number of rows that the fetches so far have asked for.
+    requested: u64,
 }
 
 enum Values {
@@ -41,7 +53,7 @@ enum Values {
 
 impl Loop {
     /// Begins a loop over the values of its expressions, or over the rows of its query.
-    pub fn new(
+    pub(super) fn new(
         over: &Over,
         values: &[Value],
         answer: &mut Option<Answer>,
@@ -71,7 +83,21 @@ impl Loop {
             }
         };
         let cursor = if let Over::Query { cursor, .. } = over { *cursor } else { None };
-        Ok(Self { values, has_run: false, cursor: cursor.map(|slot| (slot, Arc::default())) })
+        let cursor = cursor.map(|slot| (slot, Arc::default()));
+
+        // A first fetch that is not filled is also the last.
+        let first_rows = if cx.may_commit || cursor.is_some() { 1 } else { FIRST_ROWS };
+        let fetches = match &values {
+            Values::Rows(Answer { plan, rows })
+                if rows.len() >= first_rows || rows.rest.is_some() =>
+            {
+                let settings =
+                    LoopSettings::of(&plan.statement, cx.host.settings(), cx.host.last_values());
+                Some(Box::new(Fetches { settings, read: 0, requested: first_rows as u64 }))
+            }
+            _ => None,
+        };
+        Ok(Self { values, has_run: false, cursor, fetches })
     }
 
     /// Takes the next number of a range; `None` at its end, and for other loops.
@@ -91,13 +117,18 @@ impl Loop {
     }
 
     /// Fetches the next rows of its query, if it has none left.
-    pub fn fill(&mut self, reply: Reply, may_read_ahead: bool) -> Step {
-        let Values::Rows(answer) = &mut self.values else { return Ok(()) };
-        let ahead = match (may_read_ahead, self.has_run) {
-            (false, _) => 1,
-            (true, false) => FIRST_ROWS,
-            (true, true) => LATER_ROWS,
+    pub fn fill(&mut self, reply: Reply, cx: &Context<'_>) -> Step {
+        let ahead = match (cx.may_commit || self.cursor.is_some(), self.has_run) {
+            (true, _) => 1,
+            (false, false) => FIRST_ROWS,
+            (false, true) => LATER_ROWS,
         };
+        if let Some(fetches) = self.fetches.as_mut().filter(|it| it.read == it.requested) {
+            fetches.requested += ahead as u64;
+            self.check_settings(cx)?;
+        }
+
+        let Values::Rows(answer) = &mut self.values else { return Ok(()) };
         if let Reply::Rows(fetched, _) = reply {
             answer.rows.append(fetched);
         }
@@ -105,9 +136,29 @@ impl Loop {
         answer.rows.rest.take_if(|_| is_empty).map_or(Ok(()), |rest| Err(Stop::Fetch(rest, ahead)))
     }
 
+    /// Prepares for the end of the transaction, before which PostgreSQL computes all remaining rows.
+    pub fn hold(&mut self, cx: &Context<'_>) -> Result<()> {
+        self.check_settings(cx)?;
+        self.fetches = None;
+        Ok(())
+    }
+
+    /// Refuses a fetch whose rows would differ, because the body has changed a setting that the query has read.
+    fn check_settings(&self, cx: &Context<'_>) -> Result<()> {
+        let (Some(fetches), Values::Rows(Answer { plan, rows })) = (&self.fetches, &self.values)
+        else {
+            return Ok(());
+        };
+        let fetch = LaterFetch {
+            is_of_cursor: self.cursor.is_some(),
+            total_rows: (rows.is_empty() && rows.rest.is_none()).then_some(fetches.read),
+        };
+        fetches.settings.check(&plan.statement, fetch, cx.host.settings(), cx.host.last_values())
+    }
+
     /// Assigns the next value, and returns whether there was one.
     #[inline]
-    pub fn advance(
+    pub(super) fn advance(
         &mut self,
         targets: &[Target],
         variables: &mut Variables,
@@ -133,6 +184,9 @@ impl Loop {
                 }
                 if rows.pop().is_none() {
                     return Ok(false);
+                }
+                if let Some(fetches) = &mut self.fetches {
+                    fetches.read += 1;
                 }
             }
             Values::Array { array, next, .. } if *next >= array.len() => return Ok(false),

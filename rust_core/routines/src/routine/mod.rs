@@ -9,6 +9,7 @@
 
 mod body;
 mod cursors;
+mod domain_nulls;
 mod errors;
 mod loops;
 mod operands;
@@ -26,6 +27,7 @@ use crate::code::Code;
 use crate::context::{Context, Invocation, Reply, Stamp, Step, Stop};
 use crate::host::Action;
 use body::Body;
+pub(crate) use loops::Loop;
 
 /// A running call.
 pub(crate) struct RoutineFrame {
@@ -84,9 +86,9 @@ impl RoutineFrame {
         self.body.as_ref().is_some_and(Body::is_protected)
     }
 
-    /// See `Body::rows_of_loops`.
-    pub fn rows_of_loops(&mut self) -> impl Iterator<Item = &mut crate::rows::Rows> {
-        self.body.iter_mut().flat_map(Body::rows_of_loops)
+    /// See `Body::loops`.
+    pub fn loops(&mut self) -> impl Iterator<Item = &mut Loop> {
+        self.body.iter_mut().flat_map(Body::loops)
     }
 
     pub fn size_bytes(&self) -> usize {

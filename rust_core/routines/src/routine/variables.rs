@@ -10,6 +10,7 @@ use phantom_statements::routine::{Fields, Loaded, Shape, field, no_field, not_as
 use phantom_statements::statement::ResultColumn;
 use phantom_types::{Array, Datum, NO_TYPMOD, TypeId, record};
 
+use super::domain_nulls;
 use crate::context::{Context, Step, Stop};
 use crate::shortcut::{Words, word_of};
 
@@ -491,6 +492,7 @@ value.is_null() || matches!(given, Datum::Array(array) if (0..array.len()).any(|
             let values = row.map_or_else(|| vec![Datum::Null; fields.len()], <[Datum]>::to_vec);
             return self.assign(target, &Value::Row(Arc::clone(fields), Some(values)), cx);
         }
+        domain_nulls::check_row(&self.loaded, targets, (fields, row.unwrap_or_default()), cx)?;
         let mut assignments = Vec::with_capacity(targets.len());
         for (at, target) in targets.iter().enumerate() {
             let value = row.and_then(|row| row.get(at)).cloned().unwrap_or(Datum::Null);

@@ -79,10 +79,10 @@ pub fn version_text() -> Arc<str> {
 /// The settings of one session.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Values that differ from the built-in defaults, by lower-case name.
-    values: Map<String, String>,
+    /// Values that differ from the built-in defaults, by lower-case name. Copies share them until one changes.
+    values: Arc<Map<String, String>>,
     /// The values of the startup packet, which RESET returns to.
-    startup: Map<String, String>,
+    startup: Arc<Map<String, String>>,
     /// The formatting settings, already parsed.
     format: Arc<SessionFormat>,
     /// The cached result of `read_format_key`.
@@ -104,7 +104,7 @@ pub struct Settings {
     /// The modes that the next transaction starts with.
     modes: Modes,
     /// The values to restore when the transaction ends, if SET LOCAL changed any.
-    lasting: Option<Map<String, String>>,
+    lasting: Option<Arc<Map<String, String>>>,
 
     /// The node's limit of sessions.
     sessions_max: usize,
@@ -152,6 +152,7 @@ impl Settings {
         let mut values = Map::new();
         values.insert("server_version".into(), server_version());
         values.insert("session_authorization".into(), role.to_owned());
+        let values = Arc::new(values);
         let mut settings = Self {
             startup: values.clone(),
             values,
@@ -214,6 +215,11 @@ impl Settings {
         } else {
             version_text()
         }
+    }
+
+    /// Whether no setting has changed since `earlier` was copied, apart from the transaction's modes.
+    pub fn has_values_of(&self, earlier: &Self) -> bool {
+        self.values == earlier.values && self.is_seeded == earlier.is_seeded
     }
 
     /// The names of the settings that the application has defined.
@@ -317,10 +323,10 @@ impl Settings {
 
     fn keep(&mut self, lower: String, value: String) {
         if let Some(lasting) = &mut self.lasting {
-            lasting.insert(lower.clone(), value.clone());
+            Arc::make_mut(lasting).insert(lower.clone(), value.clone());
             *self.lasting_changes.entry(lower.clone()).or_default() += 1;
         }
-        self.values.insert(lower, value);
+        Arc::make_mut(&mut self.values).insert(lower, value);
     }
 
     /// Sets a setting until the transaction ends (SET LOCAL).
@@ -339,7 +345,9 @@ impl Settings {
         let Some(mut lasting) = self.lasting.take() else { return };
         // A custom setting stays known once it was set.
         for name in self.values.keys().filter(|name| find(name).is_none()) {
-            lasting.entry(name.clone()).or_default();
+            if !lasting.contains_key(name) {
+                Arc::make_mut(&mut lasting).insert(name.clone(), String::new());
+            }
         }
         self.values = lasting;
         self.lasting_changes.clear();
@@ -450,7 +458,7 @@ impl Settings {
         self.set_any(name, Some(value))?;
         let lower = name.to_ascii_lowercase();
         let value = self.values.get(&lower).cloned().unwrap_or_default();
-        self.startup.insert(lower, value);
+        Arc::make_mut(&mut self.startup).insert(lower, value);
         Ok(())
     }
 
@@ -459,8 +467,8 @@ impl Settings {
         if !find(name).is_some_and(|it| matches!(it.kind, Kind::Fixed)) {
             return self.set_at_startup(name, value);
         }
-        self.values.insert(name.to_owned(), value.to_owned());
-        self.startup.insert(name.to_owned(), value.to_owned());
+        Arc::make_mut(&mut self.values).insert(name.to_owned(), value.to_owned());
+        Arc::make_mut(&mut self.startup).insert(name.to_owned(), value.to_owned());
         Ok(())
     }
 
@@ -468,11 +476,12 @@ impl Settings {
     pub fn reset_all(&mut self) {
         self.lasting = None;
         let given = std::mem::replace(&mut self.values, self.startup.clone());
-        for (name, value) in given {
+        let values = Arc::make_mut(&mut self.values);
+        for (name, value) in Arc::unwrap_or_clone(given) {
             if matches!(name.as_str(), "role" | "session_authorization") {
-                self.values.insert(name, value); // Only its own RESET takes it back.
+                values.insert(name, value); // Only its own RESET takes it back.
             } else if find(&name).is_none() {
-                self.values.entry(name).or_default(); // It stays known once it was set.
+                values.entry(name).or_default(); // It stays known once it was set.
             }
         }
         self.read_again();
@@ -498,7 +507,9 @@ impl Settings {
         let role = names.role(self.role());
         let is_superuser = role.is_some_and(|role| names.is_superuser(role));
         let shown = if is_superuser { "on" } else { "off" };
-        self.values.insert("is_superuser".into(), shown.into());
+        if self.values.get("is_superuser").is_none_or(|it| it != shown) {
+            Arc::make_mut(&mut self.values).insert("is_superuser".into(), shown.into());
+        }
         // A role that no longer exists gets an OID that no role has.
         let asker = role.unwrap_or(u32::MAX);
         Arc::make_mut(&mut self.format).names = names.asked_by((!is_superuser).then_some(asker));

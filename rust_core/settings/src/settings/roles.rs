@@ -12,8 +12,11 @@ impl Settings {
 
     /// Sets `in_hot_standby`. Call it between transactions, so that no rollback reverts it.
     pub fn stand_by(&mut self, is_standby: bool) {
+        let shown = if is_standby { "on" } else { "off" };
         for values in [&mut self.values, &mut self.startup] {
-            values.insert("in_hot_standby".into(), if is_standby { "on" } else { "off" }.into());
+            if values.get("in_hot_standby").is_none_or(|it| it != shown) {
+                Arc::make_mut(values).insert("in_hot_standby".into(), shown.into());
+            }
         }
     }
 
@@ -81,9 +84,9 @@ impl Settings {
     }
 
     fn forget(&mut self, lower: &str) {
-        self.values.remove(lower);
+        Arc::make_mut(&mut self.values).remove(lower);
         if let Some(lasting) = &mut self.lasting {
-            lasting.remove(lower);
+            Arc::make_mut(lasting).remove(lower);
         }
     }
 

@@ -1,5 +1,6 @@
 //! The settings of a running routine: SECURITY DEFINER and `SET` clauses, and the role for triggers.
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
 
 use super::Settings;
@@ -37,7 +38,7 @@ impl Settings {
             lasting_changes: self.lasting_changes.clone(),
         };
         if let Some(role) = definer {
-            let before = self.values.insert("role".to_owned(), role.to_owned());
+            let before = Arc::make_mut(&mut self.values).insert("role".to_owned(), role.to_owned());
             replaced.values.push(("role".to_owned(), before));
             self.definers += 1;
             self.read_path();
@@ -96,8 +97,8 @@ impl Settings {
                 continue;
             }
             match value {
-                Some(value) => self.values.insert(name, value),
-                None => self.values.remove(&name),
+                Some(value) => Arc::make_mut(&mut self.values).insert(name, value),
+                None => Arc::make_mut(&mut self.values).remove(&name),
             };
         }
         self.read_again();

@@ -5,7 +5,9 @@ pub mod described;
 mod footprint;
 pub mod internal_requests;
 mod key_changes;
+mod late_parts;
 mod literals;
+mod name_reads;
 pub mod partition_choice;
 pub mod routine;
 mod session_calls;
@@ -38,13 +40,14 @@ use cluster_calls::ClusterCall;
 pub use footprint::Footprint;
 use internal_requests::{is_internal_request, locks_for_transaction};
 pub use key_changes::KeyReuse;
+pub use late_parts::LaterFetch;
 pub use literals::LiteralReading;
 use partition_choice::PartitionChoice;
 use routine::NestedUse;
 use routine::staged::{Staged, Verb};
 pub use session_calls::{Fact, LastValues, SessionRequest};
 pub use session_calls::{RAW, SessionUse, is_asked};
-pub use settings_read::SettingsRead;
+pub use settings_read::{LoopSettings, SettingsRead};
 pub use shared_plan::SharedPlan;
 pub use table_locks::{LockTables, TableLockMode};
 pub use utility::{Direction, Discard, FetchRows, TransactionVerb, TwoPhaseVerb, Utility};
@@ -56,6 +59,7 @@ const SIGNALS: [u32; 3] = [2171, 2096, 9064];
 
 /// A statement that was parsed and bound. Immutable and shared.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct Prepared {
     /// Its text.
     pub text: Arc<str>,
@@ -71,6 +75,8 @@ pub struct Prepared {
     pub is_single_use: bool,
     /// Whether the current role or schema is bound into it as a constant.
     pub asks_session: bool,
+    /// Whether such a constant comes from the search path.
+    pub asks_path: bool,
     /// True for EXPLAIN, whose rows describe another statement's plan.
     pub explains: bool,
     /// The search path and session identity with which its names were resolved.
@@ -181,7 +187,7 @@ pub struct Declare {
 pub struct LockingCursor {
     /// The query without locks. Its last columns are the keys of its rows.
     pub listing: Arc<Prepared>,
-    /// The query with its locks, for some keys. It reads an array for each key column.
+    /// The query with its locks, for some keys. It has the same columns, and reads an array for each key column.
     pub locking: Arc<Prepared>,
     /// The request that binds `locking` again.
     pub binding: Arc<routine::Binding>,
@@ -486,6 +492,7 @@ impl Prepared {
             columns,
             is_single_use,
             asks_session: false,
+            asks_path: false,
             cursor_tables: Vec::new(),
             parameter_domains: phantom_base::Map::new(),
             format_key: None,

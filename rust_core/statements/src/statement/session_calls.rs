@@ -59,7 +59,7 @@ pub(super) const LASTVAL: u32 = 2559;
 const DRAWN: u32 = 9062;
 
 /// The sequence values that a session has drawn or set last.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LastValues {
     /// The result of `currval`, by the OIDs of sequences.
     pub of_sequences: Map<u32, i64>,

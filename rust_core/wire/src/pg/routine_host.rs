@@ -36,6 +36,10 @@ impl Host for RoutineHost<'_> {
         self.savepoints.settings
     }
 
+    fn last_values(&self) -> &LastValues {
+        self.drawn
+    }
+
     fn eval(&self) -> EvalContext {
         self.times.eval(self.settings())
     }

@@ -21,6 +21,7 @@ use crate::bind::routines::pure::applies_domains;
 use crate::bind::stored::constants::is_stored;
 use crate::routine::program::Op;
 use crate::routine::staged::Firing;
+pub(in crate::bind) use crate::routine::{ARRAY_BIT, LOST};
 use crate::routine::{Callee, Environment, Shape, Source};
 use crate::schema::StepKind;
 
@@ -34,11 +35,6 @@ pub(super) fn takes_domain(declared: TypeId) -> bool {
             | TypeId::ANYCOMPATIBLENONARRAY
     )
 }
-
-/// Stands for the domain of a value that may have one, or may be an array of one.
-pub(in crate::bind) const LOST: u32 = u32::MAX;
-/// Set in the OID of a domain's array type, and in `LOST`.
-pub(super) const ARRAY_BIT: u32 = 1;
 
 /// Whether a result of `domain_of` is the OID of a domain or of its array type.
 pub(in crate::bind) fn is_known(domain: u32) -> bool {

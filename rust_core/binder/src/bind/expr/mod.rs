@@ -500,6 +500,7 @@ impl Binder<'_> {
     /// `current_schemas()`: the effective search path.
     pub(super) fn current_schemas(&mut self, with_system: bool) -> Expr {
         self.dependencies.asks_session = true;
+        self.dependencies.asks_path = true;
         let mut names = self.path();
         if with_system && !names.contains(&"pg_catalog") {
             names.insert(0, "pg_catalog");
@@ -517,6 +518,7 @@ impl Binder<'_> {
     /// `current_schema()`: the schema for new tables; NULL if no schema in the path exists.
     pub(super) fn current_schema(&mut self) -> Expr {
         self.dependencies.asks_session = true;
+        self.dependencies.asks_path = true;
         // The plan is out of date once that schema is renamed or dropped.
         let first =
             self.first_schema().inspect(|name| self.looked_for((String::new(), name.clone())));

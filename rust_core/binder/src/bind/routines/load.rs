@@ -136,6 +136,7 @@ impl Binder<'_> {
         }
         Ok(Loaded {
             result_domains,
+            element_checks: element_checks(self, callee)?,
             field_checks: field_checks(self, &declared)?,
             collations: collations(self, &program, callee, &domains)?,
             domains,
@@ -299,6 +300,12 @@ fn type_name_of(text: &str) -> Result<TypeName> {
         _ => None,
     };
     name.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, format!("invalid type name \"{text}\"")))
+}
+
+/// The value of `Loaded::element_checks`.
+fn element_checks(binder: &mut Binder<'_>, callee: &Callee) -> Result<Map<u32, Expr>> {
+    let check = |oid: &u32| Ok((*oid, domain_rules::parameter_as_domain(binder, *oid)?));
+    callee.domains.values().map(check).collect()
 }
 
 /// The value of `Loaded::field_checks` for variables of these types.

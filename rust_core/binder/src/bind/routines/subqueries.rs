@@ -176,6 +176,7 @@ fn inlined(
     binder.dependencies.follows_catalog = true;
     binder.dependencies.is_single_use |= inner.dependencies.is_single_use;
     binder.dependencies.asks_session |= inner.dependencies.asks_session;
+    binder.dependencies.asks_path |= inner.dependencies.asks_path;
     binder.dependencies.follows_formats |=
         inner.dependencies.follows_formats || inner.literals.has_inlined;
     binder.dependencies.additions |= inner.dependencies.additions;

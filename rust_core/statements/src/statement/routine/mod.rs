@@ -22,6 +22,11 @@ use program::{Conflict, Program};
 /// Begins the source of a routine whose standard body was bound at its creation.
 pub const BOUND_BODY: &str = "/* bound */ ";
 
+/// Stands for the domain of a value that may have one, or may be an array of one.
+pub const LOST: u32 = u32::MAX;
+/// Set in the OID of a domain's array type, and in `LOST`.
+pub const ARRAY_BIT: u32 = 1;
+
 /// The fields of a row.
 pub type Fields = Arc<[ResultColumn]>;
 
@@ -221,6 +226,8 @@ pub struct Loaded {
     pub domains: Map<usize, Expr>,
     /// Like `domains`, for the columns of its result by position.
     pub result_domains: Map<usize, Expr>,
+    /// Like `domains`, for each of `Callee::domains` by its OID. The cast to an array of one lets NULL elements pass.
+    pub element_checks: Map<u32, Expr>,
     /// Like `domains`, for the fields of row variables by slot and position.
     pub field_checks: Map<(usize, usize), Expr>,
     /// The collations of variables by slot, unless they are the default.

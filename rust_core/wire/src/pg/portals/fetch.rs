@@ -1,7 +1,7 @@
 //! Sends a portal's rows to the client or a routine, for Execute, FETCH and MOVE.
 
 use phantom_base::Error;
-use phantom_sql::statement::{Prepared, SettingsRead};
+use phantom_sql::statement::{LaterFetch, Prepared, SettingsRead};
 use phantom_types::Batch;
 
 use super::{Lifetime, Movement, Portal, Portals, SuspendedWork, UnsentRows};
@@ -195,8 +195,13 @@ fn after_rows(session: &mut PgSession, mut fetch: Fetch, written: Result<(), Err
         if let Some(portal) =
             session.portals.get_mut(&fetch.portal).filter(|it| it.life != Lifetime::Session)
         {
-            portal.settings_read =
-                SettingsRead::after_fetch(&portal.statement, &session.settings, &session.drawn);
+            let next = LaterFetch { is_of_cursor: true, total_rows: None };
+            portal.settings_read = SettingsRead::after_fetch(
+                &portal.statement,
+                next,
+                &session.settings,
+                &session.drawn,
+            );
         }
         session.fetched(fetch, None);
         return;
