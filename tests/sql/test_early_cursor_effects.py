@@ -30,6 +30,11 @@ CREATE FUNCTION is_absent(key int) RETURNS bool LANGUAGE plpgsql
 CREATE FUNCTION emptied() RETURNS bool LANGUAGE plpgsql AS 'BEGIN TRUNCATE log; RETURN true; END';
 CREATE FUNCTION is_unnamed() RETURNS bool LANGUAGE plpgsql AS $$BEGIN
     RETURN (SELECT setting <> 'named' FROM pg_settings WHERE name = 'application_name'); END$$;
+CREATE FUNCTION next_of(c refcursor) RETURNS int LANGUAGE plpgsql
+    AS 'DECLARE n int; BEGIN FETCH c INTO n; RETURN n; END';
+CREATE FUNCTION first_key() RETURNS int LANGUAGE plpgsql AS $$DECLARE
+    n int; own CURSOR FOR SELECT min(k) FROM t;
+    BEGIN OPEN own; FETCH own INTO n; CLOSE own; RETURN n; END$$;
 CREATE FUNCTION passes(k int) RETURNS bool LANGUAGE plpgsql
     AS 'BEGIN PERFORM random() FROM t; RETURN true; END'
 """
@@ -49,6 +54,7 @@ def looped(condition, body):
 
 
 SAME = [
+    declared("SELECT logged(k) FROM t WHERE first_key() > 0 FOR UPDATE", "FETCH ALL c"),
     declared(LOGGED, "FETCH 2 c; FETCH ALL c"),
     declared(LOGGED, "FETCH 15 c; FETCH c; CLOSE c"),
     declared(LOGGED, "SAVEPOINT s; MOVE ALL c; RELEASE s; SAVEPOINT s; ROLLBACK TO s"),
@@ -95,6 +101,7 @@ REFUSED = [
     f"DO $$ DECLARE c CURSOR FOR {LOGGED}; BEGIN OPEN c; MOVE c; END $$",
 ]
 INTERLEAVED = [
+    "SELECT setseed(0); " + looped("random() < 2", "INSERT INTO log VALUES (random() * 99);"),
     looped("has_room()", "INSERT INTO log VALUES (r.k);"),
     looped("has_room()", "INSERT INTO log VALUES (r.k); COMMIT;"),
     looped("logged(k) > 0", "UPDATE t SET plain = (SELECT count(*) FROM log) WHERE k = r.k;"),
@@ -156,6 +163,12 @@ def test_a_fetch_fails_if_a_statement_should_have_preceded_one_of_its_calls(data
             db.execute(script)
         db.execute("ROLLBACK")
         assert db.execute(EFFECTS).fetchone() == (None,)
+
+
+def test_a_call_cannot_move_another_cursor_ahead(databases):
+    query = "SELECT k FROM t WHERE next_of('d') > 0 FOR UPDATE"
+    with databases[1].begun() as db, pytest.raises(FeatureNotSupported, match="routine's cursor"):
+        db.execute(f"DECLARE d CURSOR FOR SELECT k FROM t; DECLARE c CURSOR FOR {query}; FETCH c")
 
 
 @pytest.mark.parametrize("choice", ["k = $1 AND {}", "{} ORDER BY k LIMIT $1"])

@@ -30,6 +30,16 @@ CREATE FUNCTION reading() RETURNS SETOF int LANGUAGE sql AS 'SELECT k FROM t ORD
 CREATE FUNCTION locking() RETURNS SETOF int LANGUAGE sql AS 'SELECT k FROM t ORDER BY k FOR UPDATE';
 CREATE FUNCTION next_job() RETURNS SETOF int LANGUAGE sql
     AS 'SELECT k FROM t ORDER BY k LIMIT 1 FOR UPDATE SKIP LOCKED';
+CREATE FUNCTION logged() RETURNS int8 LANGUAGE plpgsql
+    AS 'BEGIN INSERT INTO calls VALUES (1); RETURN 1; END';
+CREATE FUNCTION writing() RETURNS SETOF int8 LANGUAGE sql
+    AS 'SELECT logged() FROM generate_series(1, 3)';
+CREATE FUNCTION listing() RETURNS SETOF int8 LANGUAGE sql AS 'SELECT count(*) FROM calls';
+CREATE FUNCTION last_drawn() RETURNS int8 LANGUAGE plpgsql AS $$ BEGIN RETURN currval('s'); END $$;
+CREATE FUNCTION setting() RETURNS SETOF text LANGUAGE sql
+    AS $$ SELECT set_config('app.n', n::text, true) FROM generate_series(1, 3) n $$;
+CREATE MATERIALIZED VIEW drawn AS SELECT nextval('s') AS x;
+CREATE FUNCTION reading_drawn() RETURNS SETOF int8 LANGUAGE sql AS 'TABLE drawn';
 CREATE DOMAIN required AS int NOT NULL
 """
 
@@ -57,6 +67,17 @@ def databases(oracle, shared_node):
         """MERGE INTO numbered USING (SELECT drawing() AS y) d ON false
             WHEN NOT MATCHED THEN INSERT (x) VALUES (y)""",
         "DECLARE c CURSOR FOR SELECT counting()",
+        "SELECT writing(), seen()",
+        "SELECT drawing(), last_drawn()",
+        "SELECT drawing(), last_drawn() ORDER BY 1",
+        "SELECT counting(), logged()",
+        "SELECT setting(), current_setting('app.n')",
+        "SELECT (SELECT nextval('s') + x) FROM (SELECT drawing() x) q",
+        "SELECT * FROM (SELECT drawing() x) q, LATERAL (SELECT nextval('s') + x) l",
+        "SELECT * FROM (SELECT drawing() x) q JOIN t ON nextval('s') + x > k",
+        "SELECT sum(nextval('s') * x) FROM (SELECT drawing() x) q",
+        "SELECT DISTINCT nextval('s'), x FROM (SELECT drawing() x) q",
+        "SELECT nextval('s'), x FROM (SELECT drawing() x) q ORDER BY 1",
     ],
 )
 def test_a_set_that_would_run_ahead_is_refused(databases, statement):
@@ -70,6 +91,12 @@ def test_a_set_that_would_run_ahead_is_refused(databases, statement):
         "SELECT locking()",
         "SELECT next_job() LIMIT 1",
         "SELECT counting() LIMIT 1",
+        "SELECT counting(), seen()",
+        "SELECT drawing(), seen(), now() > '2000-01-01'",
+        "SELECT listing(), logged() FROM t",
+        "SELECT setting()",
+        "SELECT reading_drawn() LIMIT 1",
+        "SELECT nextval('s'), x FROM (SELECT drawing() x ORDER BY 1) q",
         "INSERT INTO own (x) SELECT drawing() RETURNING x",
         "INSERT INTO numbered (x) SELECT * FROM drawing() RETURNING *",
         "INSERT INTO numbered (x) SELECT drawing() ORDER BY 1 RETURNING *",
@@ -84,6 +111,12 @@ def test_a_set_that_shares_nothing_with_its_reader_runs(databases, statement):
             return db.execute(statement).fetchall()
 
     assert run(databases[1]) == run(databases[0])
+
+
+@pytest.mark.parametrize("call", ["drawing()", "unnest(ARRAY[nextval('s')])"])
+def test_equal_volatile_sets_do_not_share_their_results(databases, call):
+    with databases[1].begun() as db, pytest.raises(FeatureNotSupported, match="twice"):
+        db.execute(f"SELECT {call}, {call}")
 
 
 def test_a_row_limit_of_the_protocol_counts_as_a_cursor(databases):

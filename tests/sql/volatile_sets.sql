@@ -23,6 +23,25 @@ SELECT unnest(ARRAY[nextval('vs_ids')]) FROM vs_rows
 
 SELECT count(DISTINCT id) FROM (SELECT unnest(ARRAY[gen_random_uuid()]) id FROM vs_rows) ids
 
+SELECT id, id FROM (SELECT vs_pair() id) ids
+
+SELECT vs_pair() ORDER BY vs_pair() DESC
+
+# A volatile condition decides the input rows, before a set multiplies them.
+SELECT generate_series(1, 3) FROM vs_rows WHERE nextval('vs_ids') % 3 = 0
+
+SELECT count(*), count(DISTINCT (a, b)) FROM (SELECT a.k a, b.k b, generate_series(1, 4) FROM vs_rows a, vs_rows b WHERE nextval('vs_ids') % 3 = 0) kept
+
+SELECT count(*) FROM (SELECT generate_series(1, a.k) FROM vs_rows a, vs_rows b WHERE nextval('vs_ids') + a.k + b.k > 0) kept
+
+SELECT generate_series(1, 3) WHERE nextval('vs_ids') > 0
+
+SELECT generate_series(1, 3) FROM vs_rows GROUP BY k HAVING nextval('vs_ids') % 3 = 0
+
+SELECT k, generate_series(1, 2) FROM vs_rows WHERE nextval('vs_ids') > 0 ORDER BY k
+
+SELECT count(*) FROM (SELECT generate_series(1, 3) FROM vs_rows) multiplied WHERE nextval('vs_ids') % 3 = 0
+
 # In FROM it runs once.
 SELECT id FROM vs_rows, vs_pair() id
 

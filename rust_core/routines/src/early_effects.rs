@@ -13,6 +13,8 @@ use phantom_exec::CallRequest;
 use phantom_query::bound::{
     Expr, ExprKind, JoinTree, NEXT_FETCH, Query, Rows, call_position, is_volatile_call,
 };
+use phantom_query::catalog::Routine;
+use phantom_query::catalog::built_in_routines::RANDOM;
 use phantom_statements::routine::staged::{Callable, Staged};
 use phantom_statements::statement::{Footprint, Planned};
 use phantom_types::{Datum, codec};
@@ -246,6 +248,19 @@ impl EarlyCursors {
             .with_detail("The cursor has made the calls for all its rows when it was opened.")
             .with_hint("Fetch until no row is left, or move the call to the select list."))
     }
+}
+
+/// Whether a routine is `setseed`, or the `random()` that follows it.
+pub(crate) fn uses_seed(routine: &Routine) -> bool {
+    routine.oid == RANDOM || routine.name == "setseed" && routine.schema == "pg_catalog"
+}
+
+/// The error for an early call that fetches from a cursor which others may use too.
+pub(crate) fn early_fetch() -> Error {
+    Error::unsupported(
+        "fetching from another routine's cursor in a locking cursor's volatile condition",
+    )
+    .with_hint("Make the call after each fetch.")
 }
 
 fn conflicting_statement() -> Error {

@@ -3,12 +3,13 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
 use phantom_statements::routine::view::{CursorStep, OpenView, ViewUse, is_outdated, reuse_of};
-use phantom_statements::routine::{Binding, Bound};
-use phantom_statements::statement::{Body, Prepared};
+use phantom_statements::routine::{Binding, Bound, Callee};
+use phantom_statements::statement::{Body, Footprint, Prepared, Utility};
 use phantom_types::{Datum, RowEvent};
 
 use crate::code::OPEN;
 use crate::context::{Cache, Context, Reply, Stop};
+use crate::early_effects::{early_fetch, uses_seed};
 use crate::host::{Action, Finished, Host, Input};
 use crate::locking_cursor::CursorFrame;
 use crate::routine::{Loop, RoutineFrame};
@@ -275,6 +276,9 @@ impl Machine {
             Stop::Ask(action @ Action::EndTransaction { .. }) => {
                 return self.end_transaction(action, cx).map(Err);
             }
+            Stop::Ask(Action::Fetch(fetch)) if self.is_early_fetch(Some(&fetch.cursor)) => {
+                return Ok(Err(Stop::Fail(early_fetch())));
+            }
             Stop::Ask(action) => {
                 if let Action::Bind(binding) = &action
                     && matches!(**binding, Binding::Cast(..))
@@ -288,6 +292,7 @@ impl Machine {
                 return Ok(Err(Stop::Fail(too_deep())));
             }
             Stop::Call(invocation) => {
+                self.count_draw(&invocation.callee, cx);
                 self.depth += 1;
                 self.push(Frame::Routine(Box::new(RoutineFrame::new(*invocation))));
                 Reply::None
@@ -312,7 +317,7 @@ impl Machine {
                 return Err(Action::Resume { query, results, view: self.view_use() });
             }
             Stop::Run(statement, parameters, rows_max) => {
-                if let Err(error) = self.check_unused(&statement) {
+                if let Err(error) = self.check_statement(&statement) {
                     return Ok(Err(Stop::Fail(error)));
                 }
                 let view = self.view_use();
@@ -342,13 +347,38 @@ impl Machine {
     /// Records the effects of a statement that is about to run.
     fn count_effects(&mut self, statement: &Prepared, parameters: &[Datum]) {
         self.effects += u64::from(has_effects(statement));
-        for frame in &mut self.frames {
-            if let Frame::Statement(frame) = frame
-                && let Some(footprint) = frame.early_footprint()
-            {
-                footprint.add_statement(statement, parameters);
-            }
+        self.early_footprints().for_each(|it| it.add_statement(statement, parameters));
+    }
+
+    /// Records a call that is about to run, if it uses the state of `random()`.
+    fn count_draw(&mut self, callee: &Callee, cx: &mut Context<'_>) {
+        if callee.routine().is_some_and(|it| uses_seed(it)) {
+            self.early_footprints().for_each(Footprint::add_seeded_draw);
+            cx.host.early_cursors().0.note_statement(Footprint::add_seeded_draw);
         }
+    }
+
+    /// Checks that a statement may run in the present frames.
+    fn check_statement(&mut self, statement: &Prepared) -> Result<(), Error> {
+        if matches!(statement.body, Body::Utility(Utility::Fetch(_))) && self.is_early_fetch(None) {
+            return Err(early_fetch());
+        }
+        self.check_unused(statement)
+    }
+
+    /// The footprints of the locking cursors for which the running routine is an early call.
+    fn early_footprints(&mut self) -> impl Iterator<Item = &mut Footprint> {
+        self.frames.iter_mut().filter_map(|frame| match frame {
+            Frame::Statement(frame) => frame.early_footprint(),
+            _ => None,
+        })
+    }
+
+    /// Whether a fetch would move a cursor that the running routine has not opened, in such a call.
+    fn is_early_fetch(&mut self, cursor: Option<&str>) -> bool {
+        let is_own = matches!((self.frames.last(), cursor),
+            (Some(Frame::Routine(it)), Some(name)) if it.has_opened(name));
+        !is_own && self.early_footprints().next().is_some()
     }
 
     /// Ends the top frame, and passes its rows to the frame or the commit that waits for them.

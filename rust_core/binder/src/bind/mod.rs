@@ -237,6 +237,8 @@ pub struct Binder<'a> {
     pub ranges: Map<u16, Range>,
     /// The number of derived relations, which are not tables.
     next_derived: u16,
+    /// The relations of the set-returning calls in those select lists whose WHERE is volatile.
+    filtered_lists: phantom_base::Set<u16>,
     /// The number of subqueries in expressions.
     next_subquery: u16,
     /// The collations of the scalar ones, by their numbers.
@@ -336,6 +338,7 @@ impl<'a> Binder<'a> {
             relations: Vec::new(),
             ranges: Map::new(),
             next_derived: 0,
+            filtered_lists: phantom_base::Set::new(),
             next_subquery: 0,
             subquery_collations: Map::new(),
             common: Vec::new(),

@@ -10,9 +10,6 @@ use crate::bound::{Expr, Pure, PureOp, PureTrigger};
 /// The cost of an instruction, in steps of the meter.
 const INSTRUCTION_STEPS: usize = 50;
 
-/// The end of the message of the `40001` that stands in for the wait of an exclusive change.
-pub const EXCLUSIVE_CHANGE: &str = "was locked exclusively while this transaction used it";
-
 /// Whether an error is a serialization failure that PostgreSQL does not have. None of its messages begins like these.
 fn is_own_conflict(error: &Error) -> bool {
     let beginnings = ["could not serialize access: ", "could not serialize access due to a "];

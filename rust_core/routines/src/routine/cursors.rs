@@ -17,6 +17,8 @@ use crate::rows::Rows;
 pub(super) struct Cursors {
     /// The names of its open private cursors.
     private: Set<String>,
+    /// The names of all cursors that the call has opened, and not closed.
+    pub opened: Set<String>,
     has_counted_effect: bool,
     /// The result of the running FETCH, whose assignment may have to wait.
     fetched: Option<Rows>,
@@ -39,6 +41,7 @@ impl Cursors {
         cx: &mut Context<'_>,
     ) -> Result<String> {
         let name = cx.host.open_cursor(cursor)?;
+        self.opened.insert(name.clone());
         if is_private {
             self.private.insert(name.clone());
         }
@@ -57,6 +60,7 @@ impl Cursors {
     pub fn close(&mut self, name: &str, cx: &mut Context<'_>) -> Step {
         self.count_effect(!self.private.contains(name))?;
         self.private.remove(name);
+        self.opened.remove(name);
         Ok(cx.host.close_cursor(name)?)
     }
 

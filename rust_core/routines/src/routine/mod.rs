@@ -86,6 +86,11 @@ impl RoutineFrame {
         self.body.as_ref().is_some_and(Body::is_protected)
     }
 
+    /// Whether it has opened the cursor with this name.
+    pub fn has_opened(&self, cursor: &str) -> bool {
+        self.body.as_ref().is_some_and(|it| it.cursors.opened.contains(cursor))
+    }
+
     /// See `Body::loops`.
     pub fn loops(&mut self) -> impl Iterator<Item = &mut Loop> {
         self.body.iter_mut().flat_map(Body::loops)

@@ -26,6 +26,8 @@ enum Object {
     Sequences,
     Settings,
     Catalog,
+    /// The state of `random()` after `setseed`.
+    Random,
 }
 
 /// The last steps that have used an object.
@@ -73,7 +75,7 @@ pub struct Footprint {
     subjects_read: Uses,
     read: Uses,
     written: Uses,
-    /// The last step that has changed anything which outlasts a commit, apart from the state of `random()`.
+    /// The last step that has changed anything which outlasts a commit.
     last_effect: u64,
 }
 
@@ -123,6 +125,11 @@ impl Footprint {
             (Body::Utility(utility), _) => self.add_utility(utility),
             _ => {}
         }
+    }
+
+    /// Adds a call of `setseed`, or a later one of `random()`.
+    pub fn add_seeded_draw(&mut self) {
+        self.write(Object::Random, None);
     }
 
     /// Adds a statement that the session runs by itself.

@@ -459,7 +459,9 @@ impl Binder<'_> {
 }
 
 /// Each call with the 1-based numbers of its columns.
-fn with_columns(calls: &[SetCall]) -> impl Iterator<Item = (&SetCall, std::ops::Range<usize>)> {
+pub(super) fn with_columns(
+    calls: &[SetCall],
+) -> impl Iterator<Item = (&SetCall, std::ops::Range<usize>)> {
     calls.iter().scan(1, |next, call| {
         let first = *next;
         *next += call.types.len();

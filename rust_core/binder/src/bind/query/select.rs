@@ -138,6 +138,7 @@ impl Binder<'_> {
                 "combining a set-returning function with a window function",
             ));
         }
+        listed.iter().try_for_each(|it| super::volatile_sets::check_repeats(it, &targets))?;
         let mut offset = self.limit(select.limit_offset.as_deref(), "OFFSET")?;
         let (mut limit, with_ties) = self.limit_clause(select)?;
 
@@ -189,6 +190,7 @@ impl Binder<'_> {
             query = self.above_groups(query, group, per_group)?;
             calls
         };
+        self.filtered_lists.extend(calls.filter(|_| query.filter.iter().any(Expr::is_volatile)));
         let query = postpone_sets(self, query, calls)?;
         Ok(Selected { query: postpone_values(self, query, &as_keys)?, columns })
     }

@@ -1,16 +1,19 @@
 //! Repeats the volatile set-returning calls of a select list for each input row.
 //!
 //! Those calls are a FROM item, which the executor repeats only if an argument reads a column. So a volatile call
-//! without such an argument gets a neighbour that reads one, and returns no rows.
+//! without such an argument gets a neighbour that reads one, and returns no rows. So does a list whose WHERE is volatile,
+//! because that must decide the input rows before the calls multiply them.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_query::bound::{
-    Derived, Expr, JoinKind, JoinTree, Query, Rows, SetCall, Test, is_volatile_call,
+    DERIVED, Derived, Expr, ExprKind, JoinKind, JoinTree, Query, Rows, SetCall, Target, Test,
+    is_volatile_call,
 };
 use phantom_query::catalog::Table;
 use phantom_types::{Datum, TypeId};
 
+use super::rows::with_columns;
 use crate::bind::Binder;
 use crate::bind::rewrite::items;
 
@@ -19,12 +22,33 @@ const SERIES: u32 = 1067;
 /// The OID of `int4(bool)`.
 const BOOL_TO_INT4: u32 = 2558;
 
+/// Refuses a select list that has the same volatile set twice. Equal calls share their results, while PostgreSQL makes both.
+///
+/// # Errors
+/// `0A000`.
+pub(super) fn check_repeats(listed: &Derived, targets: &[Target]) -> Result<()> {
+    let Rows::Calls { of, .. } = &listed.rows else { return Ok(()) };
+    let volatile: Vec<_> = with_columns(of).filter(|(call, _)| is_volatile(call)).collect();
+    let mut is_drawn = |expr: &Expr| {
+        matches!(expr.kind, ExprKind::Column { relation, attnum } if relation == listed.relation
+            && volatile.iter().any(|(_, columns)| columns.contains(&usize::from(attnum))))
+    };
+    let shown = targets.iter().filter(|it| !it.hidden).map(|it| &it.expr);
+    let drawn: Vec<&Expr> = shown.filter(|it| it.any(&mut is_drawn)).collect();
+    if (1..drawn.len()).any(|at| drawn[..at].contains(&drawn[at])) {
+        let error =
+            Error::unsupported("the same volatile set-returning call twice in a select list");
+        return Err(error.with_hint("Call the functions in ROWS FROM."));
+    }
+    Ok(())
+}
+
 /// Ties such calls to the input rows, at any depth. It must follow simplification, which may fold the neighbour.
 ///
 /// # Errors
 /// `0A000` if the input has no column.
 pub(in crate::bind) fn tie_to_rows(
-    binder: &Binder<'_>,
+    binder: &mut Binder<'_>,
     query: &mut Query,
     tables: &[Arc<Table>],
 ) -> Result<()> {
@@ -35,7 +59,7 @@ pub(in crate::bind) fn tie_to_rows(
         }
     });
     result?;
-    if !query.derived().any(|it| is_volatile_list(binder, it)) {
+    if !query.derived().any(|it| follows_rows(binder, it)) {
         return Ok(());
     }
 
@@ -48,44 +72,74 @@ pub(in crate::bind) fn tie_to_rows(
             query.from = vec![rest, list];
         }
     }
-
-    // Choose a column of the input.
-    let own: Vec<u16> = query.from.iter().flat_map(|tree| tree.relations().0).collect();
-    let mut inputs = Vec::new();
-    query.from.iter().for_each(|tree| add_inputs(binder, tree, &mut inputs));
+    let is_filtered = query.derived().any(|it| binder.filtered_lists.contains(&it.relation));
+    if is_filtered && input_items(binder, query).is_empty() {
+        query.from.insert(0, one_row(binder));
+    }
+    let inputs = input_items(binder, query);
     if inputs.is_empty() {
         return Ok(());
     }
-    let column = inputs.iter().find_map(|input| any_column(input, tables));
+    let mut columns: Vec<Expr> = inputs.iter().filter_map(|it| any_column(it, tables)).collect();
+    if columns.is_empty() || is_filtered && columns.len() < inputs.len() {
+        return Err(without_columns());
+    }
+    if is_filtered {
+        tie_conditions(query, &columns);
+    } else {
+        columns.truncate(1);
+    }
 
+    let own: Vec<u16> = query.from.iter().flat_map(|tree| tree.relations().0).collect();
     for item in items(&mut query.from) {
         let is_lateral = item.relations().1.iter().any(|relation| own.contains(relation));
         if let JoinTree::Derived(derived) = item
-            && !is_lateral
-            && is_volatile_list(binder, derived)
+            && (is_filtered || !is_lateral)
+            && follows_rows(binder, derived)
             && let Rows::Calls { of, .. } = &mut derived.rows
         {
-            of.push(no_rows(column.clone().ok_or_else(without_columns)?));
+            of.push(no_rows(&columns));
             derived.types.push(TypeId::INT4);
         }
     }
     Ok(())
 }
 
-/// Whether a FROM item has the calls of a select list, which have no name, and one of them is volatile.
-fn is_volatile_list(binder: &Binder<'_>, derived: &Derived) -> bool {
-    let Rows::Calls { of, counted: false } = &derived.rows else { return false };
-    let is_volatile = |call: &SetCall| {
-        is_volatile_call(call.procedure) || call.arguments.iter().any(Expr::is_volatile)
+/// Makes the volatile conjuncts without columns read `columns`. Otherwise they would decide each row of the calls.
+fn tie_conditions(query: &mut Query, columns: &[Expr]) {
+    let tie = |conjunct: &Expr| {
+        if conjunct.is_volatile() && !conjunct.reads_columns() {
+            return conjunct.clone().only_if(always(columns));
+        }
+        conjunct.clone()
     };
-    of.iter().any(is_volatile)
-        && binder.ranges.get(&derived.relation).is_some_and(|it| it.name.is_empty())
+    query.filter = Expr::all(query.filter.iter().flat_map(Expr::conjuncts).map(tie).collect());
+}
+
+/// A FROM item with one row, as the input of a query that has none.
+fn one_row(binder: &mut Binder<'_>) -> JoinTree {
+    let relation = DERIVED + binder.next_derived;
+    binder.next_derived += 1;
+    let rows = Rows::Values(vec![vec![Expr::null(TypeId::BOOL)]]);
+    JoinTree::Derived(Box::new(Derived { relation, types: vec![TypeId::BOOL], rows }))
+}
+
+fn is_volatile(call: &SetCall) -> bool {
+    is_volatile_call(call.procedure) || call.arguments.iter().any(Expr::is_volatile)
+}
+
+/// Whether a FROM item has the calls of a select list, which have no name, and one of them or its WHERE is volatile.
+fn follows_rows(binder: &Binder<'_>, derived: &Derived) -> bool {
+    let Rows::Calls { of, counted: false } = &derived.rows else { return false };
+    binder.filtered_lists.contains(&derived.relation)
+        || of.iter().any(is_volatile)
+            && binder.ranges.get(&derived.relation).is_some_and(|it| it.name.is_empty())
 }
 
 /// Removes the volatile calls of a select list from the left side of a join.
 fn take_list(binder: &Binder<'_>, tree: &mut JoinTree) -> Option<JoinTree> {
     let JoinTree::Join { kind, left, right, on } = tree else { return None };
-    let is_list = matches!(right.as_ref(), JoinTree::Derived(it) if is_volatile_list(binder, it));
+    let is_list = matches!(right.as_ref(), JoinTree::Derived(it) if follows_rows(binder, it));
     match kind {
         JoinKind::Inner if is_list && on.is_none() => {
             let (rest, list) = (JoinTree::clone(left), JoinTree::clone(right));
@@ -97,7 +151,13 @@ fn take_list(binder: &Binder<'_>, tree: &mut JoinTree) -> Option<JoinTree> {
     }
 }
 
-/// Lists the other FROM items whose columns the select list can read.
+/// The other FROM items whose columns the select list can read.
+fn input_items<'q>(binder: &Binder<'_>, query: &'q Query) -> Vec<&'q JoinTree> {
+    let mut inputs = Vec::new();
+    query.from.iter().for_each(|tree| add_inputs(binder, tree, &mut inputs));
+    inputs
+}
+
 fn add_inputs<'q>(binder: &Binder<'_>, tree: &'q JoinTree, inputs: &mut Vec<&'q JoinTree>) {
     match tree {
         JoinTree::Join { kind, left, right, .. } => {
@@ -106,7 +166,7 @@ fn add_inputs<'q>(binder: &Binder<'_>, tree: &'q JoinTree, inputs: &mut Vec<&'q 
                 add_inputs(binder, right, inputs);
             }
         }
-        JoinTree::Derived(derived) if is_volatile_list(binder, derived) => {}
+        JoinTree::Derived(derived) if follows_rows(binder, derived) => {}
         _ => inputs.push(tree),
     }
 }
@@ -125,13 +185,21 @@ fn any_column(item: &JoinTree, tables: &[Arc<Table>]) -> Option<Expr> {
     }
 }
 
-/// `generate_series(2, (column IS NULL)::int)`
-fn no_rows(column: Expr) -> SetCall {
+/// A true condition that reads some columns: `(a IS NULL AND b IS NULL) IS NULL IS FALSE`.
+fn always(columns: &[Expr]) -> Expr {
+    let tests = columns.iter().map(|it| it.clone().is(Test::Null)).collect();
+    Expr::all(tests).expect("there is a column").is(Test::Null).is(Test::False)
+}
+
+/// `generate_series(2, true::int)`, where that truth reads some columns.
+fn no_rows(columns: &[Expr]) -> SetCall {
     let start = Expr::constant(Datum::Int4(2), TypeId::INT4);
-    let stop = Expr::call(BOOL_TO_INT4, vec![column.is(Test::Null)], TypeId::INT4);
+    let stop = Expr::call(BOOL_TO_INT4, vec![always(columns)], TypeId::INT4);
     SetCall { procedure: SERIES, arguments: vec![start, stop], types: vec![TypeId::INT4] }
 }
 
 fn without_columns() -> Error {
-    Error::unsupported("a volatile set-returning function over rows without columns")
+    Error::unsupported(
+        "a volatile set-returning function, or one beside a volatile condition, over rows without columns",
+    )
 }

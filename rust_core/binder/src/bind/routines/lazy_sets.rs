@@ -6,15 +6,14 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{LimitOption, SelectStmt, a_const};
 use phantom_base::{Error, Result, Set};
-use phantom_query::bound::{Expr, ExprKind, JoinTree, Query, Rows, SubqueryKind};
+use phantom_query::bound::{Expr, ExprKind, Query, Rows, SubqueryKind};
 use phantom_query::catalog::{CatalogSnapshot, Language, NEXTVAL, Routine, Volatility};
 use phantom_types::catalog::procedures_named;
 use phantom_types::{Datum, TypeId};
 
 use super::for_all_nodes;
-use super::shared_state::SharedState;
+use super::shared_state::{SharedState, for_other_sets, view_text};
 use crate::bind::expr::domains::names_in_text;
-use crate::bind::rewrite::items;
 use crate::bind::{Binder, inner};
 use crate::parse;
 use crate::statement::SessionUse;
@@ -40,8 +39,11 @@ struct Consumer<'s> {
 /// A call in a select list whose rows PostgreSQL computes one at a time.
 struct LazyCall {
     relation: u16,
+    /// Its function number.
+    procedure: u32,
     name: String,
     has_effects: bool,
+    changes_settings: bool,
     /// Whether it may lock several rows.
     has_locks: bool,
     state: SharedState,
@@ -71,7 +73,7 @@ pub(in crate::bind) fn check(binder: &mut Binder<'_>, statement: &mut Query) -> 
             find(binder, &mut it.nested.query, consumer, &mut found);
         }
     });
-    if let Some(name) = found {
+    if let Some(name) = found.take().or_else(|| find_sharing(binder, statement, statement)) {
         return Err(refusal(&name));
     }
 
@@ -105,12 +107,7 @@ fn find(
     let calls = lazy_calls(binder, query);
     let with_effects = calls.iter().filter(|it| it.has_effects).count();
     for call in calls {
-        // Other sort keys are applied before the call.
-        let is_sorted = query.sort.iter().any(|key| {
-            query.targets[usize::from(key.target)].expr.any(&mut |it| {
-                matches!(it.kind, ExprKind::Column { relation, .. } if relation == call.relation)
-            })
-        });
+        let is_sorted = is_sorted_by(query, &call);
         let is_left_unread = may_stop && (call.has_effects || call.has_locks);
         let has_neighbour = has_listed_effect || with_effects > usize::from(call.has_effects);
         let meets_write = written.is_some_and(|it| it.overlaps(&call.state));
@@ -130,36 +127,74 @@ fn find(
     query.for_each_query_mut(&mut |inside| find(binder, inside, consumer, found));
 }
 
-fn lazy_calls(binder: &Binder<'_>, query: &mut Query) -> Vec<LazyCall> {
+/// The name of a function in `query`, at any depth, that shares changing state with another call of `statement`. Where that
+/// call stands does not matter, because the plan decides when it runs.
+fn find_sharing(binder: &Binder<'_>, statement: &Query, query: &Query) -> Option<String> {
+    let shares = |call: &LazyCall| {
+        // Only the calls of its own query precede a sort by its results.
+        let scope = if is_sorted_by(query, call) { query } else { statement };
+        let site = (call.relation, call.procedure);
+        let mut has_writer = has_expr(scope, &|it| has_effect(binder, it));
+        for_other_sets(binder, scope, site, &mut |it| has_writer |= writes(binder, it));
+        (call.has_effects || has_writer)
+            && SharedState::of_other_calls(binder, scope, site).overlaps(&call.state)
+            || call.changes_settings && has_expr(scope, &Expr::is_mutable_node)
+    };
+    let mut found = lazy_calls(binder, query).into_iter().find(shares).map(|it| it.name);
+    query.for_each_query(&mut |inside| {
+        found = found.take().or_else(|| find_sharing(binder, statement, inside));
+    });
+    found
+}
+
+/// Whether a query sorts by the results of a call. Other sort keys are applied before the call.
+fn is_sorted_by(query: &Query, call: &LazyCall) -> bool {
+    query.sort.iter().any(|key| {
+        query.targets[usize::from(key.target)].expr.any(&mut |it| {
+            matches!(it.kind, ExprKind::Column { relation, .. } if relation == call.relation)
+        })
+    })
+}
+
+fn has_expr(query: &Query, test: &dyn Fn(&Expr) -> bool) -> bool {
+    let mut found = false;
+    query.for_each_expr(&mut |expr| found = found || expr.any(&mut |it| test(it)));
+    query.for_each_query(&mut |inside| found = found || has_expr(inside, test));
+    found
+}
+
+fn lazy_calls(binder: &Binder<'_>, query: &Query) -> Vec<LazyCall> {
     let mut all = Vec::new();
-    for item in items(&mut query.from) {
-        if let JoinTree::Derived(derived) = item
-            && let Rows::Calls { of, .. } = &derived.rows
-        {
+    for derived in query.derived() {
+        if let Rows::Calls { of, .. } = &derived.rows {
             let listed = of.iter().filter(|it| binder.routines.listed.contains(&it.procedure));
-            let routines = listed.filter_map(|it| binder.routines.callee(it.procedure)?.routine());
-            let catalog = binder.context.catalog;
-            all.extend(routines.filter_map(|it| lazy_call(catalog, it, derived.relation)));
+            all.extend(listed.filter_map(|it| lazy_call(binder, derived.relation, it.procedure)));
         }
     }
     all
 }
 
 /// Describes the call of a routine, if that is in SQL and ends with a query that writes nothing by itself.
-fn lazy_call(catalog: &CatalogSnapshot, routine: &Routine, relation: u16) -> Option<LazyCall> {
+fn lazy_call(binder: &Binder<'_>, relation: u16, procedure: u32) -> Option<LazyCall> {
+    let (catalog, routine) =
+        (binder.context.catalog, binder.routines.callee(procedure)?.routine()?);
     let statements = (routine.language == Language::Sql).then(|| parse::parse(&routine.source));
     let last = statements?.ok()?.pop()?;
     let Node::SelectStmt(select) = &last.node else { return None };
     let mut commons = select.with_clause.iter().flat_map(|it| &it.ctes);
-    let writes = commons.any(|common| {
+    let has_write = commons.any(|common| {
         matches!(inner(Some(common)), Some(Node::CommonTableExpr(it))
             if !matches!(inner(it.ctequery.as_deref()), Some(Node::SelectStmt(_))))
     });
     let text = &routine.source[last.start..][..last.length];
-    (!writes).then(|| LazyCall {
+    (!has_write).then(|| LazyCall {
         relation,
+        procedure,
         name: routine.name.clone(),
         has_effects: may_have_effects(catalog, text, false),
+        changes_settings: may_use(catalog, text, false, |text, _| {
+            names_in_text(text).contains("set_config")
+        }),
         has_locks: may_use(catalog, text, false, |text, _| has_locking_clause(text))
             && !has_one_row(select),
         state: SharedState::of_text(catalog, text),
@@ -188,8 +223,13 @@ fn has_effect(binder: &Binder<'_>, expr: &Expr) -> bool {
     let routine = binder.routines.callee(oid).and_then(|it| it.routine());
     routine.map_or_else(
         || is_built_in_effect(oid) || SessionUse::of(expr) == Some(SessionUse::Sequence),
-        |it| may_have_effects(binder.context.catalog, &it.source, is_volatile(it)),
+        |it| writes(binder, it),
     )
+}
+
+/// Whether a routine may have an effect.
+fn writes(binder: &Binder<'_>, routine: &Routine) -> bool {
+    may_have_effects(binder.context.catalog, &routine.source, is_volatile(routine))
 }
 
 fn is_volatile(routine: &Routine) -> bool {
@@ -232,8 +272,8 @@ fn may_use(
             // A standard body names its routines by OID.
             let named = catalog.find_name(&word).chain(word.parse::<u32>().ok());
             for oid in named.filter(|oid| seen.insert(*oid)) {
-                let view = catalog.table_by_oid(oid).and_then(|it| it.view.as_ref());
-                pending.extend(view.map(|it| (it.text.as_str(), false)));
+                let view = catalog.table_by_oid(oid).and_then(|it| view_text(it));
+                pending.extend(view.map(|it| (it, false)));
                 pending
                     .extend(catalog.routine(oid).map(|it| (it.source.as_str(), is_volatile(it))));
             }

@@ -3,7 +3,7 @@
 //! Bodies are bound only when they run, so this search goes by the words of their texts.
 
 use phantom_base::Set;
-use phantom_query::bound::{Expr, ExprKind, Query};
+use phantom_query::bound::{Expr, ExprKind, Query, Rows};
 use phantom_query::catalog::{CatalogSnapshot, ColumnDefault, Routine, Table, Volatility};
 use phantom_types::Datum;
 
@@ -44,6 +44,16 @@ impl SharedState {
         }
         state.add_calls(binder, statement, &mut texts);
         state.add_texts(catalog, texts);
+        state
+    }
+
+    /// The state that the calls of a query use at any depth, except the set with this relation and function number.
+    pub fn of_other_calls(binder: &Binder<'_>, query: &Query, except: (u16, u32)) -> Self {
+        let mut state = Self::default();
+        let mut texts = Vec::new();
+        state.add_calls(binder, query, &mut texts);
+        for_other_sets(binder, query, except, &mut |routine| texts.push(body_of(routine)));
+        state.add_texts(binder.context.catalog, texts);
         state
     }
 
@@ -113,7 +123,7 @@ impl SharedState {
         }
         let functions = table.triggers.iter().filter_map(|it| catalog.routine(it.function));
         texts.extend(functions.map(|it| body_of(it)));
-        texts.extend(table.view.as_ref().map(|it| (it.text.as_str(), true)));
+        texts.extend(view_text(table).map(|it| (it, true)));
     }
 
     /// Searches texts, each with whether it is volatile. Only such code writes, or sees the writes of its statement.
@@ -133,8 +143,7 @@ impl SharedState {
                     }
                     Some(table) if is_volatile => self.add_table(catalog, table, &mut texts),
                     table if self.searched.insert(oid) => {
-                        let view = table.and_then(|it| it.view.as_ref());
-                        texts.extend(view.map(|it| (it.text.as_str(), false)));
+                        texts.extend(table.and_then(|it| view_text(it)).map(|it| (it, false)));
                         texts.extend(catalog.routine(oid).map(|it| body_of(it)));
                     }
                     _ => {}
@@ -148,6 +157,31 @@ impl SharedState {
                 || has_word(&["nextval", "currval", "setval"]) && !names_sequence;
         }
     }
+}
+
+/// Visits the set-returning routines of a query at any depth, except the one with this relation and function number.
+pub(super) fn for_other_sets<'b>(
+    binder: &'b Binder<'_>,
+    query: &Query,
+    except: (u16, u32),
+    visit: &mut dyn FnMut(&'b Routine),
+) {
+    for derived in query.derived() {
+        let Rows::Calls { of, .. } = &derived.rows else { continue };
+        for call in of.iter().filter(|it| (derived.relation, it.procedure) != except) {
+            if let Some(routine) =
+                binder.routines.callee(call.procedure).and_then(|it| it.routine())
+            {
+                visit(routine);
+            }
+        }
+    }
+    query.for_each_query(&mut |inside| for_other_sets(binder, inside, except, visit));
+}
+
+/// The text that a query of a relation runs.
+pub(super) fn view_text(relation: &Table) -> Option<&str> {
+    relation.view.as_ref().filter(|_| !relation.is_materialized()).map(|it| it.text.as_str())
 }
 
 fn body_of(routine: &Routine) -> (&str, bool) {

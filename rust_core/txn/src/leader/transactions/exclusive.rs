@@ -11,7 +11,6 @@ use phantom_base::{Error, Result, Timestamp, sqlstate};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Admissions, Mode, Owner, View};
-use phantom_query::scalar::EXCLUSIVE_CHANGE;
 
 /// The whole key of a table's mark. No encoded idempotency key begins with these bytes.
 pub fn mark_key(set: u32, table: u32) -> Vec<u8> {
@@ -133,7 +132,9 @@ impl UnlockedReads {
 
 /// The error for a transaction that has used a relation both before and after an exclusive change of it.
 pub fn changed_since_use(relation: &str) -> Error {
-    let message = format!("could not serialize access: {relation} {EXCLUSIVE_CHANGE}");
+    let message = format!(
+        "could not serialize access: {relation} was locked exclusively while this transaction used it"
+    );
     Error::new(sqlstate::SERIALIZATION_FAILURE, message)
    .with_hint("Retry the transaction. For a table, LOCK TABLE .. IN ACCESS SHARE MODE before the first read prevents this.")
 }
