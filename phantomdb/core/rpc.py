@@ -38,6 +38,11 @@ class Call(Generic[_T]):
         if not self.missing:
             self._ended.set()
 
+    def wait_again_for(self, peer: int) -> None:
+        """Add a peer to the missing ones, for a repeated request. No task may be waiting."""
+        self.missing.add(peer)
+        self._ended = trio.Event()
+
 
 class Calls(Generic[_T]):
     """The open calls of one service."""
@@ -56,11 +61,12 @@ class Calls(Generic[_T]):
         finally:
             del self._open[call.token]
 
-    def on_answer(self, peer: int, token: int, answer: _T) -> None:
+    def on_answer(self, peer: int, token: int, answer: _T, *, is_final: bool = True) -> None:
         """Pass an answer to its call, if that is still open."""
         if call := self._open.get(token):
             call.answers[peer] = answer
-            call.stop_waiting_for(peer)
+            if is_final:
+                call.stop_waiting_for(peer)
 
     def on_disconnect(self, peer: int) -> None:
         """Stop waiting for a peer in all calls, because its answers are lost."""

@@ -1,6 +1,12 @@
-"""Calls the procedures of verification and repair on any node, including this one."""
+"""Calls the procedures of verification and repair on any node, including this one.
+
+A link loses messages when it is replaced, or when its queue is full. So a caller repeats its
+request under the same token. The peer runs the procedure once, and answers a repetition with the
+result, or with `RUNNING`. After a restart it runs the procedure again, which all of them allow.
+"""
 
 import logging
+import math
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from typing import Any
 
@@ -9,14 +15,25 @@ import trio
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.core import Node, messages
 from phantomdb.core.messages.repair import RepairAnswer, RepairMessage, RepairRequest
-from phantomdb.core.rpc import Calls
+from phantomdb.core.rpc import Call, Calls
 
 logger = logging.getLogger("phantomdb.repair")
 
-#: The time limit of a call. The longest reads one large file.
+#: The time limit of a call, and of a peer's silence during a long call.
 CALL_S = 60.0
+#: The time limit of the procedures that read a whole file or range, perhaps from a busy disk.
+LONG_CALL_S = 900.0
+_LONG_PROCEDURES = ("files", "digest")
+#: The interval at which a request is repeated.
+REPEAT_S = 5.0
+#: How long a call waits for a new link to a peer that was just reachable.
+RELINK_S = 3.0
 #: The interval between looks at the link of a peer that has not answered.
 LOOK_S = 0.5
+#: The most answers that a node keeps for repeated requests.
+ANSWERS_MAX = 64
+#: The `error` of an answer whose procedure has not ended yet.
+RUNNING = "the call is still running"
 
 
 class Peers:
@@ -28,6 +45,11 @@ class Peers:
         self._linked = linked
         self.procedures: dict[str, Callable[..., Awaitable[list[Any]]]] = {}
         self._calls = Calls[RepairAnswer](first_token=node.incarnation << 32)
+        #: When each peer last answered.
+        self._answered_at: dict[int, float] = {}
+        #: The requests of peers that are running, and the newest answers, by peer and token.
+        self._running: set[tuple[int, int]] = set()
+        self._answers: dict[tuple[int, int], bytes] = {}
 
     def name_of(self, node: int) -> str:
         """Return a node's name, for messages."""
@@ -41,19 +63,44 @@ class Peers:
         """Return a procedure's results. Raises `PhantomError` if it fails or is not answered."""
         if node == self.node.id:
             return await self.procedures[name](*arguments)
-        if not self.reaches(node):
+        if not await self._wait_for_link(node, self._answered_at.get(node, -math.inf)):
             raise Refused(f"{self.name_of(node)} is unreachable, or runs an older release")
 
-        with self._calls.start([node]) as call, trio.move_on_after(CALL_S):
-            request = RepairRequest(call.token, name, list(arguments))
+        limit_s = LONG_CALL_S if name in _LONG_PROCEDURES else CALL_S
+        with self._calls.start([node]) as call, trio.move_on_after(limit_s):
+            answer = await self._request(node, call, RepairRequest(call.token, name, [*arguments]))
+            if answer.error:
+                raise Refused(f"{self.name_of(node)}: {answer.error}")
+            return answer.results
+        raise Refused(f"{self.name_of(node)}: no result within {limit_s:g} s")
+
+    async def _request(
+        self, node: int, call: Call[RepairAnswer], request: RepairRequest
+    ) -> RepairAnswer:
+        """Repeat a request until its final answer. Raises `Refused` if the peer is lost."""
+        heard_at = trio.current_time()
+        while trio.current_time() < heard_at + CALL_S:
+            call.wait_again_for(node)
             self.node.send_control(node, messages.encode(request))
-            while call.missing and self.reaches(node):
-                with trio.move_on_after(LOOK_S):
-                    await call.wait()
-        answer = call.answers.get(node)
-        if answer is None or answer.error:
-            raise Refused(f"{self.name_of(node)}: {answer.error if answer else 'no answer'}")
-        return answer.results
+            with trio.move_on_after(REPEAT_S):
+                while call.missing and self.reaches(node):
+                    with trio.move_on_after(LOOK_S):
+                        await call.wait()
+
+            is_linked = node in call.answers or await self._wait_for_link(node, trio.current_time())
+            if answer := call.answers.pop(node, None):
+                heard_at = self._answered_at[node] = trio.current_time()
+                if answer.error != RUNNING:
+                    return answer
+            if not is_linked:
+                raise Refused(f"{self.name_of(node)} became unreachable before it answered")
+        raise Refused(f"{self.name_of(node)}: no answer for {CALL_S:g} s")
+
+    async def _wait_for_link(self, node: int, reached_at: float) -> bool:
+        """Return whether a peer is reachable, or becomes so within `RELINK_S` of `reached_at`."""
+        while not self.reaches(node) and trio.current_time() < reached_at + RELINK_S:
+            await trio.sleep(LOOK_S / 10)
+        return self.reaches(node)
 
     async def call_all(
         self, nodes: Iterable[int], name: str, *arguments: object
@@ -73,15 +120,22 @@ class Peers:
         return results, errors
 
     def on_link_changed(self, peer: int) -> None:
-        """End the calls to a peer, whose messages may be lost."""
+        """Repeat the requests to a peer, whose messages may be lost."""
         self._calls.on_disconnect(peer)
 
     def on_message(self, nursery: trio.Nursery, peer: int, message: RepairMessage) -> None:
         """Handle a peer's message; nothing here waits."""
-        if isinstance(message, RepairRequest):
-            nursery.start_soon(self._answer, peer, message)
+        key = peer, message.token
+        if isinstance(message, RepairAnswer):
+            self._calls.on_answer(peer, message.token, message, is_final=message.error != RUNNING)
+        elif key in self._answers:
+            self.node.send_bulk(peer, self._answers[key])
+        elif key in self._running:
+            # The stream of the result, so that this answer cannot arrive after it.
+            self.node.send_bulk(peer, messages.encode(RepairAnswer(message.token, [], RUNNING)))
         else:
-            self._calls.on_answer(peer, message.token, message)
+            self._running.add(key)
+            nursery.start_soon(self._answer, peer, message)
 
     async def _answer(self, peer: int, request: RepairRequest) -> None:
         try:
@@ -92,4 +146,10 @@ class Peers:
         except (LookupError, TypeError, ValueError, OverflowError) as error:
             logger.warning("peer %d: invalid call of %.50r: %r", peer, request.name, error)
             answer = RepairAnswer(request.token, [], "the request is invalid")
-        self.node.send_bulk(peer, messages.encode(answer))
+
+        key = peer, request.token
+        self._running.remove(key)
+        self._answers[key] = messages.encode(answer)
+        if len(self._answers) > ANSWERS_MAX:
+            del self._answers[next(iter(self._answers))]
+        self.node.send_bulk(peer, self._answers[key])
