@@ -4,6 +4,7 @@ A run is not paced, and is kept only in memory. The nodes repair damaged files a
 """
 
 import logging
+from collections import deque
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from functools import partial
@@ -26,6 +27,9 @@ logger = logging.getLogger("phantomdb.repair")
 
 #: The checks, in the order in which they run.
 CHECKS = ("files", "replicas", "search", "tables")
+#: The most groups that are compared at once. A small group costs only round trips, which are slow
+#: between busy or distant nodes.
+COMPARISONS_MAX = 4
 #: How long a node may take to open a new index, and how often it is asked.
 OPEN_S = 5.0
 OPEN_LOOK_S = 0.25
@@ -136,12 +140,24 @@ class Verifier:
             check.read_bytes += read_bytes
             await trio.lowlevel.checkpoint()
 
-        for group in groups:
-            comparison = Comparison(self._peers, group, partial(self._members, group))
-            finding = await comparison.run(count)
-            failures = [f"group {group}: {it}" for it in comparison.failures]
-            check.add([finding] if finding else [], failures)
-            check.done += 1
+        waiting, unreported = iter(groups), deque(groups)
+        results: dict[int, tuple[list[str], list[str]]] = {}
+
+        async def compare_next() -> None:
+            for group in waiting:
+                comparison = Comparison(self._peers, group, partial(self._members, group))
+                finding = await comparison.run(count)
+                failures = [f"group {group}: {it}" for it in comparison.failures]
+                results[group] = [finding] if finding else [], failures
+                check.done += 1
+
+                # Findings are listed in the order of their groups, whichever ends first.
+                while unreported and unreported[0] in results:
+                    check.add(*results.pop(unreported.popleft()))
+
+        async with trio.open_nursery() as nursery:
+            for _ in range(COMPARISONS_MAX):
+                nursery.start_soon(compare_next)
 
     async def _check_search(self, check: Check) -> None:
         check.unit, check.counts = "indexes", {"rows": 0}

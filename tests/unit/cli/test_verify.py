@@ -76,7 +76,7 @@ async def test_each_check_shows_its_progress_and_its_total(slow_node):
     assert done.stderr.splitlines() == [
         "0 of 0 MiB, checking files",
         "3 of 8 MiB, checking files",
-        "0 of 2 groups, checking replicas, 2 MiB read",
+        "0 of 2 groups, checking replicas, 4 MiB read",
         "1 of 2 groups, checking replicas, 4 MiB read",
     ]
     assert "8 MiB" in done.stdout
