@@ -69,8 +69,7 @@ def databases(oracle, shared_node):
         "DECLARE c CURSOR FOR SELECT counting()",
         "SELECT writing(), seen()",
         "SELECT drawing(), last_drawn()",
-        "SELECT drawing(), last_drawn() ORDER BY 1",
-        "SELECT counting(), logged()",
+        "SELECT counting() + 1, logged()",
         "SELECT setting(), current_setting('app.n')",
         "SELECT (SELECT nextval('s') + x) FROM (SELECT drawing() x) q",
         "SELECT * FROM (SELECT drawing() x) q, LATERAL (SELECT nextval('s') + x) l",
@@ -93,7 +92,9 @@ def test_a_set_that_would_run_ahead_is_refused(databases, statement):
         "SELECT counting() LIMIT 1",
         "SELECT counting(), seen()",
         "SELECT drawing(), seen(), now() > '2000-01-01'",
-        "SELECT listing(), logged() FROM t",
+        "SELECT drawing(), last_drawn() ORDER BY 1",
+        "SELECT listing() + 0, logged() FROM t",
+        "SELECT generate_series(1, 2), logged() + seen() FROM t ORDER BY 1",
         "SELECT setting()",
         "SELECT reading_drawn() LIMIT 1",
         "SELECT nextval('s'), x FROM (SELECT drawing() x ORDER BY 1) q",
@@ -117,6 +118,15 @@ def test_a_set_that_shares_nothing_with_its_reader_runs(databases, statement):
 def test_equal_volatile_sets_do_not_share_their_results(databases, call):
     with databases[1].begun() as db, pytest.raises(FeatureNotSupported, match="twice"):
         db.execute(f"SELECT {call}, {call}")
+
+
+def test_a_writer_beside_a_set_is_refused_because_postgresql_calls_it_once_more(databases):
+    query = "SELECT generate_series(1, 3), logged()"
+    with databases[0].connect() as db, db.transaction(force_rollback=True):
+        db.execute(query)
+        assert db.execute("SELECT seen()").fetchone() == (4,)
+    with databases[1].begun() as db, pytest.raises(FeatureNotSupported, match="writes beside"):
+        db.execute(query)
 
 
 def test_a_row_limit_of_the_protocol_counts_as_a_cursor(databases):

@@ -10,6 +10,9 @@ use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
 use prost::Message;
 
+/// The PostgreSQL routine that the parser's errors name.
+pub const PARSER_ROUTINE: &str = "scanner_yyerror";
+
 #[repr(C)]
 struct CError {
     message: *const c_char,
@@ -60,7 +63,7 @@ pub(super) fn parse(text: &str) -> Result<protobuf::ParseResult> {
         // PostgreSQL 15 reports these errors without a position, unlike newer versions.
         let position = if is_of_marks(&message) { 0 } else { position };
         let error = Error::new(sqlstate_of(&message, text), message).with_position(position);
-        Err(error.with_routine(crate::PARSER_ROUTINE))
+        Err(error.with_routine(PARSER_ROUTINE))
     };
     // SAFETY: `result` came from the library, and nothing borrowed from it is used after this.
     unsafe { pg_query_free_protobuf_parse_result(result) };

@@ -29,6 +29,7 @@ mod values;
 pub mod words;
 
 pub use chunk::{CHUNK_BYTES, chunk_end};
+pub use ffi::PARSER_ROUTINE;
 pub use guard::DEPTH_MAX;
 pub use guard::check_depth_of;
 pub use literals::Shape;
@@ -41,9 +42,6 @@ pub use values::is_alone;
 
 /// The stack that `parse` needs at `DEPTH_MAX`, in bytes.
 pub const STACK_BYTES: usize = 64 << 20;
-
-/// The PostgreSQL routine that the parser's errors name.
-pub const PARSER_ROUTINE: &str = "scanner_yyerror";
 
 /// One statement of a text.
 #[derive(Debug)]

@@ -138,7 +138,7 @@ impl Binder<'_> {
                 "combining a set-returning function with a window function",
             ));
         }
-        listed.iter().try_for_each(|it| super::volatile_sets::check_repeats(it, &targets))?;
+        listed.iter().try_for_each(|it| super::volatile_sets::check(self, it, &targets, &sort))?;
         let mut offset = self.limit(select.limit_offset.as_deref(), "OFFSET")?;
         let (mut limit, with_ties) = self.limit_clause(select)?;
 

@@ -73,7 +73,8 @@ pub(in crate::bind) fn check(binder: &mut Binder<'_>, statement: &mut Query) -> 
             find(binder, &mut it.nested.query, consumer, &mut found);
         }
     });
-    if let Some(name) = found.take().or_else(|| find_sharing(binder, statement, statement)) {
+    let interleaved = without_last_calls(statement);
+    if let Some(name) = found.take().or_else(|| find_sharing(binder, &interleaved, statement)) {
         return Err(refusal(&name));
     }
 
@@ -145,6 +146,24 @@ fn find_sharing(binder: &Binder<'_>, statement: &Query, query: &Query) -> Option
         found = found.take().or_else(|| find_sharing(binder, statement, inside));
     });
     found
+}
+
+/// A statement without a select list that runs only after all its input, because it aggregates that into one row.
+fn without_last_calls(statement: &Query) -> Query {
+    let mut rest = statement.clone();
+    let has_subquery = |it: &Expr| it.any(&mut |it| matches!(it.kind, ExprKind::Subquery(_)));
+    if rest.grouping.as_ref().is_some_and(|it| it.keys.is_empty()) {
+        rest.targets.retain(|it| has_subquery(&it.expr));
+    }
+    rest
+}
+
+/// Whether a routine may write a table.
+pub(in crate::bind) fn writes_tables(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
+    may_use(catalog, &routine.source, is_volatile(routine), |text, may_write| {
+        let words = names_in_text(text);
+        may_write && ["insert", "update", "delete", "merge"].iter().any(|it| words.contains(*it))
+    })
 }
 
 /// Whether a query sorts by the results of a call. Other sort keys are applied before the call.
