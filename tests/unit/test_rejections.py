@@ -9,6 +9,7 @@ import trio
 
 from phantomdb.base.errors import Refused
 from phantomdb.control.consensus.snapshots import Snapshots
+from phantomdb.control.repair.claims import CLAIM_S
 from phantomdb.control.repair.faults import Faults
 from phantomdb.control.repair.files import Step
 from phantomdb.control.repair.healer import Healer
@@ -71,7 +72,7 @@ class Follower(Peers):
     async def purged(self, record):
         snapshots = Snapshots(self.node, lambda: [2], 1)
         snapshots.before_purge = self.healer(record).before_purge
-        with trio.move_on_after(5):
+        with trio.move_on_after(2 * CLAIM_S):
             await snapshots.run()
         return [it.id for it in self.groups.values() if it.is_installing]
 
@@ -82,6 +83,12 @@ def follower(monkeypatch):
     for module in ("healer", "faults"):
         monkeypatch.setattr(f"phantomdb.control.repair.{module}.Integrity", lambda _: follower.core)
     return follower
+
+
+async def grant_late(*_arguments):
+    """Answer after half of a claim's time, as if the first answer had been lost."""
+    await trio.sleep(CLAIM_S * 0.6)
+    return []
 
 
 def disputed():
@@ -96,6 +103,7 @@ def disputed():
         (disputed, "dispute", ["differs again"]),
         (disputed, "hindrance", ["maintenance mode is on"]),
         (disputed, "claim", None),
+        (disputed, "claim", grant_late),
         (Record, "files", DAMAGED),
         (Record, "was_disputed", None),
     ],

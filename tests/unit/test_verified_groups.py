@@ -39,3 +39,23 @@ async def test_four_groups_are_compared_at_once_and_reported_in_order(
     assert check.done == check.total == len(groups)
     assert check.problems == [f"group {it} differs" for it in groups]
     assert check.failures == [f"group {it}: n2 is unreachable" for it in groups]
+
+
+async def test_a_cancelled_run_keeps_the_findings_of_finished_groups(
+    autojump_clock: MockClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def comparison(_peers: object, group: int, _members: object) -> Mock:
+        async def run(_on_range: object) -> str:
+            await trio.sleep(100 if group == 1 else 1)
+            return f"group {group} differs"
+
+        return Mock(run=run, failures=[])
+
+    monkeypatch.setattr(verification, "Comparison", comparison)
+    survey = Mock(store=AsyncMock(placements=dict.fromkeys([1, 2, 3])))
+    verifier = verification.Verifier(Mock(), survey)
+    run = verifier.start(["replicas"])
+    with trio.move_on_at(autojump_clock.current_time() + 5):
+        await verifier.run()
+
+    assert run.checks[0].problems == ["group 2 differs", "group 3 differs"]

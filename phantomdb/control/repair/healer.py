@@ -16,7 +16,7 @@ from phantomdb.base.world import Random
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.availability.switchover import PAUSE_S
 from phantomdb.control.cluster.reports import actual_of
-from phantomdb.control.repair.claims import Claims
+from phantomdb.control.repair.claims import CLAIM_S, Claims
 from phantomdb.control.repair.faults import Faults
 from phantomdb.control.repair.files import read_files
 from phantomdb.control.repair.peers import Peers
@@ -267,7 +267,11 @@ class Healer:
     async def _claim(self, sources: Mapping[int, int], rejected: Collection[int] = ()) -> None:
         nodes = {*filter(self._peers.reaches, self._node.members), *sources.values()}
         claim = self._node.id, sorted(self._emptied.union(rejected)), dict(sources)
+        began = trio.current_time()
         _, errors = await self._peers.call_all(nodes, "claim", *claim)
+        if trio.current_time() > began + CLAIM_S / 2:
+            # A grant lasts from its making, and its answer may have been lost and repeated.
+            errors.setdefault(self._node.id, Refused("the other nodes answered too late"))
         if errors:
             await self._renew_claim()
             # Two nodes that have refused each other must not try again together.

@@ -31,7 +31,7 @@ RELINK_S = 3.0
 #: The interval between looks at the link of a peer that has not answered.
 LOOK_S = 0.5
 #: The most answers that a node keeps for repeated requests.
-ANSWERS_MAX = 64
+ANSWERS_MAX = 1_024
 #: The `error` of an answer whose procedure has not ended yet.
 RUNNING = "the call is still running"
 

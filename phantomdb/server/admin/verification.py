@@ -155,9 +155,14 @@ class Verifier:
                 while unreported and unreported[0] in results:
                     check.add(*results.pop(unreported.popleft()))
 
-        async with trio.open_nursery() as nursery:
-            for _ in range(COMPARISONS_MAX):
-                nursery.start_soon(compare_next)
+        try:
+            async with trio.open_nursery() as nursery:
+                for _ in range(COMPARISONS_MAX):
+                    nursery.start_soon(compare_next)
+        finally:
+            # A cancelled run keeps the findings that waited behind an unfinished group.
+            for group in sorted(results):
+                check.add(*results[group])
 
     async def _check_search(self, check: Check) -> None:
         check.unit, check.counts = "indexes", {"rows": 0}
