@@ -6,6 +6,7 @@ from kit.waiting import connections, result
 
 LOCKED_UPDATE = "LOCK t; UPDATE t SET v = v + 10"
 READ_AND_LOG = "BEGIN; SELECT max(v) FROM t; INSERT INTO log VALUES (100)"
+LOG = "INSERT INTO log VALUES (0)"
 WRITE_BACK = "UPDATE t SET v = 101 WHERE k = 1; COMMIT"
 
 
@@ -115,6 +116,13 @@ def test_a_migration_that_writes_only_its_history_fails_no_reader(sessions, comm
     other.execute("BEGIN; ALTER TABLE t ADD unit text; INSERT INTO log VALUES (0)")
     for db in (own, other) if commits_first else (other, own):
         assert outcome(db, "COMMIT") == "COMMIT"
+
+
+def test_a_reader_may_add_to_a_table_that_a_migration_has_written(sessions):
+    own, other = sessions
+    own.execute("BEGIN; SELECT k FROM t")
+    other.execute(f"BEGIN; ALTER TABLE t ADD unit text; {LOG}; COMMIT")
+    assert outcome(own, f"{LOG}; COMMIT") == "COMMIT"
 
 
 @pytest.mark.parametrize("sessions", ["distributed"], indirect=True)
@@ -372,6 +380,16 @@ def test_the_writes_of_a_holder_include_partitions_and_replaced_tables(sessions)
         ("p3", "INSERT INTO p2 SELECT 2 FROM p1; TRUNCATE p1", "p2", "COMMIT"),
         ("m", "INSERT INTO log VALUES (1); REFRESH MATERIALIZED VIEW m", "log", "40001"),
         ("listed", "DELETE FROM log; CREATE OR REPLACE VIEW listed AS SELECT 1 k", "log", "40001"),
+        (
+            "t",
+            "LOCK t; DELETE FROM t WHERE k = 8; REFRESH MATERIALIZED VIEW CONCURRENTLY m",
+            "m",
+            "40001",
+        ),
+        ("t", f"{LOCKED_UPDATE}; DROP TABLE p3", "p", "40001"),
+        ("t", f"{LOCKED_UPDATE}; ALTER TABLE child NO INHERIT parent", "parent", "40001"),
+        ("p", f"{LOG}; CREATE TABLE p4 PARTITION OF p FOR VALUES IN (4)", "p", "COMMIT"),
+        ("p", f"{LOG}; ALTER TABLE p ATTACH PARTITION child FOR VALUES IN (5)", "log", "COMMIT"),
     ):
         own.execute(f"BEGIN; TABLE {first}")
         other.execute(f"BEGIN; {change}; COMMIT")

@@ -14,7 +14,8 @@ use phantom_txn::leader::{mark_key, of_holder, of_holders_writes};
 
 use super::Transaction;
 use super::unlocked::{
-    checks_of, excludes_readers, is_altered_sequence, replaces, sets_with_readers,
+    checks_of, excludes_readers, excludes_readers_of_rows, is_altered_sequence, replaces,
+    sets_with_readers,
 };
 
 /// The OID under which a holder's writes of a table are marked. One mark serves all partitions of a table.
@@ -64,14 +65,23 @@ fn paired_marks(
     }
     let mut locked: Set<u32> = transaction.exclusive.iter().copied().collect();
     let mut written = transaction.modified.clone();
+    // REFRESH CONCURRENTLY writes rows as a part of a schema change.
+    let bound = transaction.tables.iter().filter_map(|(_, it)| own.table_by_oid(it.oid));
+    written.extend(bound.filter(|it| it.is_materialized()).map(|it| it.oid));
     for oid in changed_descriptors(transaction) {
-        let [old, new] = [committed, own].map(|it| it.table_by_oid(oid).map(Arc::as_ref));
-        let has_other_query = |old: &Table| new.is_some_and(|new| new.view != old.view);
-        if old.is_some_and(|old| excludes_readers(old, new) || has_other_query(old)) {
+        let new = own.table_by_oid(oid).map(Arc::as_ref);
+        let Some(old) = committed.table_by_oid(oid) else {
+            written.insert(oid);
+            continue;
+        };
+        let has_other_query = new.is_some_and(|it| it.view != old.view);
+        if has_other_query || new.is_none_or(|it| excludes_readers_of_rows(old, it)) {
             locked.insert(oid);
         }
-        if new.is_some_and(|new| old.is_none_or(|old| replaces(old, new))) {
-            written.insert(oid);
+        if has_other_query || new.is_none_or(|it| replaces(old, it)) {
+            // Its former parents have lost its rows.
+            written.extend([oid, marked_for_writes(old)]);
+            written.extend(old.inheritance.parents.iter().copied());
         }
     }
     let has_readers = |it: &Table| it.sequence.is_none() && !sets_with_readers(it).is_empty();

@@ -7,7 +7,7 @@ use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp};
 use phantom_mvcc::key::{group_of_set, set_of_group};
-use phantom_query::bound::{Expr, ExprKind, Query};
+use phantom_query::bound::{Command, Expr, ExprKind, Query};
 use phantom_query::catalog::{CatalogSnapshot, Hint, NO_COLOCATION, Sequence, Table};
 use phantom_sql::statement::Planned;
 use phantom_txn::leader::{RepeatedReads, UnlockedReads, changed_since_use};
@@ -119,6 +119,13 @@ pub(super) fn is_altered_sequence(former: &Table, now: &Table) -> bool {
 
 /// Whether PostgreSQL takes ACCESS EXCLUSIVE for a change of a table. `now` is `None` if it is dropped.
 pub(super) fn excludes_readers(former: &Table, now: Option<&Table>) -> bool {
+    now.is_none_or(|now| {
+        now.partitioning != former.partitioning || excludes_readers_of_rows(former, now)
+    })
+}
+
+/// The same, except for a change of its partitions, which concerns only the readers of those.
+pub(super) fn excludes_readers_of_rows(former: &Table, now: &Table) -> bool {
     let constraints = |table: &Table| -> Set<u32> {
         let indexed = table.indexes.iter().filter(|it| it.is_constraint).map(|it| it.oid);
         indexed.chain(table.checks.iter().map(|it| it.oid)).collect()
@@ -129,16 +136,13 @@ pub(super) fn excludes_readers(former: &Table, now: Option<&Table>) -> bool {
         let triggers = table.triggers.iter().map(|it| it.oid);
         indexes.chain(triggers).chain(table.foreign_keys.iter().map(|it| it.oid)).collect()
     };
-    now.is_none_or(|now| {
-        replaces(former, now)
-            || now.columns != former.columns
-            || now.primary_key != former.primary_key
-            || now.partitioning != former.partitioning
-            || now.security != former.security
-            || now.access.owner != former.access.owner
-            || constraints(now) != constraints(former)
-            || !attached(now).is_superset(&attached(former))
-    })
+    replaces(former, now)
+        || now.columns != former.columns
+        || now.primary_key != former.primary_key
+        || now.security != former.security
+        || now.access.owner != former.access.owner
+        || constraints(now) != constraints(former)
+        || !attached(now).is_superset(&attached(former))
 }
 
 /// Whether a query may find other rows or values in a relation than it would under a former descriptor.
@@ -164,6 +168,14 @@ fn reads_column(planned: &Planned, table: u32, test: &dyn Fn(u16) -> bool) -> bo
         let ExprKind::Column { relation, attnum } = expr.kind else { return false };
         planned.tables.get(usize::from(relation)).is_some_and(|it| it.oid == table) && test(attnum)
     })
+}
+
+/// Whether a query adds rows to a table, and its result depends on none of the present ones.
+fn only_inserts_into(planned: &Planned, table: &Table) -> bool {
+    matches!(&planned.query.command, Command::Insert(it) if !it.skip_conflicts && it.update.is_none())
+        && planned.query.with.is_empty()
+        && planned.may_change(table)
+        && planned.scanned_tables().all(|(_, it)| !planned.may_change(it))
 }
 
 /// The OIDs of the sequences from which a query draws.
@@ -280,6 +292,7 @@ impl Session {
         }
         if !reads.earlier.is_empty() {
             let stored = planned.tables.iter().filter(|it| it.colocation != NO_COLOCATION);
+            let stored = stored.filter(|it| !only_inserts_into(planned, it));
             reads.tables = stored.map(|it| marked_for_writes(it)).collect();
             reads.tables.sort_unstable();
             reads.tables.dedup();
