@@ -24,6 +24,8 @@ CREATE ROLE names_reader; GRANT USAGE ON SCHEMA names_second TO names_reader; SE
 
 SELECT nspname, typname, pg_type_is_visible(t.oid), t.oid::regtype::text FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE typname IN ('mood', 'color') AND nspname LIKE 'names%' ORDER BY 1, 2
 
+SELECT name, typnamespace::regnamespace::text FROM unnest('{mood,mood[],color,_color}'::text[]) name LEFT JOIN pg_type ON oid = to_regtype(name) ORDER BY 1
+
 RESET ROLE; REVOKE USAGE ON SCHEMA names_second FROM names_reader; DROP ROLE names_reader
 
 SET search_path = names_second

@@ -41,7 +41,11 @@ impl CatalogView {
     /// Resolves the name of a user's type, or of its array type, which has a leading underscore.
     fn type_of_user(&self, schema: Option<&str>, name: &str) -> Option<TypeId> {
         let relations = self.relations.as_ref()?;
+        let is_named = schema.is_some();
         self.first_on_path(schema, |schema| {
+            if !is_named && !self.may_use(schema) {
+                return None;
+            }
             let element = || relations.array_element(schema, name);
             let array = || element().filter(|it| relations.user_type_name(*it).is_some());
             relations.user_type(schema, name).or_else(|| Some(array()? + 1)).map(TypeId)
@@ -65,10 +69,7 @@ impl CatalogView {
     pub(crate) fn is_visible_type(&self, ty: TypeId) -> Option<bool> {
         let (_, name) = self.relations.as_ref()?.user_type_name(ty.0)?;
         let is_hidden = TypeId::from_name(&name).is_some_and(|it| !it.is_of_extension());
-        let first = self.first_on_path(None, |schema| {
-            self.type_of_user(Some(schema), &name).filter(|_| self.may_use(schema))
-        });
-        let is_first = first == Some(ty);
+        let is_first = self.type_of_user(None, &name) == Some(ty);
         Some(!is_hidden && is_first && self.row_type_on_path(&name).is_none())
     }
 
