@@ -10,10 +10,17 @@ use crate::bound::{Expr, Pure, PureOp, PureTrigger};
 /// The cost of an instruction, in steps of the meter.
 const INSTRUCTION_STEPS: usize = 50;
 
-/// Whether an error is a serialization failure that PostgreSQL does not have. None of its messages begins like these.
+/// The PostgreSQL routine that the errors of RAISE name.
+pub const RAISE_ROUTINE: &str = "exec_stmt_raise";
+
+/// Whether an error is a serialization failure that PostgreSQL does not have, and that no routine has raised.
 fn is_own_conflict(error: &Error) -> bool {
-    let beginnings = ["could not serialize access: ", "could not serialize access due to a "];
-    error.sqlstate.as_str() == "40001" && beginnings.iter().any(|it| error.message.starts_with(it))
+    let in_postgresql = ["concurrent update", "concurrent delete", "read/write dependencies"];
+    let cause = error.message.strip_prefix("could not serialize access due to ");
+    error.sqlstate.as_str() == "40001"
+        && error.place.routine != RAISE_ROUTINE
+        && !error.message.starts_with("tuple to be locked")
+        && !cause.is_some_and(|cause| in_postgresql.iter().any(|it| cause.starts_with(it)))
 }
 
 /// Whether the condition of a handler matches an error: a SQLSTATE, a class that ends with 000, or `others`.
@@ -160,7 +167,8 @@ impl<'p> Call<'p> {
                         "RAISE statement option cannot be null",
                     )),
                 };
-                return Err(Error::new(*code, text(0)?).with_detail(text(1)?).with_hint(text(2)?));
+                let error = Error::new(*code, text(0)?).with_detail(text(1)?).with_hint(text(2)?);
+                return Err(error.with_routine(RAISE_ROUTINE));
             }
             PureOp::Try { .. } => self.blocks.push(op),
             PureOp::EndTry => drop(self.blocks.pop()),

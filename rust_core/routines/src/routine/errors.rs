@@ -2,6 +2,7 @@
 
 pub(super) use phantom_base::sqlstate::RAISE_EXCEPTION;
 use phantom_base::{Error, Result, Severity, SqlState, sqlstate};
+use phantom_query::scalar::RAISE_ROUTINE;
 use phantom_statements::routine::program::Raise;
 
 pub(super) const NO_DATA_FOUND: SqlState = SqlState(*b"P0002");
@@ -11,9 +12,6 @@ pub(super) const NO_RETURN: SqlState = SqlState(*b"2F005");
 pub(super) const INVALID_TRANSACTION_TERMINATION: SqlState = SqlState(*b"2D000");
 pub(super) const NO_ACTIVE_HANDLER: SqlState = SqlState(*b"0Z002");
 pub(super) const INVALID_FUNCTION_DEFINITION: SqlState = SqlState(*b"42P13");
-
-/// The routine that PostgreSQL names in the errors of RAISE.
-const RAISE: &str = "exec_stmt_raise";
 
 /// The message of a RAISE, given the texts of its arguments and options. `None` for a level that clients do not see.
 pub(super) fn raised(raise: &Raise, texts: Vec<Option<String>>) -> Result<Option<Error>> {
@@ -69,12 +67,13 @@ pub(super) fn raised(raise: &Raise, texts: Vec<Option<String>>) -> Result<Option
     };
     fields.sqlstate = code.filter(|it| *it != sqlstate::SUCCESSFUL_COMPLETION).unwrap_or(default);
     fields.message = message.or(condition).unwrap_or_else(|| fields.sqlstate.to_string());
-    Ok(Some(Error::from_fields(fields).with_routine(RAISE)))
+    Ok(Some(Error::from_fields(fields).with_routine(RAISE_ROUTINE)))
 }
 
 /// Whether a handler's condition matches an error. No handler catches a cancellation, or the end of the session.
 pub(super) fn matches(condition: &str, error: &Error) -> bool {
-    let is_cancel = error.sqlstate == sqlstate::QUERY_CANCELED && error.place.routine != RAISE;
+    let is_cancel =
+        error.sqlstate == sqlstate::QUERY_CANCELED && error.place.routine != RAISE_ROUTINE;
     error.severity != Severity::Fatal
         && !is_cancel
         && phantom_query::scalar::catches(condition, error)
