@@ -7,6 +7,8 @@ from psycopg.errors import FeatureNotSupported
 SCHEMA = """
 CREATE SCHEMA other;
 CREATE SEQUENCE s;
+CREATE TYPE mood AS ENUM ('calm');
+CREATE TABLE moods AS SELECT generate_series(1, 70) k, 'calm'::mood;
 CREATE TABLE t (k int PRIMARY KEY, v int, at timestamptz, name regclass);
 INSERT INTO t SELECT i, -i, '2020-01-01 00:00Z', 't' FROM generate_series(1, 70) i;
 CREATE TABLE parted (k int) PARTITION BY RANGE (k);
@@ -86,6 +88,7 @@ def assert_refused(databases, query, body, **options):
         ("SELECT format('%s', name) FROM t", PATH),
         ("SELECT pg_table_is_visible(name) FROM t", PATH),
         ("SELECT current_schema FROM t", PATH),
+        ("SELECT to_regclass('t' || left('', k)) IS NULL FROM t", PATH),
         ("SELECT current_user FROM t", ROLE),
         ("SELECT has_table_privilege(name, 'insert') FROM t", ROLE),
         ("SELECT currval('s') FROM t", "PERFORM nextval('s')"),
@@ -108,6 +111,10 @@ def test_a_change_that_later_rows_would_see_is_refused(databases, query, body, l
         ("SELECT relnamespace::regnamespace::text FROM pg_class WHERE relname ~ '^low'", PATH),
         ("SELECT obj_description(name, 'pg_class') FROM t", f"{PATH}; {ROLE}"),
         ("SELECT name FROM t", PATH),
+        ("SELECT k, mood::text FROM moods WHERE mood = 'calm'", f"{PATH}; {ROLE}; {ZONE}"),
+        ("SELECT nspname FROM pg_namespace WHERE to_regclass(nspname || '.t') IS NOT NULL", PATH),
+        ("SELECT k FROM t WHERE to_regclass(format('%I.t', 'public' || k % 1)) IS NULL", PATH),
+        ("SELECT pg_total_relation_size(oid) < 0 FROM pg_class WHERE relname ~ '^low'", ZONE),
         ("SELECT k, at FROM t", f"{TENANT}; {PATH}; {ROLE}; {ZONE}"),
         (f"SELECT {READ} FROM t", f"{PATH}; {ROLE}; {ZONE}; SET app.other = '2'"),
         (f"SELECT {READ} FROM t", f"{TENANT}; SET app.tenant = '1'"),

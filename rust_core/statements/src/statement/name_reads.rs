@@ -5,20 +5,25 @@ use phantom_types::TypeId;
 use phantom_types::catalog::{asks_catalog, signature};
 
 /// The beginnings of the names of functions that read the catalog, but neither look up nor print an unqualified name.
-const INDEPENDENT: [&str; 17] = [
+const INDEPENDENT: [&str; 22] = [
     "aclexplode",
     "col_description",
     "enum_",
     "get_shard_id_",
     "obj_description",
     "pg_column_is_updatable",
+    "pg_database_size",
     "pg_get_replica_identity_index",
     "pg_get_userbyid",
     "pg_index_column_has_property",
+    "pg_indexes_size",
     "pg_is_other_temp_schema",
     "pg_partition_root",
     "pg_relation_is_",
+    "pg_relation_size",
+    "pg_table_size",
     "pg_tablespace_location",
+    "pg_total_relation_size",
     "phantom.membership_option",
     "shobj_description",
     "to_regnamespace",
@@ -42,7 +47,9 @@ impl NameRead {
     pub fn of_catalog_call(expr: &Expr) -> Option<Self> {
         let ExprKind::Call(oid, arguments) = &expr.kind else { return None };
         let name = signature(*oid).filter(|_| asks_catalog(*oid))?.name;
-        if INDEPENDENT.iter().any(|it| name.starts_with(it)) {
+        if INDEPENDENT.iter().any(|it| name.starts_with(it))
+            || matches!(name, "to_regclass" | "regclass") && is_qualified(&arguments[0])
+        {
             return Some(Self::Nothing);
         }
         if !name.ends_with("_privilege") && name != "pg_has_role" {
@@ -75,8 +82,24 @@ impl NameRead {
     }
 }
 
+/// Whether a name is put together with a constant that has a dot, and so has a schema.
+fn is_qualified(name: &Expr) -> bool {
+    match &name.kind {
+        ExprKind::Const(text) => {
+            text.as_str().is_some_and(|it| it.contains('.') && !it.contains('"'))
+        }
+        ExprKind::Relabel(of) => is_qualified(of),
+        ExprKind::Call(oid, parts) => {
+            let joins = ["textcat", "anytextcat", "textanycat", "concat", "format"];
+            signature(*oid).is_some_and(|it| joins.contains(&it.name))
+                && parts.iter().any(is_qualified)
+        }
+        _ => false,
+    }
+}
+
 /// Whether the text of a type may name an object of a schema.
 pub(super) fn has_qualified_text(ty: TypeId) -> bool {
     let ty = ty.element().unwrap_or(ty);
-    ty.is_registered() && !matches!(ty, TypeId::REGNAMESPACE | TypeId::REGROLE)
+    ty.is_registered() && !ty.is_enum() && !matches!(ty, TypeId::REGNAMESPACE | TypeId::REGROLE)
 }

@@ -216,6 +216,7 @@ impl Dependencies {
             }
             ExprKind::Call(NOW, _) | ExprKind::Subquery(_) => {}
 
+            ExprKind::CastByText(of) if of.ty.is_enum() => {}
             ExprKind::CastByText(of)
                 if matches!(of.ty, TypeId::FLOAT4 | TypeId::FLOAT8 | TypeId::BYTEA) =>
             {
