@@ -3,7 +3,7 @@
 import asyncpg
 import pytest
 from kit.databases import fresh_database
-from psycopg.errors import FeatureNotSupported
+from psycopg.errors import FeatureNotSupported, NotNullViolation
 
 SCHEMA = """
 CREATE TABLE t (k int PRIMARY KEY, v int);
@@ -118,6 +118,15 @@ def test_a_set_that_shares_nothing_with_its_reader_runs(databases, statement):
 def test_equal_volatile_sets_do_not_share_their_results(databases, call):
     with databases[1].begun() as db, pytest.raises(FeatureNotSupported, match="twice"):
         db.execute(f"SELECT {call}, {call}")
+
+
+def test_a_polymorphic_variable_of_a_domain_refuses_the_null_of_no_row(databases):
+    for database in databases:
+        with database.begun() as db, pytest.raises(NotNullViolation):
+            db.execute("""
+                CREATE FUNCTION head(a anyarray, OUT one anyelement) LANGUAGE plpgsql
+                    AS 'BEGIN SELECT x INTO one FROM unnest(a) x; END';
+                SELECT head('{}'::required[])""")
 
 
 def test_a_writer_beside_a_set_is_refused_because_postgresql_calls_it_once_more(databases):

@@ -7,7 +7,6 @@ use phantom_base::Error;
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_statements::routine::program::Target;
 use phantom_statements::routine::{ARRAY_BIT, Fields, LOST, Loaded};
-use phantom_statements::statement::ResultColumn;
 use phantom_types::Datum;
 
 use super::variables::Value;
@@ -27,29 +26,30 @@ pub(super) fn check_expression(
     match value {
         Value::Scalar(..) => {
             let converted = value.to(loaded.domains[&slot].ty, cx)?;
-            check(loaded, domain, field, &converted, cx)
+            check(loaded, domain, field.domain, &converted, cx)
         }
         // The element comes before its subscripts.
         Value::Row(_, Some(parts)) if domain & ARRAY_BIT != 0 && !parts.is_empty() => {
-            check(loaded, domain & !ARRAY_BIT, field, &parts[0], cx)
+            check(loaded, domain & !ARRAY_BIT, field.domain, &parts[0], cx)
         }
         _ => Ok(()),
     }
 }
 
-/// Checks a row that is assigned to a list of variables.
+/// Checks a row that is assigned to a list of variables. Without a row, they get NULLs of no domain.
 pub(super) fn check_row(
     loaded: &Loaded,
     targets: &[Target],
-    (fields, row): (&Fields, &[Datum]),
+    (fields, row): (&Fields, Option<&[Datum]>),
     cx: &mut Context<'_>,
 ) -> Step {
-    for (target, (field, value)) in targets.iter().zip(fields.iter().zip(row)) {
+    for (at, (target, field)) in targets.iter().zip(fields.iter()).enumerate() {
         if let Some(domain) = target_domain(loaded, target.slot).filter(|_| target.field.is_none())
         {
-            let value = Value::Scalar(value.clone(), field.ty);
-            let converted = value.to(loaded.domains[&target.slot].ty, cx)?;
-            check(loaded, domain, field, &converted, cx)?;
+            let value = row.and_then(|row| row.get(at)).cloned().unwrap_or(Datum::Null);
+            let converted =
+                Value::Scalar(value, field.ty).to(loaded.domains[&target.slot].ty, cx)?;
+            check(loaded, domain, row.and(field.domain), &converted, cx)?;
         }
     }
     Ok(())
@@ -68,7 +68,7 @@ pub(super) fn check_result<'r>(
     for row in rows {
         for (at, (field, value)) in fields.iter().zip(row).enumerate() {
             if let Some(domain) = loaded.result_domains.get(&at).and_then(domain_of_cast) {
-                check(loaded, domain, field, value, cx)?;
+                check(loaded, domain, field.domain, value, cx)?;
             }
         }
     }
@@ -88,11 +88,11 @@ fn domain_of_cast(cast: &Expr) -> Option<u32> {
     if let ExprKind::Const(Datum::Oid(oid)) = arguments.get(1)?.kind { Some(oid) } else { None }
 }
 
-/// Checks a value of `source` that is converted to a domain, or to an array of one.
+/// Checks a value with the domain `source` that is converted to a domain, or to an array of one.
 fn check(
     loaded: &Loaded,
     domain: u32,
-    source: &ResultColumn,
+    source: Option<u32>,
     value: &Datum,
     cx: &mut Context<'_>,
 ) -> Step {
@@ -102,11 +102,11 @@ fn check(
         Datum::Array(array) => (0..array.len()).any(|at| array.elements().is_null(at)),
         _ => false,
     };
-    if source.domain == Some(domain) || !has_null() {
+    if source == Some(domain) || !has_null() {
         return Ok(());
     }
     match cx.cast(Datum::Null, cast) {
-        Err(Stop::Fail(_)) if source.domain == Some(LOST) => {
+        Err(Stop::Fail(_)) if source == Some(LOST) => {
             let what =
                 "converting NULL of mixed types to a NOT NULL domain in a polymorphic routine";
             Err(Error::unsupported(what)

@@ -492,7 +492,7 @@ value.is_null() || matches!(given, Datum::Array(array) if (0..array.len()).any(|
             let values = row.map_or_else(|| vec![Datum::Null; fields.len()], <[Datum]>::to_vec);
             return self.assign(target, &Value::Row(Arc::clone(fields), Some(values)), cx);
         }
-        domain_nulls::check_row(&self.loaded, targets, (fields, row.unwrap_or_default()), cx)?;
+        domain_nulls::check_row(&self.loaded, targets, (fields, row), cx)?;
         let mut assignments = Vec::with_capacity(targets.len());
         for (at, target) in targets.iter().enumerate() {
             let value = row.and_then(|row| row.get(at)).cloned().unwrap_or(Datum::Null);
