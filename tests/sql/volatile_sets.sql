@@ -42,9 +42,41 @@ SELECT k, generate_series(1, 2) FROM vs_rows WHERE nextval('vs_ids') > 0 ORDER B
 
 SELECT count(*) FROM (SELECT generate_series(1, 3) FROM vs_rows) multiplied WHERE nextval('vs_ids') % 3 = 0
 
+SELECT generate_series(1, 2) WHERE EXISTS (SELECT FROM vs_rows) AND nextval('vs_ids') > 0
+
+SELECT generate_series(1, 2) n, count(*) FROM vs_rows WHERE nextval('vs_ids') % 3 = 0 GROUP BY 1 ORDER BY 1
+
+# A condition without columns decides before the only source runs.
+SELECT vs_pair() WHERE NOT EXISTS (SELECT FROM vs_rows)
+
+SELECT vs_pair() WHERE 1 NOT IN (SELECT k FROM vs_rows)
+
+SELECT vs_pair() WHERE NOT EXISTS (SELECT FROM vs_rows WHERE k = 9)
+
+SELECT * FROM vs_pair() WHERE NOT EXISTS (SELECT FROM vs_rows WHERE k = 1)
+
+SELECT * FROM vs_pair() WHERE (SELECT count(*) FROM vs_rows) = 0
+
+SELECT * FROM vs_pair() WHERE (SELECT count(*) FROM vs_rows) = 3
+
+SELECT count(*) FROM vs_pair() id WHERE NOT EXISTS (SELECT FROM vs_rows WHERE k = id)
+
+SELECT count(*) FROM vs_rows a, LATERAL (SELECT vs_pair() WHERE NOT EXISTS (SELECT FROM vs_rows b WHERE b.k = a.k + 1)) last
+
+# It follows a sort, and stops at the limit.
+SELECT k, vs_pair() FROM vs_rows ORDER BY k % 2, -k
+
+SELECT k, vs_pair() FROM vs_rows ORDER BY k % 2, -k LIMIT 3
+
+CREATE FUNCTION vs_next() RETURNS int8 LANGUAGE plpgsql AS $$BEGIN RETURN nextval('vs_ids'); END$$
+
+SELECT k, unnest(ARRAY[vs_next()]) FROM vs_rows ORDER BY -k LIMIT 1 OFFSET 1
+
+SELECT k, length(unnest(ARRAY[gen_random_uuid()::text])) FROM vs_rows ORDER BY -k LIMIT 2
+
 # In FROM it runs once.
 SELECT id FROM vs_rows, vs_pair() id
 
 SELECT currval('vs_ids')
 
-DROP FUNCTION vs_pair; DROP TABLE vs_rows; DROP SEQUENCE vs_ids
+DROP FUNCTION vs_pair, vs_next; DROP TABLE vs_rows; DROP SEQUENCE vs_ids

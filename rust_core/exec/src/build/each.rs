@@ -63,7 +63,9 @@ impl Builder<'_> {
                 }
                 _ => false,
             };
-        if needs_single_rows {
+        let draws = matches!(derived.rows, Rows::Calls { .. })
+            && read_by(derived).into_iter().any(Expr::is_volatile);
+        if needs_single_rows || draws {
             input = Box::new(RowByRow::new(input));
         }
         let maker = self.maker(derived, exported, &whole)?;

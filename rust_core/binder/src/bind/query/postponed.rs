@@ -1,7 +1,8 @@
 //! Volatile result columns, such as `nextval('s')`, are computed after ORDER BY, and only for the rows that
 //! LIMIT reads. As in PostgreSQL, those include the rows that OFFSET skips.
 //!
-//! Likewise, set-returning functions expand only the rows that DISTINCT ON with ORDER BY has chosen.
+//! Likewise, set-returning functions expand only the rows that DISTINCT ON with ORDER BY has chosen, and
+//! volatile ones follow any ORDER BY.
 
 use phantom_base::Result;
 use phantom_query::bound::{DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows, Target};
@@ -9,6 +10,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::rows::{arguments_mut, column};
 use super::select::{TARGETS_MAX, too_many_targets};
+use super::volatile_sets::has_volatile_call;
 use crate::bind::Binder;
 
 /// More rows than any query has; twice this still fits a `bigint`.
@@ -85,14 +87,17 @@ impl Binder<'_> {
     }
 }
 
-/// Moves DISTINCT ON below the select list's set-returning functions, unless it compares their results.
+/// Moves DISTINCT ON below the select list's set-returning functions, and ORDER BY below volatile ones, unless it
+/// compares their results.
 /// `calls` is their relation, the last in FROM.
 pub(super) fn postpone_sets(
     binder: &mut Binder<'_>,
     mut query: Query,
     calls: Option<u16>,
 ) -> Result<Query> {
-    if calls.is_none() || query.distinct_on.is_empty() || query.sort.is_empty() {
+    let is_volatile = !query.distinct
+        && matches!(query.from.as_slice(), [_, .., JoinTree::Derived(it)] if has_volatile_call(it));
+    if calls.is_none() || query.sort.is_empty() || query.distinct_on.is_empty() && !is_volatile {
         return Ok(query);
     }
     let sorted = query.sort.iter().map(|key| key.target);
@@ -118,8 +123,10 @@ pub(super) fn postpone_sets(
     }
     arguments_mut(&mut expanded).for_each(|it| read_from(it, relation, None, &mut inputs));
 
+    // A second sort would need all calls before LIMIT. Volatile calls keep the order of their input.
+    let stops_early = has_volatile_call(&expanded) && query.limit.is_some() && !query.with_ties;
     let mut around = Query {
-        sort: query.sort.clone(),
+        sort: if stops_early { Vec::new() } else { query.sort.clone() },
         limit: query.limit.take(),
         offset: query.offset.take(),
         with_ties: std::mem::take(&mut query.with_ties),

@@ -553,6 +553,8 @@ impl Binder<'_> {
         }
         let per_row = listed.and_then(|all| self.used_calls(all, keys.exprs.iter_mut()));
         refuse_repeated_subqueries(per_row.as_ref(), per_group.as_ref())?;
+        let is_filtered = query.filter.iter().any(Expr::is_volatile);
+        self.filtered_lists.extend(per_row.iter().filter(|_| is_filtered).map(|it| it.relation));
         query.from.extend(per_row.map(|calls| JoinTree::Derived(Box::new(calls))));
 
         let aggregates = std::mem::take(&mut self.level.aggregates);

@@ -5,7 +5,7 @@
 //! because that must decide the input rows before the calls multiply them.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result};
+use phantom_base::{Error, Result, Set};
 use phantom_query::bound::{
     DERIVED, Derived, Expr, ExprKind, JoinKind, JoinTree, Query, Rows, SetCall, SortKey, Target,
     Test, is_volatile_call,
@@ -98,24 +98,25 @@ pub(in crate::bind) fn tie_to_rows(
         }
     });
     result?;
-    if !query.derived().any(|it| follows_rows(binder, it)) {
+    let lists = query.derived().filter(|it| follows_rows(binder, it));
+    let mut tied: Set<u16> = lists.map(|it| it.relation).collect();
+    let is_filtered = tied.iter().any(|it| binder.filtered_lists.contains(it));
+    tied.extend(add_gate(binder, query, is_filtered));
+    if tied.is_empty() {
         return Ok(());
     }
 
     // The calls must follow the joins that stand for conditions, unless those read their results.
     if let [tree] = query.from.as_mut_slice() {
         let mut rest = tree.clone();
-        if let Some(list) = take_list(binder, &mut rest)
+        if let Some(list) = take_list(&tied, &mut rest)
             && rest.relations().1.is_disjoint(&list.relations().0)
         {
             query.from = vec![rest, list];
         }
     }
-    let is_filtered = query.derived().any(|it| binder.filtered_lists.contains(&it.relation));
-    if is_filtered && input_items(binder, query).is_empty() {
-        query.from.insert(0, one_row(binder));
-    }
-    let inputs = input_items(binder, query);
+    let mut inputs = Vec::new();
+    query.from.iter().for_each(|tree| add_inputs(&tied, tree, &mut inputs));
     if inputs.is_empty() {
         return Ok(());
     }
@@ -134,7 +135,7 @@ pub(in crate::bind) fn tie_to_rows(
         let is_lateral = item.relations().1.iter().any(|relation| own.contains(relation));
         if let JoinTree::Derived(derived) = item
             && (is_filtered || !is_lateral)
-            && follows_rows(binder, derived)
+            && tied.contains(&derived.relation)
             && let Rows::Calls { of, .. } = &mut derived.rows
         {
             of.push(no_rows(&columns));
@@ -155,12 +156,40 @@ fn tie_conditions(query: &mut Query, columns: &[Expr]) {
     query.filter = Expr::all(query.filter.iter().flat_map(Expr::conjuncts).map(tie).collect());
 }
 
-/// A FROM item with one row, as the input of a query that has none.
-fn one_row(binder: &mut Binder<'_>) -> JoinTree {
+/// Gives one input row to calls that are a query's only source, if a condition may have to decide before they run.
+/// Returns their relation then. These calls may also be a function in FROM, which that row does not repeat.
+fn add_gate(binder: &mut Binder<'_>, query: &mut Query, is_filtered: bool) -> Option<u16> {
+    let mut conjuncts = query.filter.iter().flat_map(Expr::conjuncts);
+    let has_condition = conjuncts.any(|it| !it.reads_columns());
+    let [tree] = query.from.as_mut_slice() else { return None };
+    let has_joined_condition = matches!(tree, JoinTree::Join { .. });
+    let source = only_source(tree);
+    let JoinTree::Derived(calls) = &*source else { return None };
+    if !is_filtered && !(has_volatile_call(calls) && (has_condition || has_joined_condition)) {
+        return None;
+    }
+
+    let gated = calls.relation;
     let relation = DERIVED + binder.next_derived;
     binder.next_derived += 1;
     let rows = Rows::Values(vec![vec![Expr::null(TypeId::BOOL)]]);
-    JoinTree::Derived(Box::new(Derived { relation, types: vec![TypeId::BOOL], rows }))
+    let gate = JoinTree::Derived(Box::new(Derived { relation, types: vec![TypeId::BOOL], rows }));
+    let (left, right) = (Box::new(gate), Box::new(source.clone()));
+    *source = JoinTree::Join { kind: JoinKind::Inner, left, right, on: None };
+    Some(gated)
+}
+
+/// A tree without the joins that stand for conditions.
+fn only_source(tree: &mut JoinTree) -> &mut JoinTree {
+    match tree {
+        JoinTree::Join { kind: JoinKind::Semi | JoinKind::Anti, left, .. } => only_source(left),
+        _ => tree,
+    }
+}
+
+/// Whether a FROM item consists of calls without ordinality, of which one is volatile.
+pub(super) fn has_volatile_call(derived: &Derived) -> bool {
+    matches!(&derived.rows, Rows::Calls { of, counted: false } if of.iter().any(is_volatile))
 }
 
 fn is_volatile(call: &SetCall) -> bool {
@@ -169,16 +198,15 @@ fn is_volatile(call: &SetCall) -> bool {
 
 /// Whether a FROM item has the calls of a select list, which have no name, and one of them or its WHERE is volatile.
 fn follows_rows(binder: &Binder<'_>, derived: &Derived) -> bool {
-    let Rows::Calls { of, counted: false } = &derived.rows else { return false };
     binder.filtered_lists.contains(&derived.relation)
-        || of.iter().any(is_volatile)
+        || has_volatile_call(derived)
             && binder.ranges.get(&derived.relation).is_some_and(|it| it.name.is_empty())
 }
 
-/// Removes the volatile calls of a select list from the left side of a join.
-fn take_list(binder: &Binder<'_>, tree: &mut JoinTree) -> Option<JoinTree> {
+/// Removes the `tied` calls from the left side of a join.
+fn take_list(tied: &Set<u16>, tree: &mut JoinTree) -> Option<JoinTree> {
     let JoinTree::Join { kind, left, right, on } = tree else { return None };
-    let is_list = matches!(right.as_ref(), JoinTree::Derived(it) if follows_rows(binder, it));
+    let is_list = matches!(right.as_ref(), JoinTree::Derived(it) if tied.contains(&it.relation));
     match kind {
         JoinKind::Inner if is_list && on.is_none() => {
             let (rest, list) = (JoinTree::clone(left), JoinTree::clone(right));
@@ -186,26 +214,20 @@ fn take_list(binder: &Binder<'_>, tree: &mut JoinTree) -> Option<JoinTree> {
             Some(list)
         }
         JoinKind::Full => None,
-        _ => take_list(binder, left),
+        _ => take_list(tied, left),
     }
 }
 
-/// The other FROM items whose columns the select list can read.
-fn input_items<'q>(binder: &Binder<'_>, query: &'q Query) -> Vec<&'q JoinTree> {
-    let mut inputs = Vec::new();
-    query.from.iter().for_each(|tree| add_inputs(binder, tree, &mut inputs));
-    inputs
-}
-
-fn add_inputs<'q>(binder: &Binder<'_>, tree: &'q JoinTree, inputs: &mut Vec<&'q JoinTree>) {
+/// Lists the FROM items whose columns the `tied` calls can read.
+fn add_inputs<'q>(tied: &Set<u16>, tree: &'q JoinTree, inputs: &mut Vec<&'q JoinTree>) {
     match tree {
         JoinTree::Join { kind, left, right, .. } => {
-            add_inputs(binder, left, inputs);
+            add_inputs(tied, left, inputs);
             if !matches!(kind, JoinKind::Semi | JoinKind::Anti) {
-                add_inputs(binder, right, inputs);
+                add_inputs(tied, right, inputs);
             }
         }
-        JoinTree::Derived(derived) if follows_rows(binder, derived) => {}
+        JoinTree::Derived(derived) if tied.contains(&derived.relation) => {}
         _ => inputs.push(tree),
     }
 }
