@@ -15,6 +15,9 @@ CREATE TABLE parted (k int) PARTITION BY RANGE (k);
 CREATE TABLE low PARTITION OF parted FOR VALUES FROM (0) TO (30);
 CREATE TABLE high PARTITION OF parted DEFAULT;
 INSERT INTO parted SELECT k FROM t;
+CREATE TABLE elder AS SELECT k FROM t;
+CREATE TABLE heir () INHERITS (elder);
+INSERT INTO heir VALUES (71);
 CREATE FUNCTION tenant() RETURNS text STABLE LANGUAGE plpgsql
     AS $$ BEGIN RETURN (SELECT current_setting('app.tenant') FROM public.t WHERE k = 1); END $$;
 CREATE FUNCTION volatile_tenant() RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN tenant(); END';
@@ -75,9 +78,13 @@ def assert_refused(databases, query, body, **options):
     [
         (f"SELECT {READ} FROM t", TENANT),
         (f"SELECT {READ} FROM parted", TENANT),
+        (f"SELECT k FROM parted WHERE {READ} = '1'", TENANT),
+        (f"SELECT k FROM elder WHERE {READ} = '1'", TENANT),
         (f"SELECT k FROM t WHERE k > 0 AND {READ}::int * k = k", TENANT),
         (f"SELECT k FROM t WHERE k <= 10 OR {READ} = '2'", TENANT),
         (f"SELECT {READ} FROM t GROUP BY v", TENANT),
+        (f"SELECT k FROM t WHERE (SELECT k > 0 AND {READ}::int * k = k)", TENANT),
+        (f"SELECT k FROM t WHERE {READ}::int + random() < 2", TENANT),
         (f"SELECT k::text FROM t UNION ALL SELECT {READ}", TENANT),
         (f"SELECT (SELECT {READ} || k) FROM t", TENANT),
         ("SELECT current_setting('app.tenant' || left('', k)) FROM t", TENANT),
@@ -124,6 +131,7 @@ def test_a_change_that_later_rows_would_see_is_refused(databases, query, body, l
         (f"SELECT k FROM t WHERE {READ} = '1' AND k <= 10 ORDER BY v", TENANT),
         (f"SELECT DISTINCT {READ} || v FROM t", TENANT),
         (f"SELECT max({READ}) FROM t", TENANT),
+        (f"SELECT k FROM t WHERE k > 0 AND {READ} = '1'", TENANT),
         (f"SELECT v, count(*) FROM t WHERE {READ}::int * k = k GROUP BY v", TENANT),
         (f"SELECT (SELECT {READ}) FROM t", TENANT),
         (f"SELECT {READ} FROM t WHERE k = 1", TENANT),

@@ -77,9 +77,19 @@ impl<'q> LateParts<'q> {
         }
 
         self.streamed_queries.push(query);
+        let plain_filter = query.filter.as_ref().filter(|_| !may_append(planned, query));
         query.for_each_expr(&mut |expr| {
-            if !early.iter().any(|it| std::ptr::eq(*it, expr)) {
-                self.add_expr(expr, true);
+            if early.iter().any(|it| std::ptr::eq(*it, expr)) {
+                return;
+            }
+            if !plain_filter.is_some_and(|it| std::ptr::eq(it, expr)) {
+                return self.add_expr(expr, true);
+            }
+            // PostgreSQL checks the other conjuncts once, before the first row.
+            for conjunct in
+                expr.conjuncts().iter().filter(|it| it.reads_columns() || it.is_volatile())
+            {
+                self.add_expr(conjunct, true);
             }
         });
     }
@@ -206,4 +216,13 @@ fn is_equated(query: &Query, key: &Expr) -> bool {
     let mut found = false;
     query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_equality_of_key));
     found
+}
+
+/// Whether a query may read several parts in turn, before each of which PostgreSQL checks its conditions without columns.
+fn may_append(planned: &Planned, query: &Query) -> bool {
+    query.derived().next().is_some()
+        || planned
+            .tables
+            .iter()
+            .any(|it| it.partitioning.is_some() || !it.inheritance.parents.is_empty())
 }
