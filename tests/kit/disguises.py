@@ -238,6 +238,8 @@ class Partitions(WithHelpers):
 
         column, type_name = columns[0]
         strategy, bounds = _PARTITIONING.get(type_name, _BY_LIST)
+        if re.search(rf"CREATE DOMAIN {re.escape(type_name)} .*NOT NULL", self.script):
+            bounds = ["DEFAULT"]
         self.run(f"DROP TABLE {table}")
         self.run(f"{sql} PARTITION BY {strategy} ({column})")
         stem = re.sub(r"\W", "_", table)[:20]
