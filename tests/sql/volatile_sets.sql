@@ -68,6 +68,8 @@ SELECT k, vs_pair() FROM vs_rows ORDER BY k % 2, -k
 
 SELECT k, vs_pair() FROM vs_rows ORDER BY k % 2, -k LIMIT 3
 
+SELECT k, unnest(ARRAY[nextval('vs_ids')]) FROM vs_rows ORDER BY -k LIMIT 1 OFFSET 1
+
 CREATE FUNCTION vs_next() RETURNS int8 LANGUAGE plpgsql AS $$BEGIN RETURN nextval('vs_ids'); END$$
 
 SELECT k, unnest(ARRAY[vs_next()]) FROM vs_rows ORDER BY -k LIMIT 1 OFFSET 1

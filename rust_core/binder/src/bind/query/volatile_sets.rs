@@ -1,6 +1,6 @@
 //! Repeats the volatile set-returning calls of a select list for each input row.
 //!
-//! Those calls are a FROM item, which the executor repeats only if an argument reads a column. So a volatile call
+//! The binder makes the calls a FROM item, which the executor repeats only if an argument reads a column. So a volatile call
 //! without such an argument gets a neighbour that reads one, and returns no rows. So does a list whose WHERE is volatile,
 //! because that must decide the input rows before the calls multiply them.
 

@@ -17,7 +17,7 @@ use crate::leader::{Context, GroupLeader, RequestId};
 /// The marks of more tables are looked up on a worker.
 const INLINE_TABLES_MAX: usize = 32;
 
-/// What a statement's transaction has used before it. Each OID comes with a timestamp from before its first use.
+/// The relations that a transaction has used before a statement. Each OID comes with a timestamp from before its first use.
 #[derive(Clone, Debug, Default, PartialEq, Eq, minicbor::Encode, minicbor::Decode)]
 pub struct RepeatedReads {
     /// The tables and sequences that the statement uses again.
