@@ -317,3 +317,41 @@ DROP INDEX attaching_top
 SELECT indexname FROM pg_indexes WHERE tablename LIKE 'attaching%'
 
 DROP TABLE attaching
+
+# A DROP lists a partition's own indexes and triggers, and not its copies.
+CREATE FUNCTION listed_key(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END'
+
+CREATE FUNCTION listed_event() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'
+
+CREATE TABLE listed (k int, gone int, v int) PARTITION BY LIST (k)
+
+ALTER TABLE listed DROP gone
+
+CREATE TABLE listed_1 PARTITION OF listed FOR VALUES IN (1)
+
+CREATE INDEX listed_v ON listed (listed_key(v))
+
+CREATE INDEX listed_own ON listed_1 (listed_key(k))
+
+DROP FUNCTION listed_key
+
+DROP INDEX listed_v, listed_own
+
+CREATE TRIGGER listed_event BEFORE INSERT ON listed FOR EACH ROW WHEN (listed_key(NEW.v) > 0) EXECUTE FUNCTION listed_event()
+
+DROP FUNCTION listed_key CASCADE
+
+# VACUUM counts the rows of the partitions alone.
+INSERT INTO listed VALUES (1, 1), (1, 2)
+
+ANALYZE listed
+
+DELETE FROM listed WHERE v = 1
+
+VACUUM listed
+
+SELECT relname, reltuples FROM pg_class WHERE relname IN ('listed', 'listed_1') ORDER BY 1
+
+DROP TABLE listed
+
+DROP FUNCTION listed_event

@@ -38,6 +38,7 @@ from phantomdb.control.catalog.foreign_keys import (
     without_keys,
     without_triggers,
 )
+from phantomdb.control.catalog.partitions import own_indexes
 from phantomdb.control.catalog.routines import triggers
 from phantomdb.control.catalog.routines.descriptor import named_in
 from phantomdb.control.catalog.statistics_objects import without_statistics
@@ -411,10 +412,16 @@ def drop_expressions(
     for check in checks:
         yield f"constraint {check.name} on table {shown(table)}", description
     indexes = [it for it in table.indexes if any(stored_name in of.text for of in it.formulas)]
-    for index in indexes:
-        yield f"index {shown(replace(table, name=index.name))}", description
+    # A partition's copies of its parent's indexes and triggers go without being listed.
+    parent = draft.former_parent(table)
+    for index in own_indexes(table, parent):
+        if index in indexes:
+            yield f"index {shown(replace(table, name=index.name))}", description
     conditional = [it for it in table.triggers if stored_name in it.condition]
-    yield from ((triggers.described(it, table), description) for it in conditional)
+    copied = {it.name for it in parent.triggers} if parent else set()
+    for trigger in conditional:
+        if trigger.name not in copied:
+            yield triggers.described(trigger, table), description
     left = tuple(check for check in table.checks if check not in checks)
     others = tuple(index for index in table.indexes if index not in indexes)
     now = replace(table, columns=tuple(columns), checks=left, indexes=others)

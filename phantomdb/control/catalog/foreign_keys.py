@@ -161,9 +161,13 @@ class Draft:
         referenced_by = (*others, child) if refers else others
         self._now[parent] = replace(table, referenced_by=referenced_by)
 
+    def former_parent(self, table: Table) -> Table | None:
+        """Return a partition's parent as it was before the change."""
+        return self._before.get(table.partition[0]) if table.partition else None
+
     def is_inherited(self, table: Table, key: ForeignKey) -> bool:
         """Return whether a foreign key is a partition's copy, which messages do not list."""
-        parent = self._before.get(table.partition[0]) if table.partition else None
+        parent = self.former_parent(table)
 
         def definition(of: Table, it: ForeignKey) -> tuple[int, list[str]]:
             return it.parent, [of.columns[number - 1].name for number in it.columns]

@@ -32,6 +32,15 @@ def columns_in(text: str) -> frozenset[int]:
     return frozenset(map(int, _COLUMN.findall(_QUOTED.sub("", text))))
 
 
+def with_names(text: str, names: Sequence[str]) -> str:
+    """Write a table's column names into an expression, to compare it with another table's."""
+
+    def name_of(found: re.Match[str]) -> str:
+        return f"${names[int(found[1]) - 1]!r}" if found[1] else found[0]
+
+    return re.sub(f"{_QUOTED.pattern}|{_COLUMN.pattern}", name_of, text)
+
+
 @dataclass(frozen=True, slots=True)
 class KeyExpression:
     """An index key that is an expression instead of a column."""

@@ -9,8 +9,8 @@ from dataclasses import replace
 
 from phantomdb.base.errors import NotSupported
 from phantomdb.control.catalog.decisions import InvalidDefinition, WrongObjectType
-from phantomdb.control.catalog.descriptors import PRIMARY_KEY, TABLE_ITSELF, Hint, Table
-from phantomdb.control.catalog.formulas import KeyExpression, columns_in
+from phantomdb.control.catalog.descriptors import PRIMARY_KEY, TABLE_ITSELF, Hint, Index, Table
+from phantomdb.control.catalog.formulas import KeyExpression, columns_in, with_names
 from phantomdb.control.catalog.publishing import DETACHED
 from phantomdb.control.catalog.sharding import Reference
 
@@ -119,6 +119,28 @@ def with_complete_indexes(table: Table) -> Table:
         primary_key=() if PRIMARY_KEY in waiting else table.primary_key,
         indexes=tuple(it for it in table.indexes if it.oid not in waiting),
     )
+
+
+def own_indexes(table: Table, parent: Table | None) -> list[Index]:
+    """Return a table's indexes, without a partition's copies of its parent's."""
+    if parent is None:
+        return list(table.indexes)
+    marked = {it.of for it in parent.hints if it.name == _unattached(table.oid)}
+    copied = [_definition(parent, it) for it in parent.indexes if it.oid not in marked]
+    own = []
+    for index in table.indexes:
+        if (definition := _definition(table, index)) in copied:
+            copied.remove(definition)
+        else:
+            own.append(index)
+    return own
+
+
+def _definition(table: Table, index: Index) -> tuple[object, ...]:
+    names = [it.name for it in table.columns]
+    columns = [number and names[number - 1] for number in (*dict(index.keys), *index.included)]
+    formulas = [with_names(it.text, names) for it in index.formulas]
+    return columns, formulas, index.method, index.is_unique, index.is_constraint
 
 
 def _unattached(partition: int) -> str:

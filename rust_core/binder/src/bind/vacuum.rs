@@ -270,8 +270,10 @@ impl MaintenancePlan {
             self.steps.push(Step { commits: true, skip: skip(true), ..Step::of(text) });
         }
 
-        // PostgreSQL's VACUUM updates `reltuples`. The analysis of a parent would wait for its partitions.
-        let refreshes = !options.skips_locked && binder.context.catalog.statistics(table).is_some();
+        // PostgreSQL's VACUUM updates `reltuples`, except a partitioned table's. An analysis may wait for locks.
+        let refreshes = !options.skips_locked
+            && table.partitioning.is_none()
+            && binder.context.catalog.statistics(table).is_some();
         if !(options.analyzes || refreshes) {
             return;
         }

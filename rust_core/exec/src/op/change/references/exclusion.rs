@@ -25,6 +25,9 @@ use crate::storage::{LockedRow, Seen};
 /// A version from 1970. A statement that expects it fails its validation, whatever became of the key.
 const NO_SUCH_VERSION: Timestamp = Timestamp(1 << 20);
 
+/// Tells by a row's key whether its check is still queued.
+pub(super) type IsLater<'a> = &'a dyn Fn(&[u8]) -> bool;
+
 /// A row to which a constraint applies.
 pub(super) struct Member {
     row_key: Vec<u8>,
@@ -87,38 +90,41 @@ impl<'a> ExclusionIndex<'a> {
     }
 
     /// Fails if a written row conflicts with another. If a transaction is removing that one, returns a lock instead,
-    /// after which the statement runs again.
-    pub fn check(&self, new: &Member) -> Result<Option<LockedRow>> {
+    /// after which the statement runs again. `is_later` tells whether the row with a key was written after `new`.
+    pub fn check(&self, new: &Member, is_later: IsLater<'_>) -> Result<Option<LockedRow>> {
+        let wait_or_fail = |one: &Member, other: &Member| self.wait_or_fail(one, other, is_later);
+
         // A routine or an action may have changed the row since, so look for its values and not for its key.
         let same = self.first_rows(&Span::under(&new.encoded.concat()), false, 2)?;
         let [below, above] = self.spans_around(new);
         match same.as_slice() {
-            [one, other] if self.conflict(one, other)? => self.wait_or_fail(one, other),
+            [one, other] if self.conflict(one, other)? => wait_or_fail(one, other),
             // Without the row, its neighbours are adjacent.
             [] => match self
                 .first_rows(&below, true, 1)?
                 .pop()
                 .zip(self.first_rows(&above, false, 1)?.pop())
             {
-                Some((one, other)) if self.conflict(&one, &other)? => {
-                    self.wait_or_fail(&one, &other)
-                }
+                Some((one, other)) if self.conflict(&one, &other)? => wait_or_fail(&one, &other),
                 _ => Ok(None),
             },
-            _ => {
-                self.conflict_around(new)?.map_or(Ok(None), |other| self.wait_or_fail(new, &other))
-            }
+            _ => self.conflict_around(new)?.map_or(Ok(None), |other| wait_or_fail(new, &other)),
         }
     }
 
-    fn wait_or_fail(&self, one: &Member, other: &Member) -> Result<Option<LockedRow>> {
+    fn wait_or_fail(
+        &self,
+        one: &Member,
+        other: &Member,
+        is_later: IsLater<'_>,
+    ) -> Result<Option<LockedRow>> {
         let relation = &self.kept.relation;
         let is_leaving =
             |entry: &Vec<u8>| self.cx.storage.is_taken(relation, entry, LockStrength::KeyShare);
         let leaving = [one.entry(), other.entry()].into_iter().find(is_leaving);
         Ok(Some(LockedRow {
             table: Arc::clone(relation),
-            key: leaving.ok_or_else(|| self.violation(one, other))?.into(),
+            key: leaving.ok_or_else(|| self.violation(one, other, is_later))?.into(),
             version: Some(NO_SUCH_VERSION),
             strength: LockStrength::KeyShare,
             taken: WaitPolicy::Wait,
@@ -302,11 +308,11 @@ impl<'a> ExclusionIndex<'a> {
         Ok(true)
     }
 
-    fn violation(&self, one: &Member, other: &Member) -> Error {
-        // Of two new rows, the one with the lower key counts as existing.
+    fn violation(&self, one: &Member, other: &Member, is_later: IsLater<'_>) -> Error {
+        // Of two new rows, the one that is checked first counts as existing.
         let mut pair = [other, one];
         pair.sort_by_key(|it| {
-            self.rows.entries.has_written(self.at, &it.entry()).then_some(&it.row_key)
+            (is_later(&it.row_key), self.rows.entries.has_written(self.at, &it.entry()))
         });
 
         let (table, name) = (&self.rows.table, &self.kept.index.name);

@@ -11,7 +11,7 @@ use phantom_types::Datum;
 use phantom_types::encode_key_column;
 
 use super::due::{PendingCheck, TableScan};
-use super::exclusion::{ExclusionIndex, Member};
+use super::exclusion::{ExclusionIndex, IsLater, Member};
 use super::{ChangedRow, LockedRows, References, Rows, WRITE_BYTES};
 use crate::operator::StepContext;
 use crate::path::{Place, Span};
@@ -34,6 +34,7 @@ impl UniqueCheck {
         rows: &Rows,
         at: usize,
         locked: &LockedRows,
+        is_later: IsLater<'_>,
         cx: &StepContext<'_>,
     ) -> Result<Option<Vec<u8>>> {
         let kept = rows.entries.indexes.get(at);
@@ -50,7 +51,7 @@ impl UniqueCheck {
         let old = self.old.as_ref().map(member).transpose()?.flatten();
         let is_changed = |new: &Member| old.is_none_or(|old| old.encoded != new.encoded);
         let Some(new) = member(&self.row)?.filter(is_changed) else { return Ok(None) };
-        if let Some(awaited) = index.check(&new)? {
+        if let Some(awaited) = index.check(&new, is_later)? {
             // Without the guard, the other transaction can still add rows to the group.
             locked.note(awaited);
             return Ok(None);
@@ -120,12 +121,15 @@ impl References {
 
     /// Checks a value after all changes, and locks it.
     pub(super) fn check_unique(&mut self, check: &UniqueCheck, cx: &StepContext<'_>) -> Result<()> {
-        let locked = self.locked.clone();
-        let rows = self.rows(check.table)?;
+        self.rows(check.table)?;
+        let rows = &self.written[&check.table];
         let at = rows.entries.indexes.iter().position(|it| it.index.oid == check.index);
         let at = at.expect("the table has the index");
         let kept = rows.entries.indexes.get(at);
-        let Some(guard) = check.run(rows, at, &locked, cx)? else { return Ok(()) };
+        let is_later = |key: &[u8]| {
+            self.unique_checks.iter().any(|it| it.index == check.index && *it.row_key == *key)
+        };
+        let Some(guard) = check.run(rows, at, &self.locked, &is_later, cx)? else { return Ok(()) };
         let relation = Arc::clone(&kept.relation);
         self.written_bytes += guard.len();
         self.gone.insert((relation.oid, guard.into()), relation);
