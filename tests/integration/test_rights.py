@@ -150,16 +150,25 @@ def test_a_role_logs_in_from_its_networks_alone(
         owner.execute("SET phantom.login_from = '::1'")
 
 
+def is_superuser(node: NodeProcess) -> bool:
+    with session(node, "rights_guest") as guest:
+        return guest.info.parameter_status("is_superuser") == "on"
+
+
 @pytest.mark.parametrize("ending", ["SELECT 1", "ROLLBACK", "ROLLBACK TO before"])
 def test_a_demoted_superuser_keeps_no_power_in_an_open_session(shared_cluster, owner, ending):
     owner.execute(f"ANALYZE {TABLE}")
+    node = shared_cluster.nodes[1]
+    # A change of a role reaches other nodes a moment after its commit.
     owner.execute("ALTER ROLE rights_guest SUPERUSER")
+    wait_until(node, "the node has the promotion", lambda: is_superuser(node))
     powers = f"""SELECT pg_has_role('pg_monitor', 'member'),
                         EXISTS (SELECT FROM pg_stats WHERE tablename = '{TABLE}')"""
-    with session(shared_cluster.nodes[1], "rights_guest") as guest:
+    with session(node, "rights_guest") as guest:
         guest.execute("BEGIN; SAVEPOINT before; SET application_name = 'guest'")
         assert guest.execute(powers, prepare=True).fetchone() == (True, True)
         owner.execute("ALTER ROLE rights_guest NOSUPERUSER")
+        wait_until(node, "the node has the demotion", lambda: not is_superuser(node))
         guest.execute(ending)
         assert guest.execute(powers).fetchone() == (False, False)
         with pytest.raises(InsufficientPrivilege):
