@@ -396,6 +396,39 @@ def test_the_writes_of_a_holder_include_partitions_and_replaced_tables(sessions)
         assert outcome(own, f"TABLE {second}; COMMIT") == expected, change
 
 
+def test_a_writer_that_adds_a_partition_holds_the_parent_and_its_default(sessions):
+    own, other = sessions
+    own.execute("""
+        CREATE TABLE p (k int) PARTITION BY LIST (k);
+        CREATE TABLE rest PARTITION OF p DEFAULT""")
+    add = "CREATE TABLE p{0} PARTITION OF p FOR VALUES IN ({0})"
+    for key, (first, change, second) in enumerate(
+        [
+            ("p", f"{LOG}; DELETE FROM p; {add}", "log"),
+            ("p", f"{LOG}; {add}; INSERT INTO p{{0}} VALUES ({{0}})", "log"),
+            ("rest", f"{LOG}; DELETE FROM rest; {add}", "log"),
+            ("rest", f"DELETE FROM rest; {add}", "rest"),
+        ]
+    ):
+        other.execute("INSERT INTO p VALUES (9)")
+        own.execute(f"BEGIN; TABLE {first}")
+        other.execute(f"BEGIN; {change.format(key)}; COMMIT")
+        assert outcome(own, f"TABLE {second}; COMMIT") == "40001", change
+
+
+def test_a_holder_writes_only_the_materialized_views_that_it_refreshes(sessions):
+    own, other = sessions
+    own.execute("CREATE MATERIALIZED VIEW m AS TABLE t; CREATE UNIQUE INDEX ON m (k)")
+    own.execute("DELETE FROM t WHERE k = 1")
+    for change, expected in (
+        ("LOCK t; REFRESH MATERIALIZED VIEW CONCURRENTLY m", "40001"),
+        ("LOCK t; INSERT INTO log SELECT v FROM m", "COMMIT"),
+    ):
+        own.execute("BEGIN; TABLE t")
+        other.execute(f"BEGIN; {change}; COMMIT")
+        assert outcome(own, "TABLE m; COMMIT") == expected, change
+
+
 @pytest.mark.parametrize("sessions", ["distributed"], indirect=True)
 def test_a_shard_notices_the_holder_of_a_local_table(sessions):
     read = "SELECT count(*) FROM t JOIN log USING (v) WHERE k = 1"

@@ -7,7 +7,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Set};
 use phantom_mvcc::COVERED;
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
-use phantom_query::catalog::{CatalogSnapshot, Table};
+use phantom_query::catalog::{CatalogSnapshot, PartitionBound, Table};
 use phantom_txn::catalog::key_number;
 use phantom_txn::gateway::Written;
 use phantom_txn::leader::{mark_key, of_holder, of_holders_writes};
@@ -43,12 +43,27 @@ fn altered_relations(transaction: &Transaction, committed: &CatalogSnapshot) -> 
         if old.sequence.is_some() {
             return new.is_some_and(|it| is_altered_sequence(old, it));
         }
-        committed.family(old).iter().any(|it| transaction.modified.contains(&it.oid))
-            && excludes_readers(old, new.map(Arc::as_ref))
+        let is_written = |it: &&Arc<Table>| transaction.modified.contains(&it.oid);
+        (committed.family(old).iter().any(is_written)
+            || new.is_some_and(|it| own.catalog.family(it).iter().any(is_written)))
+            && (excludes_readers(old, new.map(Arc::as_ref))
+                || has_other_bound(old, committed, &own.catalog))
     };
     let changed = changed_descriptors(transaction).into_iter();
     let changed = changed.filter_map(|oid| committed.table_by_oid(oid));
     changed.filter(is_altered).map(|it| it.oid).collect()
+}
+
+/// Whether a table is a default partition, or a part of one, whose siblings have changed.
+fn has_other_bound(table: &Table, committed: &CatalogSnapshot, own: &CatalogSnapshot) -> bool {
+    let Some(place) = &table.partition else { return false };
+    let (Some(former), Some(now)) =
+        (committed.table_by_oid(place.parent), own.table_by_oid(place.parent))
+    else {
+        return false;
+    };
+    place.bound == PartitionBound::Default && former.partitioning != now.partitioning
+        || has_other_bound(former, committed, own)
 }
 
 /// The group and number of each mark that pairs a transaction's locked tables with its written ones. `own` is its catalog.
@@ -57,17 +72,15 @@ fn paired_marks(
     committed: &CatalogSnapshot,
     own: &CatalogSnapshot,
 ) -> Set<(GroupId, u32)> {
-    // The descriptors alone show what schema changes have done.
-    if transaction.modified.is_empty()
+    // The descriptors alone show what other schema changes have done.
+    if transaction.modified.is_empty() && transaction.refreshed.is_empty()
         || transaction.exclusive.is_empty() && !transaction.changes_catalog
     {
         return Set::new();
     }
     let mut locked: Set<u32> = transaction.exclusive.iter().copied().collect();
-    let mut written = transaction.modified.clone();
-    // REFRESH CONCURRENTLY writes rows as a part of a schema change.
-    let bound = transaction.tables.iter().filter_map(|(_, it)| own.table_by_oid(it.oid));
-    written.extend(bound.filter(|it| it.is_materialized()).map(|it| it.oid));
+    locked.extend(altered_relations(transaction, committed));
+    let mut written = &transaction.modified | &transaction.refreshed;
     for oid in changed_descriptors(transaction) {
         let new = own.table_by_oid(oid).map(Arc::as_ref);
         let Some(old) = committed.table_by_oid(oid) else {

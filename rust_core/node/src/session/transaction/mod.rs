@@ -140,12 +140,13 @@ impl Session {
         let is_analysis = running.statement.as_ref().is_some_and(|it| it.is_analysis());
         let is_step = running.statement.as_ref().is_some_and(|it| it.step_kind().is_some());
         let has_rows = kept.iter().any(|(_, it)| !it.writes.is_empty() || !it.intents.is_empty());
-        if has_rows && !is_step && !is_analysis && running.procedure.change().is_none() {
-            let changed = tables
-                .iter()
-                .filter(|table| running.query().is_some_and(|it| it.may_change(table)));
-            transaction.modified.extend(changed.map(|it| it.oid));
-            if let Some(planned) = running.query() {
+        if let Some(planned) = running.query().filter(|_| has_rows && !is_analysis) {
+            let changed = tables.iter().filter(|table| planned.may_change(table));
+            if is_step || running.procedure.change().is_some() {
+                let views = changed.filter(|it| it.is_materialized());
+                transaction.refreshed.extend(views.map(|it| it.oid));
+            } else {
+                transaction.modified.extend(changed.map(|it| it.oid));
                 transaction.key_changes.note_writes(planned, &kept);
             }
         }

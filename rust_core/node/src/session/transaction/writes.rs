@@ -43,6 +43,8 @@ pub struct Transaction {
     pub(super) tables: Vec<(GroupId, BoundTable)>,
     /// The OIDs of the tables that its own statements may have written, as opposed to its schema changes.
     pub(super) modified: phantom_base::Set<u32>,
+    /// The OIDs of the materialized views whose rows its schema changes have written.
+    pub(super) refreshed: phantom_base::Set<u32>,
     /// The OIDs of the tables of its LOCK TABLE statements in ACCESS EXCLUSIVE mode.
     pub exclusive: Vec<u32>,
     /// The group and number of each mark that its commit has locked for `holders`.
@@ -146,6 +148,7 @@ impl Transaction {
             exported: None,
             tables: Vec::new(),
             modified: phantom_base::Set::new(),
+            refreshed: phantom_base::Set::new(),
             paired_marks: phantom_base::Set::new(),
             locks: OwnLocks::default(),
             exclusive: Vec::new(),
