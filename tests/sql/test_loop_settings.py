@@ -2,7 +2,7 @@
 
 import pytest
 from kit.databases import fresh_database
-from psycopg.errors import FeatureNotSupported
+from psycopg.errors import FeatureNotSupported, InsufficientPrivilege
 
 SCHEMA = """
 CREATE SCHEMA other;
@@ -105,6 +105,14 @@ def test_a_change_that_later_rows_would_see_is_refused(databases, query, body, l
     assert_refused(databases, query, body, loop=loop)
 
 
+def test_a_qualified_name_depends_on_the_roles_use_of_its_schema(databases):
+    theirs, ours = databases
+    query = "SELECT to_regclass('other.t' || left('', k)) FROM t"
+    for database, error in (theirs, InsufficientPrivilege), (ours, FeatureNotSupported):
+        with pytest.raises(error):
+            rows_of_loop(database, query, "SET ROLE pg_monitor")
+
+
 @pytest.mark.parametrize("is_atomic", [True, False])
 @pytest.mark.parametrize(
     ("query", "body"),
@@ -121,6 +129,7 @@ def test_a_change_that_later_rows_would_see_is_refused(databases, query, body, l
         ("SELECT k, mood::text FROM moods WHERE mood = 'calm'", f"{PATH}; {ROLE}; {ZONE}"),
         ("SELECT nspname FROM pg_namespace WHERE to_regclass(nspname || '.t') IS NOT NULL", PATH),
         ("SELECT k FROM t WHERE to_regclass(format('%I.t', 'public' || k % 1)) IS NULL", PATH),
+        ("SELECT format('%I.t', 'public' || left('', k))::regclass::oid > 0 FROM t", PATH),
         ("SELECT pg_total_relation_size(oid) < 0 FROM pg_class WHERE relname ~ '^low'", ZONE),
         ("SELECT k, at FROM t", f"{TENANT}; {PATH}; {ROLE}; {ZONE}"),
         (f"SELECT {READ} FROM t", f"{PATH}; {ROLE}; {ZONE}; SET app.other = '2'"),

@@ -47,10 +47,12 @@ impl NameRead {
     pub fn of_catalog_call(expr: &Expr) -> Option<Self> {
         let ExprKind::Call(oid, arguments) = &expr.kind else { return None };
         let name = signature(*oid).filter(|_| asks_catalog(*oid))?.name;
-        if INDEPENDENT.iter().any(|it| name.starts_with(it))
-            || matches!(name, "to_regclass" | "regclass") && is_qualified(&arguments[0])
-        {
+        if INDEPENDENT.iter().any(|it| name.starts_with(it)) {
             return Some(Self::Nothing);
+        }
+        // The role needs USAGE on the schema.
+        if matches!(name, "to_regclass" | "regclass") && is_qualified(&arguments[0]) {
+            return Some(Self::Role);
         }
         if !name.ends_with("_privilege") && name != "pg_has_role" {
             return Some(Self::Path);
@@ -70,6 +72,9 @@ impl NameRead {
     /// The read of an expression that may convert a value such as a `regclass` to or from text.
     pub fn of_conversion(expr: &Expr) -> Self {
         let converts = match &expr.kind {
+            ExprKind::CastByText(of) if expr.ty == TypeId::REGCLASS && is_qualified(of) => {
+                return Self::Role;
+            }
             ExprKind::CastByText(of) => has_qualified_text(of.ty) || has_qualified_text(expr.ty),
             ExprKind::Call(oid, arguments) if expr.is_mutable_node() => {
                 let is_generic =
