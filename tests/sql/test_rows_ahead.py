@@ -129,8 +129,9 @@ def test_a_polymorphic_variable_of_a_domain_refuses_the_null_of_no_row(databases
                 SELECT head('{}'::required[])""")
 
 
-def test_a_writer_beside_a_set_is_refused_because_postgresql_calls_it_once_more(databases):
-    query = "SELECT generate_series(1, 3), logged()"
+@pytest.mark.parametrize("call", ["logged()", "(SELECT logged() WHERE n = 1)"])
+def test_a_writer_beside_a_set_is_refused_because_postgresql_calls_it_once_more(databases, call):
+    query = f"SELECT generate_series(1, 3), {call} FROM generate_series(1, 1) n"
     with databases[0].connect() as db, db.transaction(force_rollback=True):
         db.execute(query)
         assert db.execute("SELECT seen()").fetchone() == (4,)

@@ -63,6 +63,37 @@ SELECT count(*) FROM vs_pair() id WHERE NOT EXISTS (SELECT FROM vs_rows WHERE k 
 
 SELECT count(*) FROM vs_rows a, LATERAL (SELECT vs_pair() WHERE NOT EXISTS (SELECT FROM vs_rows b WHERE b.k = a.k + 1)) last
 
+# It also decides before subqueries, joins and queries of WITH make their calls.
+SELECT * FROM nextval('vs_ids') WHERE NOT EXISTS (SELECT FROM vs_rows WHERE k = 1)
+
+SELECT * FROM set_config('vs.set', 'yes', false) WHERE NOT EXISTS (SELECT FROM vs_rows)
+
+WITH made AS (SELECT set_config('vs.set', 'yes', false)) SELECT * FROM made WHERE NOT EXISTS (SELECT FROM vs_rows)
+
+SELECT current_setting('vs.set', true) = 'yes' IS TRUE
+
+SELECT * FROM pg_try_advisory_xact_lock(5) WHERE EXISTS (SELECT FROM vs_rows)
+
+SELECT * FROM (SELECT nextval('vs_ids'), 'x') one WHERE NOT EXISTS (SELECT FROM vs_rows WHERE k = 1) LIMIT 1
+
+SELECT * FROM (VALUES (nextval('vs_ids')), (nextval('vs_ids'))) two WHERE 1 NOT IN (SELECT k FROM vs_rows)
+
+SELECT * FROM vs_pair() WITH ORDINALITY, vs_rows WHERE (SELECT count(*) FROM vs_rows) = 0
+
+SELECT * FROM vs_rows JOIN LATERAL nextval('vs_ids') ON EXISTS (SELECT FROM vs_rows WHERE k = 9)
+
+SELECT * FROM vs_rows a, vs_rows b WHERE b.k < nextval('vs_ids') AND EXISTS (SELECT FROM vs_rows WHERE k = 9)
+
+WITH drawn AS (SELECT nextval('vs_ids') id) INSERT INTO vs_rows SELECT id FROM drawn WHERE NOT EXISTS (SELECT FROM vs_rows)
+
+UPDATE vs_rows SET k = id FROM vs_pair() id WHERE NOT EXISTS (SELECT FROM vs_rows WHERE k = 1)
+
+SELECT k, (SELECT id FROM nextval('vs_ids') id WHERE NOT EXISTS (SELECT FROM vs_rows b WHERE b.k = a.k + 1)) FROM vs_rows a ORDER BY k
+
+SELECT count(*), min(id) FROM vs_pair() id, vs_rows WHERE NOT EXISTS (SELECT FROM vs_rows WHERE k = 9)
+
+SELECT count(*) FROM vs_rows a, vs_rows b WHERE nextval('vs_ids') % 3 IN (SELECT k FROM vs_rows)
+
 # It follows a sort, and stops at the limit.
 SELECT k, vs_pair() FROM vs_rows ORDER BY k % 2, -k
 

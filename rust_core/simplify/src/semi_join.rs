@@ -3,6 +3,8 @@
 //! `EXISTS (SELECT .. FROM b WHERE c)` keeps the rows with a match in `b` under `c`, whose outer
 //! references become columns of the join's left side. `a IN (query)` is already bound in this form.
 //! NOT EXISTS becomes an anti join. NOT IN does not, because of its NULL semantics.
+//!
+//! A condition that reads no column of FROM stays as it is if it may have to prevent calls.
 
 use phantom_query::bound::{
     Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Subquery, SubqueryKind,
@@ -15,9 +17,11 @@ pub(super) fn semi_join(query: &mut Query) {
     if query.from.is_empty() {
         return;
     }
+    let may_call = query.filter.as_ref().is_some_and(Expr::has_subquery) && query.may_call();
     let mut kept = Vec::new();
     for condition in Expr::split_all(query.filter.take()) {
-        let Some((kind, subquery)) = joinable(&condition) else {
+        let is_gate = may_call && !reads_from(&condition, &query.from);
+        let Some((kind, subquery)) = joinable(&condition).filter(|_| !is_gate) else {
             kept.push(condition);
             continue;
         };
@@ -26,6 +30,13 @@ pub(super) fn semi_join(query: &mut Query) {
         query.from = vec![JoinTree::Join { kind, left, right: Box::new(right), on }];
     }
     query.filter = Expr::all(kept);
+}
+
+fn reads_from(condition: &Expr, from: &[JoinTree]) -> bool {
+    let own: Vec<u16> = from.iter().flat_map(|tree| tree.relations().0).collect();
+    condition.any(
+        &mut |it| matches!(it.kind, ExprKind::Column { relation, .. } if own.contains(&relation)),
+    )
 }
 
 /// The join kind and the subquery, if a condition can become a join.

@@ -37,14 +37,14 @@ use crate::brief::OnWorker;
 use crate::earlier::EarlierWrites;
 use crate::estimate::Estimator;
 use crate::op::{
-    Aggregator, Append, CommonRows, Counts, Distinct, Filter, FirstGroups, FirstRow, HashAggregate,
-    HashJoin, IncrementalSort, JoinParts, Limit, LockedRows, LookupJoin, OneRow, Probe, Project,
-    Side, Sort, TransientIndexes, Watch,
+    Aggregator, Append, CommonRows, Counts, Distinct, Filter, FirstGroups, FirstRow, Gate,
+    HashAggregate, HashJoin, IncrementalSort, JoinParts, Limit, LockedRows, LookupJoin, OneRow,
+    Probe, Project, Side, Sort, TransientIndexes, Watch,
 };
 use crate::operator::Operator;
 use crate::path::RowGoal;
 use crate::pause::CallQueue;
-use crate::plan::{Join, KeyFeed, Plan, Role, plan};
+use crate::plan::{Join, KeyFeed, Plan, Role, is_one_time, plan};
 use crate::program::{Compiler, Failures, Program, Shape, Source};
 use lock::identity_type;
 
@@ -384,7 +384,7 @@ impl Builder<'_> {
                 let mut below = Source::of_all(conditions.iter().copied());
                 below.extend(needed);
                 let built = self.rows(input, &below)?;
-                self.filtered(built, conditions)
+                self.gated(built, conditions)
             }
             Plan::Join(join) => self.join(join, needed),
         }
@@ -401,6 +401,17 @@ impl Builder<'_> {
             shape = own;
         }
         Ok((Box::new(Append::new(inputs, shape.types().to_vec())), shape))
+    }
+
+    /// Like `filtered`, but in a query with calls the conditions without columns decide before the input runs.
+    fn gated(&self, (input, shape): Built, conditions: &[&Expr]) -> Result<Built> {
+        let (gates, others): (Vec<&Expr>, Vec<&Expr>) =
+            conditions.iter().partition(|it| is_one_time(it));
+        if gates.is_empty() || !self.query.may_call() {
+            return self.filtered((input, shape), conditions);
+        }
+        let (check, _) = self.filtered((Box::new(OneRow::default()), Shape::default()), &gates)?;
+        self.filtered((Box::new(Gate::new(check, input)), shape), &others)
     }
 
     /// Adds filters for conditions. Those with subqueries come last, one at a time.

@@ -1,4 +1,4 @@
-//! Filter keeps the rows for which conditions are true; Project computes columns.
+//! Filter keeps the rows for which conditions are true, and Gate keeps all or none; Project computes columns.
 
 use phantom_base::Result;
 use phantom_types::{Batch, Column};
@@ -47,6 +47,32 @@ impl Operator for Filter {
                 return Ok(Progress::Batch(batch));
             }
         }
+    }
+}
+
+/// Conditions that read no column.
+pub(crate) struct Gate {
+    /// It has a row if they hold. `None` once it has returned that.
+    check: Option<Box<dyn Operator>>,
+    input: Box<dyn Operator>,
+}
+
+impl Gate {
+    /// The rows of `input`, which runs only if `check` has a row.
+    pub fn new(check: Box<dyn Operator>, input: Box<dyn Operator>) -> Self {
+        Self { check: Some(check), input }
+    }
+}
+
+impl Operator for Gate {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        if let Some(check) = &mut self.check {
+            match check.step(cx)? {
+                Progress::Batch(_) => self.check = None,
+                other => return Ok(other),
+            }
+        }
+        self.input.step(cx)
     }
 }
 

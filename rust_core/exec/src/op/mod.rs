@@ -43,7 +43,7 @@ pub(crate) use derived::{
     Append, Combine, CommonReader, CommonRows, MemberColumn, MergeAppend, SubqueryValues, ValueRows,
 };
 pub(crate) use distinct::Distinct;
-pub(crate) use filter::{Filter, Project};
+pub(crate) use filter::{Filter, Gate, Project};
 pub(crate) use first_rows::{FirstGroups, FirstRow, IncrementalSort};
 pub(crate) use index::{
     Correlated, FedScan, KeyFilter, NearestScan, PathScan, TransientIndexes, TransientScan,

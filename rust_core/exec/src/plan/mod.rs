@@ -10,7 +10,8 @@
 //! a full join.
 //!
 //! Conditions on the same rows are checked cheapest first, starting with those that read no
-//! columns. Ties keep the order of FROM and WHERE.
+//! columns. Ties keep the order of FROM and WHERE. In a query with calls, those stay above all joins,
+//! where they decide before any row is read.
 //!
 //! The right side of each join is the build side. `lookup` feeds its keys to scans of the left side.
 //! If only the first rows are needed, `chain` may join in an order that can stop early.
@@ -187,7 +188,20 @@ fn found<'q>(query: &'q Query, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_
         flatten(tree, &mut items, &mut conditions);
     }
     split_over(query.filter.as_ref(), &query.from, &mut conditions);
-    joined(items, conditions, wanted, &Estimator { fixed: &fixed_columns(query), ..*with })
+    let is_gate = |it: &Condition<'_>| !items.is_empty() && is_one_time(it.expr);
+    let has_gates = conditions.iter().any(is_gate) && query.may_call();
+    let (gates, conditions): (Vec<_>, Vec<_>) =
+        conditions.into_iter().partition(|it| has_gates && is_gate(it));
+    let with = &Estimator { fixed: &fixed_columns(query), ..*with };
+    filtered(joined(items, conditions, wanted, with), &gates)
+}
+
+/// Whether a condition has the same value for all rows.
+pub(crate) fn is_one_time(condition: &Expr) -> bool {
+    Source::of_all([condition])
+        .iter()
+        .all(|it| matches!(it, Source::Subquery(_) | Source::Failure(_)))
+        && !condition.is_volatile()
 }
 
 /// The columns that WHERE or an ON equates with one value.

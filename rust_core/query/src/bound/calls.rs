@@ -196,6 +196,18 @@ impl Query {
         self.has_call_from(FIRST_VOLATILE_CALL)
     }
 
+    /// Whether it may call a routine or a volatile function, also through an outer query of WITH. Its conditions
+    /// without columns then decide before FROM is read.
+    pub fn may_call(&self) -> bool {
+        self.has_call() || self.is_volatile() || self.reads_common()
+    }
+
+    fn reads_common(&self) -> bool {
+        let mut found = self.derived().any(|it| matches!(it.rows, Rows::Common(_)));
+        self.for_each_query(&mut |query| found = found || query.reads_common());
+        found
+    }
+
     fn has_call_from(&self, lowest: u32) -> bool {
         let mut found = self.has_set_call_from(lowest)
             || self

@@ -375,15 +375,18 @@ type Visit<'a> = dyn FnMut(&mut Expr, bool) + 'a;
 /// Calls `visit` for the calls of a query that use the session, always in the same order. `is_certain` says
 /// whether the query runs exactly once.
 fn visit_query(query: &mut Query, is_certain: bool, visit: &mut Visit<'_>) {
+    // A condition without columns may decide that FROM is not read.
+    let mut conditions = query.filter.iter().flat_map(Expr::conjuncts);
+    let reads_from = is_certain && conditions.all(|it| it.reads_columns() || it.is_volatile());
     for common in &mut query.with {
-        visit_query(&mut common.query, is_certain && common.recursion.is_none(), visit);
+        visit_query(&mut common.query, reads_from && common.recursion.is_none(), visit);
         if let Some(recursion) = &mut common.recursion {
             visit_query(&mut recursion.query, false, visit);
         }
     }
     // A single FROM item is read to its end, unless there is a limit.
     let has_limit = query.limit.is_some() || query.offset.is_some();
-    let reads_all = is_certain && query.from.len() == 1 && !has_limit;
+    let reads_all = reads_from && query.from.len() == 1 && !has_limit;
     let mut from = std::mem::take(&mut query.from);
     for tree in &mut from {
         visit_tree(tree, reads_all, visit);

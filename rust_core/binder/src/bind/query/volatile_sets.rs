@@ -16,7 +16,7 @@ use phantom_types::{Datum, TypeId};
 use super::rows::with_columns;
 use crate::bind::Binder;
 use crate::bind::rewrite::items;
-use crate::bind::routines::lazy_sets::writes_tables;
+use crate::bind::routines::lazy_sets::{has_expr, writes_tables};
 
 /// The OID of `generate_series(int4, int4)`.
 const SERIES: u32 = 1067;
@@ -68,12 +68,19 @@ fn check_writers(
     if is_sorted || targets.iter().any(|it| !is_set(&it.expr) && it.expr.any(&mut is_set)) {
         return Ok(());
     }
-    let mut is_writer = |expr: &Expr| {
+    let is_writer = |expr: &Expr| {
         let ExprKind::Call(number, _) = expr.kind else { return false };
         let routine = binder.routines.callee(number).and_then(|it| it.routine());
         routine.is_some_and(|it| writes_tables(binder.context.catalog, it))
     };
-    if targets.iter().any(|it| it.expr.any(&mut is_writer)) {
+    // A subquery without outer references runs once anyway.
+    let mut writes = |expr: &Expr| match &expr.kind {
+        ExprKind::Subquery(it) => {
+            !it.nested.outer.is_empty() && has_expr(&it.nested.query, &is_writer)
+        }
+        _ => is_writer(expr),
+    };
+    if targets.iter().any(|it| it.expr.any(&mut writes)) {
         let error = Error::unsupported(
             "a function that writes beside a set-returning one in a select list",
         );
@@ -99,9 +106,11 @@ pub(in crate::bind) fn tie_to_rows(
     });
     result?;
     let lists = query.derived().filter(|it| follows_rows(binder, it));
-    let mut tied: Set<u16> = lists.map(|it| it.relation).collect();
+    let tied: Set<u16> = lists.map(|it| it.relation).collect();
     let is_filtered = tied.iter().any(|it| binder.filtered_lists.contains(it));
-    tied.extend(add_gate(binder, query, is_filtered));
+    if is_filtered {
+        add_input_row(binder, query);
+    }
     if tied.is_empty() {
         return Ok(());
     }
@@ -156,27 +165,20 @@ fn tie_conditions(query: &mut Query, columns: &[Expr]) {
     query.filter = Expr::all(query.filter.iter().flat_map(Expr::conjuncts).map(tie).collect());
 }
 
-/// Gives one input row to calls that are a query's only source, if a condition may have to decide before they run.
-/// Returns their relation then. These calls may also be a function in FROM, which that row does not repeat.
-fn add_gate(binder: &mut Binder<'_>, query: &mut Query, is_filtered: bool) -> Option<u16> {
-    let mut conjuncts = query.filter.iter().flat_map(Expr::conjuncts);
-    let has_condition = conjuncts.any(|it| !it.reads_columns());
-    let [tree] = query.from.as_mut_slice() else { return None };
-    let has_joined_condition = matches!(tree, JoinTree::Join { .. });
+/// Gives one input row to calls that are a query's only source, so that a volatile condition decides before they run.
+fn add_input_row(binder: &mut Binder<'_>, query: &mut Query) {
+    let [tree] = query.from.as_mut_slice() else { return };
     let source = only_source(tree);
-    let JoinTree::Derived(calls) = &*source else { return None };
-    if !is_filtered && !(has_volatile_call(calls) && (has_condition || has_joined_condition)) {
-        return None;
+    if !matches!(source, JoinTree::Derived(_)) {
+        return;
     }
 
-    let gated = calls.relation;
     let relation = DERIVED + binder.next_derived;
     binder.next_derived += 1;
     let rows = Rows::Values(vec![vec![Expr::null(TypeId::BOOL)]]);
-    let gate = JoinTree::Derived(Box::new(Derived { relation, types: vec![TypeId::BOOL], rows }));
-    let (left, right) = (Box::new(gate), Box::new(source.clone()));
+    let row = JoinTree::Derived(Box::new(Derived { relation, types: vec![TypeId::BOOL], rows }));
+    let (left, right) = (Box::new(row), Box::new(source.clone()));
     *source = JoinTree::Join { kind: JoinKind::Inner, left, right, on: None };
-    Some(gated)
 }
 
 /// A tree without the joins that stand for conditions.

@@ -175,7 +175,8 @@ fn is_sorted_by(query: &Query, call: &LazyCall) -> bool {
     })
 }
 
-fn has_expr(query: &Query, test: &dyn Fn(&Expr) -> bool) -> bool {
+/// Whether a query has such an expression, at any depth.
+pub(in crate::bind) fn has_expr(query: &Query, test: &dyn Fn(&Expr) -> bool) -> bool {
     let mut found = false;
     query.for_each_expr(&mut |expr| found = found || expr.any(&mut |it| test(it)));
     query.for_each_query(&mut |inside| found = found || has_expr(inside, test));
