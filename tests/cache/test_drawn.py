@@ -128,6 +128,7 @@ def compare(port, redis_port, family, seed, length):
         assert contents(ours) == contents(theirs), f"seed {seed}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("family", FAMILIES)
 def test_a_short_sequence_gets_the_replies_of_redis(port, redis_port, family):
     compare(port, redis_port, family, seed=list(FAMILIES).index(family), length=50)

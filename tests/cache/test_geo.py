@@ -2,6 +2,8 @@
 
 from random import Random
 
+import pytest
+
 COMMANDS = """
 GEOADD g 13.4 52.5 berlin 2.35 48.85 paris -0.12 51.5 london 0 0 zero; SET s 1; GEOADD s 1 1 a
 GEOADD g NX 1 1 paris; GEOADD g XX CH 2.3 48.8 paris 1 1 new; GEOADD g NX XX 1 1 a; GEOADD g 1 1 a 2
@@ -29,6 +31,7 @@ def test_options_and_errors(same_replies):
     same_replies([it.split() for it in COMMANDS.strip().replace("\n", ";").split(";")])
 
 
+@pytest.mark.slow
 def test_drawn_areas_hold_the_same_places(same_replies):
     random = Random(1)
 

@@ -131,6 +131,7 @@ def test_a_role_needs_connect_on_the_database(cache_node, member, db):
         db.execute(f"REVOKE CONNECT ON DATABASE postgres FROM {role}")
 
 
+@pytest.mark.slow
 def test_flushall_needs_the_right_before_any_key_was_written(tmp_path):
     with running_cluster(tmp_path, nodes=1, serves_resp=True) as cluster:
         node = cluster.nodes[0]

@@ -127,6 +127,7 @@ def test_psql_output_matches_postgresql(both: tuple[Database, Database]) -> None
         assert ours == theirs
 
 
+@pytest.mark.slow
 def test_each_relation_of_the_system_can_be_read(engines: tuple[sa.Engine, sa.Engine]) -> None:
     """There are tables with constraints, keys, indexes and sequences of all kinds."""
     named = """SELECT nspname, relname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
@@ -167,6 +168,7 @@ INSPECTED = [
 ]
 
 
+@pytest.mark.slow
 def test_sqlalchemy_reads_what_it_has_made(engines: tuple[sa.Engine, sa.Engine]) -> None:
     inspectors = [sa.inspect(one) for one in engines]
     for table in MODELS.tables:
@@ -175,6 +177,7 @@ def test_sqlalchemy_reads_what_it_has_made(engines: tuple[sa.Engine, sa.Engine])
             assert repr(found) == repr(wanted), (what, table)
 
 
+@pytest.mark.slow
 def test_sqlalchemy_makes_tables_like_those_that_it_finds(
     engines: tuple[sa.Engine, sa.Engine],
 ) -> None:

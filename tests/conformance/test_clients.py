@@ -389,6 +389,7 @@ def endless(pair: tuple[Connection, Connection]) -> None:
         connection.execute(f"INSERT INTO endless VALUES {rows}".encode())
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("endless")
 def test_a_statement_ends_by_its_timeout(pair: tuple[Connection, Connection]) -> None:
     def ask(connection: Connection) -> object:

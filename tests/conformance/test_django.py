@@ -4,6 +4,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from kit.cluster import ROWS_GROUP, leader_of
 
 from phantomdb.tools.processes import Cluster, NodeProcess
@@ -19,6 +20,7 @@ def seen(port: int) -> str:
     return done.stdout
 
 
+@pytest.mark.slow
 def test_django_gets_the_same_results_as_on_postgresql(
     oracle: int, shared_node: NodeProcess, shared_cluster: Cluster
 ) -> None:

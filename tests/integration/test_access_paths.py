@@ -117,6 +117,7 @@ def test_deleted_keys_come_back_for_those_who_should_see_them(db, other):
     assert result(other, "SELECT count(*) FROM jobs") == [(1_000,)]
 
 
+@pytest.mark.slow
 def test_twenty_workers_claim_each_job_once(made, db, quiet_node):
     count = 600
     fill_jobs(db, 5_000)

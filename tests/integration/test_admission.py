@@ -54,6 +54,7 @@ def crowded(node):
     assert {it.result() for it in answers} == {"57014"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "rows",
     [f"generate_series(1, {ROWS}) i", "here WHERE i > 0 * (SELECT nextval('numbers'))", "spread"],

@@ -21,6 +21,7 @@ def wait_counted(node, db, table, rows):
     wait_until(node, f"{table} has {rows} rows", lambda: counted(db, table) == rows)
 
 
+@pytest.mark.slow
 def test_changed_tables_of_any_database_and_owner_are_analysed(tmp_path):
     with running_cluster(tmp_path, nodes=1, command=EAGER) as cluster:
         [node] = cluster.nodes

@@ -13,6 +13,8 @@ from kit.gauges import metric
 from kit.spread import start_shard_groups
 from kit.waiting import blocked, result
 
+pytestmark = pytest.mark.slow
+
 ROWS = 20_000
 TABLE = "CREATE TABLE t (k int PRIMARY KEY, v int, name text, tags text[])"
 FILL = (
@@ -156,7 +158,6 @@ def test_concurrent_builds_have_all_writes_that_ran_beside_them(database, db, sh
     assert_indexes_agree(db)
 
 
-@pytest.mark.slow
 def test_moves_keep_rows_and_indexes_whole_under_writes(database, db):
     create_indexes(db)
     rows = {row[0]: row for row in contents(db)}

@@ -102,6 +102,7 @@ def assert_equal_visits(nodes, db, sizes, actions):
     assert of_all >= many
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sizes", SIZES)
 def test_reflection_and_schema_changes_visit_no_other_tables(quiet_node, sizes):
     with fresh_database(quiet_node.pg.port) as database, database.connect() as db:
@@ -122,6 +123,7 @@ def assert_linear_migration(nodes, gateway, sizes):
             assert_equal_visits(nodes, db, sizes, statements(db, MIGRATION))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sizes", SIZES)
 def test_a_migration_does_not_revisit_the_tables_that_it_has_made(quiet_node, sizes):
     assert_linear_migration([quiet_node], quiet_node, sizes)

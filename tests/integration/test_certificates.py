@@ -227,6 +227,7 @@ def _shown(node: NodeProcess) -> str:
     return ssl.DER_cert_to_PEM_cert(found)
 
 
+@pytest.mark.slow
 def test_certificates_are_read_again_when_they_change(tmp_path: Path) -> None:
     with certified_cluster(tmp_path, made_certificates(tmp_path)) as [node]:
         before = _shown(node)
@@ -242,6 +243,7 @@ def test_certificates_are_read_again_when_they_change(tmp_path: Path) -> None:
         assert "certificates reloaded" in node.log.read_text()
 
 
+@pytest.mark.slow
 def test_three_nodes_with_certificates_are_a_cluster(made: Made, tmp_path: Path) -> None:
     own = Made(made.authority, tmp_path)
     with certified_cluster(tmp_path, own, nodes=3) as nodes:
@@ -264,6 +266,7 @@ def test_three_nodes_with_certificates_are_a_cluster(made: Made, tmp_path: Path)
             assert b"\x15\x03" in plain.recv(100), "an alert of TLS"
 
 
+@pytest.mark.slow
 def test_a_node_whose_certificate_has_expired_does_not_start(made: Made, tmp_path: Path) -> None:
     folder = made.node("n1", days=1, where="expired", ago=timedelta(days=3))
     ended = subprocess.run(

@@ -7,6 +7,7 @@ from kit.waiting import result
 COSTLY = "(repeat('a', 600000) LIKE '%' || repeat('a_', 4000) || 'b%')"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("statement", "error"),
     [

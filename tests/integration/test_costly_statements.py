@@ -44,6 +44,7 @@ def run_beside(db: Frontend, beside: Frontend, statement: str) -> Answer:
     return undisturbed(db.answer())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("statement", STATEMENTS.values(), ids=STATEMENTS.keys())
 def test_a_statement_that_computes_for_hours_times_out_and_blocks_nobody(
     shared_cluster: Cluster, statement: str
@@ -78,6 +79,7 @@ def test_pairs_of_rows_of_no_table_end_with_their_statement(node: NodeProcess) -
         done(db, "DROP TABLE pairs")
 
 
+@pytest.mark.slow
 def test_values_that_take_gigabytes_are_refused_and_the_node_lives(
     shared_cluster: Cluster,
 ) -> None:

@@ -9,6 +9,7 @@ from kit.frontend import SYNC, Frontend, bind, execute, parse
 from phantomdb.tools.processes import NodeProcess
 
 
+@pytest.mark.slow
 def test_rows_that_wait_for_their_cursor_are_within_the_memory_of_statements(
     shared_node: NodeProcess,
 ) -> None:

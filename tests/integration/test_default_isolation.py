@@ -82,6 +82,7 @@ def test_copy_fails_on_a_concurrent_write(node, clients):
         assert isinstance(copied.exception(), psycopg.errors.SerializationFailure)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["simple", "extended", "block"])
 def test_no_room_is_booked_twice(clients, protocol):
     start = Barrier(CLIENTS, timeout=30)

@@ -49,6 +49,7 @@ def test_racing_sessions_take_each_value_once(sharding_cluster, column, timing):
             db.execute("DROP TABLE seats")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rows", [1, 3_000], ids=["buffered", "intents"])
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
 @pytest.mark.parametrize("column", PLACEMENTS)

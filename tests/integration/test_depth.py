@@ -135,6 +135,7 @@ def test_depth_is_bounded_wherever_it_stands(deep: Cluster, place: str) -> None:
     assert all(node.is_running for node in deep.nodes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", CHAINS)
 def test_a_long_chain_is_answered_as_postgresql_does(deep: Cluster, oracle: int, form: str) -> None:
     sql = f"SELECT k, {nested(form, CHAINS[form])} FROM deep ORDER BY k"

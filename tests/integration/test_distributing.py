@@ -296,6 +296,7 @@ def test_later_schema_changes_keep_the_distribution(db):
     assert (rows(db, SHAPE, "u"), rows(db, "TABLE u")) == ([("distributed", "w", 4)], [])
 
 
+@pytest.mark.slow
 def test_new_shard_groups_leave_no_gap_in_a_sequence(tmp_path):
     with (
         running_cluster(tmp_path, nodes=1) as cluster,

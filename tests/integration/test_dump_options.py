@@ -7,6 +7,8 @@ from kit.databases import Database, fresh_database
 
 from phantomdb.tools.processes import NodeProcess
 
+pytestmark = pytest.mark.slow
+
 TABLES = """
 CREATE EXTENSION "uuid-ossp";
 CREATE EXTENSION pgcrypto;

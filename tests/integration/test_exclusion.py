@@ -24,6 +24,7 @@ def create_stays(db, column=None, timing=""):
         db.execute(f"SELECT create_distributed_table('stays', '{column}', shard_count => 4)")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("timing", "clause"), [("", ""), ("INITIALLY DEFERRED", ""), ("", "ON CONFLICT DO NOTHING")]
 )
@@ -99,6 +100,7 @@ def drawn_write(draw):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("column", PLACEMENTS)
 def test_drawn_writes_have_postgresqls_results(node, oracle, column):
     def history(port, column):
@@ -142,6 +144,7 @@ def drawn_range(draw):
     return "'[{},{})'".format(*bounds)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", WIDER_RULES)
 def test_ranges_of_all_widths_conflict_as_in_postgresql(node, oracle, rule):
     def history(port):

@@ -85,6 +85,7 @@ BEFORE_THE_END: dict[str, list[bytes]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", BEFORE_THE_END)
 def test_a_client_that_sends_no_more_is_answered(ports: tuple[int, int], name: str) -> None:
     def run(port: int) -> tuple[Answer, list[tuple[str | None, ...]]]:

@@ -127,6 +127,7 @@ def test_a_request_may_come_byte_by_byte(node: NodeProcess) -> None:
     assert json.loads(body)["members"]
 
 
+@pytest.mark.slow
 def test_a_head_that_does_not_end_is_closed(node: NodeProcess) -> None:
     assert exchange(node, b"GET /liveness HTTP/1.1" + HOST, ends=False) == b""
     assert lives(node)

@@ -190,6 +190,7 @@ def test_a_client_that_pipelines_without_reading_blocks_only_itself(
     wait_until(node, "nothing runs", lambda: metric(node, "phantomdb_flows") == 0)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("table")
 def test_an_answer_larger_than_any_message_comes_through_every_node(
     shared_cluster: Cluster,

@@ -135,6 +135,7 @@ def test_large_values_and_texts_are_taken(ports: tuple[int, int]) -> None:
             assert db.query(f"SELECT 1 -- {'x' * size}").values() == [("1",)]
 
 
+@pytest.mark.slow
 def test_a_client_hears_why_its_message_is_too_large(node: NodeProcess) -> None:
     with Frontend.connect(node.pg.port) as db:
         # All of it is sent before anything is read: closing must not take the answer away.
@@ -149,6 +150,7 @@ def test_it_hears_that_behind_a_running_statement(node: NodeProcess) -> None:
         assert db.rest().sqlstate == "54000"
 
 
+@pytest.mark.slow
 def test_a_slow_client_hears_it_too(node: NodeProcess) -> None:
     with Frontend.connect(node.pg.port) as db:
         db.send(b"Q" + (140 << 20).to_bytes(4))

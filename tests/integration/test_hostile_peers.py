@@ -36,6 +36,8 @@ from phantomdb.core.messages import DiskReport, Hello, Message, Refusal
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import Cluster, NodeProcess, free_ports
 
+pytestmark = pytest.mark.slow
+
 #: The incarnation that a forged peer claims, far above those of real nodes.
 FORGED_START = 1_000
 #: How long a twin may take to start, to hear of the other one and to end.
@@ -341,7 +343,6 @@ def twin_of(node: NodeProcess, directory: Path) -> NodeProcess:
     )
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(180)
 def test_a_copy_of_a_directory_is_not_served_beside_it(tmp_path: Path) -> None:
     with running_cluster(tmp_path) as cluster:
@@ -362,7 +363,6 @@ def test_a_copy_of_a_directory_is_not_served_beside_it(tmp_path: Path) -> None:
             twin.stop()
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(180)
 def test_a_node_exits_when_a_copy_of_its_directory_has_a_later_incarnation(tmp_path: Path) -> None:
     with running_cluster(tmp_path) as cluster:

@@ -23,6 +23,8 @@ from phantomdb.client import view
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import COMMAND, NodeProcess, free_ports
 
+pytestmark = pytest.mark.slow
+
 #: Small enough that a few writes make new files.
 MEMORY_BYTES = 16 << 20
 
@@ -74,9 +76,7 @@ def held(stack: ExitStack, listener: Address, count: int) -> None:
         stack.enter_context(sock)
 
 
-@pytest.mark.parametrize(
-    ("count", "threads"), [(64, 0), pytest.param(112, 16, marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize(("count", "threads"), [(64, 0), (112, 16)])
 def test_connections_do_not_take_the_descriptors_of_files(tmp_path, count, threads) -> None:
     with lone_node(tmp_path, with_descriptors(count, threads)) as node, ExitStack() as stack:
         with Frontend.connect(node.pg.port) as db:
@@ -167,7 +167,6 @@ def lets_in(listener: Address) -> bool:
         return probe.connect_ex((listener.host, listener.port)) == 0
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(300)
 def test_nodes_told_to_stop_under_load_have_what_was_acknowledged(tmp_path: Path) -> None:
     ledger = Ledger()

@@ -67,6 +67,7 @@ def test_a_node_logs_its_response_to_a_signal(node: NodeProcess, name: str, said
     wait_until(node, f"it says {said}", lambda: node.log.read_text().count(said) > before)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [UNDER_NO_UMASK, UNDER_A_HARSH_UMASK], ids=["0", "0777"])
 def test_files_are_their_owners_alone_whatever_the_umask(
     tmp_path: Path, command: tuple[str, ...]
@@ -92,6 +93,7 @@ def test_a_folder_that_others_could_read_is_closed_to_them(tmp_path: Path) -> No
         assert modes(open_to_all)[str(open_to_all)] == 0o700
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", [0o777, 0o775, 0o1777, 0o702])
 def test_a_folder_that_others_may_write_to_is_refused(tmp_path: Path, mode: int) -> None:
     data = tmp_path / "data"
@@ -130,6 +132,7 @@ def test_a_folder_of_another_user_is_refused(tmp_path: Path) -> None:
     assert list(data.iterdir()) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["thesis.tex", ".bashrc", "tables.txt", "\udcff"])
 def test_a_folder_with_other_peoples_files_is_refused(tmp_path: Path, name: str) -> None:
     data = tmp_path / "data"
@@ -142,12 +145,14 @@ def test_a_folder_with_other_peoples_files_is_refused(tmp_path: Path, name: str)
     assert (data / name).read_text() == "mine"
 
 
+@pytest.mark.slow
 def test_a_fresh_file_system_is_accepted_as_empty(tmp_path: Path) -> None:
     (tmp_path / "n1" / "lost+found").mkdir(parents=True)
     with running_cluster(tmp_path, nodes=1) as cluster:
         assert (cluster.nodes[0].directory / "lost+found").is_dir()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["a\n", "", "a b", "é", "n1\x1b[31m", "x" * 64, "a/b"])
 def test_an_invalid_name_is_a_usage_error(tmp_path: Path, name: str) -> None:
     code, said = refused(tmp_path / "data", "--name", name)

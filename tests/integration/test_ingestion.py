@@ -8,6 +8,8 @@ from kit.loading import MANY, copy_in, create, lines, totals, totals_of
 from kit.search import client_of, new_name
 from kit.vectors import searches
 
+pytestmark = pytest.mark.slow
+
 INGESTED = "phantomdb_ingested_bytes_total"
 
 
@@ -46,7 +48,6 @@ def test_a_feed_has_each_loaded_row_once_and_none_of_an_aborted_load(node, db):
     assert len({it["ts"] for it in changes}) == 1
 
 
-@pytest.mark.slow
 def test_a_backup_has_loaded_moved_and_indexed_rows(node, db, tmp_path):
     create(db, "local")
     copy_in(db, lines(range(MANY)))
@@ -82,7 +83,6 @@ def test_a_vector_index_has_loaded_and_moved_rows(node, db):
         assert db.execute(nearest).fetchall() == [(777,), (778,)]
 
 
-@pytest.mark.slow
 def test_a_new_replica_ingests_its_snapshot(tmp_path):
     with running_cluster(tmp_path, nodes=1) as cluster, session(cluster.nodes[0]) as db:
         create(db, "local")
@@ -94,7 +94,6 @@ def test_a_new_replica_ingests_its_snapshot(tmp_path):
             assert totals(there) == totals_of(range(10 * MANY))
 
 
-@pytest.mark.slow
 def test_a_failed_build_and_an_aborted_load_leave_no_files(tmp_path):
     with running_cluster(tmp_path, nodes=1) as cluster, session(cluster.nodes[0]) as db:
         [node] = cluster.nodes
@@ -112,7 +111,6 @@ def test_a_failed_build_and_an_aborted_load_leave_no_files(tmp_path):
         wait_until(node, "the space is free", is_reclaimed)
 
 
-@pytest.mark.slow
 def test_a_build_and_a_move_of_ten_times_the_rows_need_no_more_memory(tmp_path):
     memory = {"memory_bytes": 32 * MIB, "sql_memory_bytes": 32 * MIB}
     with running_cluster(tmp_path, nodes=1, **memory) as cluster, session(cluster.nodes[0]) as db:

@@ -49,6 +49,7 @@ def stranger(tmp_path: Path) -> Iterator:
         node.stop()
 
 
+@pytest.mark.slow
 def test_a_cluster_of_one_takes_a_second_node(tmp_path: Path) -> None:
     with running_cluster(tmp_path, nodes=1) as cluster:
         [first] = cluster.nodes

@@ -45,6 +45,7 @@ def blames(diag, line):
     return numbers[0] <= line <= numbers[-1] < numbers[0] + 500
 
 
+@pytest.mark.slow
 @in_all_layouts
 def test_every_gateway_loads_rows_in_any_order_with_their_indexes(dbs, layout):
     create(dbs[0], layout, "id int PRIMARY KEY, code int UNIQUE, pad text")
@@ -122,6 +123,7 @@ BAD_LINES = {
 STRICT = "id int PRIMARY KEY, code int UNIQUE CHECK (code <> -13), pad varchar(400) NOT NULL"
 
 
+@pytest.mark.slow
 @in_groups
 @pytest.mark.parametrize("kind", BAD_LINES)
 def test_an_error_names_its_line_and_leaves_no_row(db, layout, kind):
@@ -138,6 +140,7 @@ def test_an_error_names_its_line_and_leaves_no_row(db, layout, kind):
     assert totals(db) == (0, 0)
 
 
+@pytest.mark.slow
 @in_groups
 @pytest.mark.parametrize(
     ("first", "second"), [("key", "value"), ("value", "key"), ("index", "key")]
@@ -213,6 +216,7 @@ def test_only_writers_of_its_keys_wait_for_a_load(dbs, layout):
     assert waiting() == "23505"
 
 
+@pytest.mark.slow
 @in_all_layouts
 def test_parents_must_exist_and_stay_locked(dbs, layout):
     db, other, observer = dbs

@@ -90,6 +90,7 @@ def test_an_index_of_newer_rows_does_not_change_what_its_builder_sees(pair: Pair
     assert result(a, "SELECT k FROM t WHERE v = 40") == [(4,)]
 
 
+@pytest.mark.slow
 def test_a_rewrite_that_has_lost_its_lock_does_not_commit(tmp_path: Path) -> None:
     with running_cluster(tmp_path) as cluster:
         leader = leader_of(cluster, ROWS_GROUP)

@@ -154,6 +154,7 @@ def test_a_vector_search_is_right_after_a_panic_in_its_index(lone):
         assert db.execute("SELECT k FROM v ORDER BY e <-> '[7,1]' LIMIT 1").fetchall() == [(7,)]
 
 
+@pytest.mark.slow
 def test_a_panic_in_apply_stops_the_node_and_loses_nothing(lone):
     with session(lone) as db:
         panics.inject(lone, "apply")

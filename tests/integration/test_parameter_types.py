@@ -71,6 +71,7 @@ def answers(port: int, scripts: list[bytes]) -> list[tuple[str, list[tuple[str |
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", [TEXT, BINARY])
 def test_every_type_number_is_answered(node: NodeProcess, form: int) -> None:
     found = answers(node.pg.port, [script(oid, b"1", form) for oid in OIDS])

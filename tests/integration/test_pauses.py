@@ -93,6 +93,7 @@ def test_a_key_that_is_freed_during_a_pause_can_be_taken(pair):
     assert around(pair, "UPDATE item SET id = paused(3) WHERE id = 1", delete) == "UPDATE 1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", ["REPEATABLE READ", "SERIALIZABLE"])
 def test_a_first_statement_that_pauses_takes_the_snapshot(tmp_path, level):
     # Only a cluster without shards leaves the snapshot to a leader.

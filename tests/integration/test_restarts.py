@@ -40,6 +40,7 @@ def outcomes(clients, statement, rounds=ROUNDS):
         return sum(threads.map(run, clients), Counter())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "statement",
     [

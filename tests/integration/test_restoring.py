@@ -13,6 +13,8 @@ from psycopg import errors
 
 from phantomdb.tools.processes import NodeProcess
 
+pytestmark = pytest.mark.slow
+
 #: Views, and then changes of all that they name.
 VIEWS = """
 CREATE SCHEMA kinds;
@@ -177,7 +179,6 @@ def test_a_view_is_restored_as_what_it_was_bound_to(pair, theirs) -> None:
     assert "SELECT clients.number AS id,\n    clients.title AS name\n   FROM clients" in definition
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("options", [["-1"], ["--if-exists"], ["-j2"]])
 def test_a_restore_can_replace_what_is_there(pair, tmp_path: Path, options: list[str]) -> None:
     first, _ = pair
@@ -229,7 +230,6 @@ def test_distributed_tables_are_restored_as_such_from_a_parallel_dump(pair, tmp_
     assert second.dump() == first.dump()
 
 
-@pytest.mark.slow
 def test_without_labels_a_dump_of_distributed_tables_fits_postgresql(pair, theirs) -> None:
     (first, _), (elsewhere, _) = pair, theirs
     first.psql(DISTRIBUTED)
@@ -257,7 +257,6 @@ def test_an_imported_snapshot_hides_later_commits(request, fixture: str) -> None
             two.execute(f"{begin}; SET TRANSACTION SNAPSHOT '{name}'")
 
 
-@pytest.mark.slow
 def test_a_dump_can_create_its_database(pair) -> None:
     first, _ = pair
     first.psql(CIRCLE + f"COMMENT ON DATABASE {first.name} IS 'kept'")
@@ -266,7 +265,6 @@ def test_a_dump_can_create_its_database(pair) -> None:
     assert first.dump("--create", "--clean") == dumped
 
 
-@pytest.mark.slow
 def test_a_whole_cluster_is_dumped_and_restored(tmp_path: Path) -> None:
     def dump_all(database: Database) -> list[str]:
         lines = database.run("pg_dumpall").splitlines()

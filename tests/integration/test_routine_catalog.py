@@ -50,6 +50,7 @@ def both(oracle, node):
         yield theirs, ours
 
 
+@pytest.mark.slow
 def test_psql_describes_routines_and_triggers_as_on_postgresql(both):
     theirs, ours = both
     commands = [r"\df", r'\df+ "Shop".*', r"\df+ halves", r"\dft", r"\sf halves(int)", r"\sf tidy"]
@@ -57,6 +58,7 @@ def test_psql_describes_routines_and_triggers_as_on_postgresql(both):
         assert run(ours, "-c", command) == run(theirs, "-c", command), command
 
 
+@pytest.mark.slow
 def test_a_dump_is_postgresqls_and_restores(both, node, tmp_path):
     theirs, ours = both
     lines = dump(ours)
@@ -157,6 +159,7 @@ INSERT INTO t VALUES (1, DEFAULT, ROW(1.5, '{"a b",c}'), '{"(2,{})",NULL}');
 """
 
 
+@pytest.mark.slow
 def test_a_dump_has_domains_composite_types_and_stored_calls(oracle, node, tmp_path):
     with fresh_database(oracle) as theirs, fresh_database(node.pg.port) as ours:
         for database in (theirs, ours):

@@ -197,6 +197,7 @@ def test_a_start_inside_a_transaction_shares_its_fate(dsn, db, isolation):
         db.sagas.get(handles[-1].id)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("steps", "state", "expected"), [("a b", "compensated", "a -a"), ("ap b", "done", "a b")]
 )
@@ -223,6 +224,7 @@ def test_the_deadline_cancels_a_statement_before_the_pivot(db, steps, sleep_s, s
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("steps", ["a", "ax"])
 def test_a_step_may_outlast_the_lease(db, steps):
     saga = make(steps, {"a": [lambda _: time.sleep(2.5)]})

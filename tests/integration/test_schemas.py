@@ -102,6 +102,7 @@ def test_a_replaced_view_changes_on_all_nodes_at_once(shared_cluster: Cluster) -
             other.execute("SELECT turn FROM turned")
 
 
+@pytest.mark.slow
 def test_views_that_double_or_read_themselves_end_no_node(node: NodeProcess) -> None:
     with session(node) as db:
         db.execute("CREATE SCHEMA piled")

@@ -78,6 +78,7 @@ def request(method, path, body):
     )
 
 
+@pytest.mark.slow
 def test_a_loop_in_request_code_fails_only_its_request(node):
     child, before = child_of(node), metric(node, "phantomdb_serving_interrupts_total")
     with Raw(node.resp.port) as raw:
@@ -98,6 +99,7 @@ def test_an_allocation_beyond_the_backstop_fails_only_its_request(node):
     assert child_of(node) == child
 
 
+@pytest.mark.slow
 def test_a_process_killed_during_exec_leaves_no_write_and_no_lock(node):
     with Raw(node.resp.port) as raw, session(node) as db, session(node) as holder:
         db.execute("CREATE TABLE held (id text PRIMARY KEY, n int)")

@@ -17,6 +17,8 @@ from kit.serving import children_of
 from phantomdb.server.admin.login import APART_S, FREE_GUESSES
 from phantomdb.tools.processes import COMMAND
 
+pytestmark = pytest.mark.slow
+
 PROCESSES = 3
 #: Each process gets some of these.
 KEYS = [f"key{it}" for it in range(12)]
@@ -215,7 +217,6 @@ def test_searches_are_spread_and_a_scroll_continues_on_any_connection(node):
             assert pages == [["1"], ["2"], ["3"], ["4"], ["5"], []]
 
 
-@pytest.mark.slow
 def test_remote_shards_answer_every_process_also_after_one_was_killed(tmp_path):
     with cluster_of(tmp_path, 2) as cluster:
         node = cluster.nodes[0]

@@ -194,6 +194,7 @@ def test_only_the_temporary_tables_of_closed_sessions_are_dropped(threaded, pair
     assert [result(db, "SELECT count(*) FROM kept") for db in pair] == [[(0,)]] * 2
 
 
+@pytest.mark.slow
 def test_a_stopping_node_waits_for_the_transactions_of_all_threads(tmp_path):
     with running_cluster(tmp_path, **THREADS) as cluster, ExitStack() as stack:
         [node] = cluster.nodes

@@ -12,6 +12,8 @@ from kit.gauges import metric
 
 from phantomdb.client import view
 
+pytestmark = pytest.mark.slow
+
 SHARDS = 12
 
 
@@ -118,7 +120,6 @@ def test_rows_fill_the_shard_that_their_value_names(ask):
     ].endswith(" kB")
 
 
-@pytest.mark.slow
 def test_the_command_line_lists_shards(cluster, ask):
     wait_spread(cluster.nodes)
     node = cluster.nodes[0]
@@ -143,7 +144,6 @@ def test_a_switchover_leaves_shard_leaders_where_they_are(cluster):
     )
 
 
-@pytest.mark.slow
 def test_outcomes_are_dropped_in_seconds_although_a_leader_moves(cluster):
     def outcomes():
         return sum(metric(node, "phantomdb_commit_outcomes") for node in cluster.nodes)
@@ -158,7 +158,6 @@ def test_outcomes_are_dropped_in_seconds_although_a_leader_moves(cluster):
     wait_until(cluster.nodes[0], "no outcomes are left", lambda: not outcomes(), seconds=20)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("how", ["kill", "stop"])
 def test_leaders_leave_a_lost_node_and_return_to_it(cluster, how):
     lost, *others = settled(cluster.nodes)
@@ -180,7 +179,6 @@ def test_leaders_leave_a_lost_node_and_return_to_it(cluster, how):
     wait_spread(cluster.nodes)
 
 
-@pytest.mark.slow
 def test_a_node_tagged_nofailover_leads_no_shard(cluster):
     *others, tagged = settled(cluster.nodes)
     tagged.stop()
@@ -196,7 +194,6 @@ def test_a_node_tagged_nofailover_leads_no_shard(cluster):
     wait_until(tagged, "the others lead all", lambda: set(leaders(tagged).values()) == names)
 
 
-@pytest.mark.slow
 def test_a_node_adds_the_groups_that_were_allocated_while_it_was_down(tmp_path):
     with running_cluster(tmp_path) as cluster:
         gateway, _, away = settled(cluster.nodes)
@@ -212,7 +209,6 @@ def test_a_node_adds_the_groups_that_were_allocated_while_it_was_down(tmp_path):
             assert db.execute("SELECT sum(k) FROM t").fetchall() == [(5050,)]
 
 
-@pytest.mark.slow
 def test_shards_with_one_copy_leave_the_planned_shares_unequal(tmp_path):
     with running_cluster(tmp_path) as three, session(settled(three.nodes)[0]) as db:
         for number, copies in enumerate([1, 3, 1]):

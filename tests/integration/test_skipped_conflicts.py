@@ -39,6 +39,7 @@ def test_a_row_takes_a_value_that_has_left_a_partial_index(pair):
     assert behind(pair, SAME_NAME, "UPDATE job SET is_pending = false WHERE id = 2") == "INSERT 0 1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [4, 2000], ids=["buffered", "intents"])
 def test_a_row_takes_a_key_that_a_large_transaction_has_deleted(pair, width):
     rows = f"SELECT k, lpad(k::text, {width}) FROM generate_series(3, 3000) k"

@@ -12,6 +12,8 @@ from kit.gauges import metric
 
 from phantomdb.tools.processes import COMMAND, NodeProcess
 
+pytestmark = pytest.mark.slow
+
 #: A cross join that takes seconds; the test gives it one.
 JOIN = "SELECT count(*) FROM slow a, slow b, slow c WHERE a.k + b.k + c.k = $1"
 TIMED_OUT = "57014"

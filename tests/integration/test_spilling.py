@@ -134,6 +134,7 @@ def test_a_join_of_one_huge_key_is_refused(small):
     wait_until_released(small)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["cancel", "crash"])
 def test_an_interruption_removes_the_files(small, how):
     with ThreadPoolExecutor() as pool, session(small) as db:

@@ -54,6 +54,7 @@ def db(database):
         yield opened
 
 
+@pytest.mark.slow
 def test_a_tenant_gets_a_shard_of_its_own_and_other_shards_keep_their_ids(db, own_node):
     before = dict(db.execute(f"SELECT id, {SHARD_OF} FROM people").fetchall())
     [shard] = db.execute(ISOLATE.replace("5", "%s"), [5]).fetchone()
@@ -116,6 +117,7 @@ def test_a_split_waits_for_another_before_it_copies(database, db):
         assert second_ends() == "55000"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("hold", "release"),
     [

@@ -10,6 +10,8 @@ from kit.waiting import connections, result
 
 from phantomdb.tools.processes import COMMAND
 
+pytestmark = pytest.mark.slow
+
 ROLLUP = "SELECT site, sum(ms) FROM visits GROUP BY site"
 REPLACING = "ON CONFLICT (site) DO UPDATE SET ms = excluded.ms"
 VISITS = 6000

@@ -45,6 +45,7 @@ def test_a_directory_belongs_to_one_process(node: NodeProcess, tmp_path: Path) -
     assert str(node.directory) in said
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("listener", ["pg", "peer", "admin"])
 def test_a_port_in_use_is_named(node: NodeProcess, tmp_path: Path, listener: str) -> None:
     taken = getattr(node, listener)
@@ -55,6 +56,7 @@ def test_a_port_in_use_is_named(node: NodeProcess, tmp_path: Path, listener: str
     assert not data.exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options",
     [
@@ -124,6 +126,7 @@ def can_connect(node: NodeProcess) -> bool:
         return probe.connect_ex((node.admin.host, node.admin.port)) == 0
 
 
+@pytest.mark.slow
 def test_a_node_that_waits_for_others_is_alive_and_says_for_whom(tmp_path: Path) -> None:
     world = RealWorld.make()
     cluster = Cluster(tmp_path, nodes=3, clock=world.clock, random=world.random)

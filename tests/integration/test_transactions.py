@@ -76,6 +76,7 @@ def test_a_statement_that_waits_for_a_row_ends_by_its_timeout(
     assert ledger.execute(ALL).fetchall() == [(1, 1)]
 
 
+@pytest.mark.slow
 def test_a_transaction_writes_more_than_one_entry_holds(
     node: NodeProcess, ledger: Connection
 ) -> None:

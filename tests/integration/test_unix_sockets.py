@@ -99,6 +99,7 @@ def test_a_socket_that_a_killed_node_left_is_removed_and_one_that_stops_leaves_n
     assert not path.exists()
 
 
+@pytest.mark.slow
 def test_a_socket_that_somebody_serves_is_refused_and_left_alone(
     tmp_path: Path, folder: Path
 ) -> None:
@@ -121,6 +122,7 @@ def test_a_socket_that_somebody_serves_is_refused_and_left_alone(
     assert stat.S_IMODE(folder.stat().st_mode) == 0o755
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [(), ("--distrust-loopback",)], ids=["trusting", "strict"])
 def test_a_socket_is_as_trusted_as_this_machine(
     tmp_path: Path, folder: Path, options: tuple[str, ...]

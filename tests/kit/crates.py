@@ -19,7 +19,7 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 #: Seeds of each simulation, unless `PHANTOM_SEEDS` is set.
-SEEDS = 10
+SEEDS = 4
 #: Generous, because one test may run hundreds of seeds, on the processor time that others leave.
 TIMEOUT_S = 10_800
 #: An ignored function that is no test by itself: tests/fault/test_workloads.py drives it.

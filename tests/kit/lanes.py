@@ -34,6 +34,7 @@ _MARKERS = {"default": "smoke", "slow": "slow", "timed": "mark.timed"}
 #: Hundreds of independent tests begin with each of these, and are handed to workers one by one.
 _SPREAD = (
     "rust_core/",
+    "tests/sql/test_files.py::test_a_disguise_changes_no_answer",
     "tests/sql/test_files.py::test_a_statement_has_postgresqls_answer",
     "tests/sql/test_files.py::test_distributed_tables_have_postgresqls_answer",
 )

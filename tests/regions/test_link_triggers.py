@@ -1,6 +1,9 @@
 """A trigger fires in the cluster where its row is written, and not again in the linked one."""
 
+import pytest
 from kit.regions import linked, run_sql, wait_equal
+
+pytestmark = pytest.mark.slow
 
 SCHEMA = """
     CREATE TABLE pages (k int PRIMARY KEY, body text, edits int DEFAULT 0);

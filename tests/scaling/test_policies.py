@@ -29,6 +29,7 @@ def node(lone_node) -> Iterator[NodeProcess]:
         admin.ask("DELETE", "/v1/scale/policies", {"name": policy["name"]})
 
 
+@pytest.mark.slow
 def test_usage_is_in_the_status_and_the_metrics(node):
     def is_measured():
         db.execute("UPDATE busy SET n = n + 1")  # Only work on a table counts as load.
@@ -46,6 +47,7 @@ def test_usage_is_in_the_status_and_the_metrics(node):
     assert any(it["connections"] == 3 for it in get(node, "/v1/scale/usage")["history"])
 
 
+@pytest.mark.slow
 def test_a_policy_recommends_with_its_reason_and_changes_nothing(node):
     options = ["--metric=connections", "--target=2", "--min-nodes=1", "--for=1", "--json"]
     made = command(node, "scale", "policy", "set", "advice", *options)

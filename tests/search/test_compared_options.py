@@ -3,6 +3,7 @@
 from collections import defaultdict
 from contextlib import suppress
 
+import pytest
 from kit import (
     search_corpus,
     search_extras,
@@ -59,6 +60,7 @@ def bodies():
     )
 
 
+@pytest.mark.slow
 async def test_each_accepted_option_is_compared(monkeypatch):
     used, names, members, indexes = defaultdict(set), {}, values.members, list(definitions())
 

@@ -266,6 +266,7 @@ def test_indexes_that_share_groups_keep_their_own_documents_and_owners(tmp_path)
         assert ok(node, "GET", "/day-2/_stats")["_all"]["primaries"]["docs"]["count"] == 29
 
 
+@pytest.mark.slow
 def test_shards_outside_a_range_are_skipped_until_a_write_reaches_it(tmp_path):
     recent = {"range": {"at": {"gte": 31, "lte": 40, "format": "epoch_millis"}}}
     words = {"match": {"line": "ok"}}

@@ -65,6 +65,7 @@ async def outcomes(database):
     return found
 
 
+@pytest.mark.slow
 def test_asyncpg_finds_the_same_types_and_values(databases):
     wanted, found = (asyncio.run(outcomes(it)) for it in databases)
     assert found == wanted

@@ -22,6 +22,7 @@ def agree(oracle, node):
         yield run
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rows", [0, 3, 2048, 2500])
 @pytest.mark.parametrize("scroll", ["SCROLL", "", "NO SCROLL"])
 def test_a_cursor_moves_as_postgresqls_does(agree, scroll, rows):

@@ -70,6 +70,7 @@ def template(random, kind):
     return number_template(random)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", VALUES)
 def test_a_drawn_template_prints_as_in_postgresql(oracle, node, kind):
     random, wrong = Random(kind), []

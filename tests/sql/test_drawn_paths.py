@@ -45,6 +45,7 @@ def compare(oracle, port, seed, *, is_distributed=False):
     return steps
 
 
+@pytest.mark.slow
 def test_answers_do_not_depend_on_the_path(oracle, shared_node):
     assert "Index Scan" in compare(oracle, shared_node.pg.port, SEEDS[0])
 

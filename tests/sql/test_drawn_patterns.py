@@ -46,6 +46,7 @@ def with_references(random):
     return group + random.choice(["", item(random, 1)]) + reference + random.choice(["", "$", "b"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("draw", [plain, with_lookaround, with_references])
 def test_a_drawn_pattern_fills_its_groups_as_in_postgresql(oracle, node, draw):
     random, wrong = Random("groups"), []

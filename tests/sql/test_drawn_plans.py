@@ -31,6 +31,7 @@ def compare(cluster, seeds):
     return used.keys()
 
 
+@pytest.mark.slow
 def test_planned_queries_have_the_answers_of_spanning_ones(sharding_cluster):
     assert "partial aggregate" in compare(sharding_cluster, SEEDS[:1])
 

@@ -57,6 +57,7 @@ def test_drawn_transactions_have_postgresqls_answers(
     compare_seeds((oracle, node.pg.port), first)
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("first", BATCHES)
 def test_drawn_transactions_across_shards_have_postgresqls_answers(

@@ -26,6 +26,40 @@ FILES = sorted(path.name for path in HERE.glob("*.sql"))
 #: The files that run through a node without shards with every change.
 QUICK = {"change.sql"}
 QUICK_IN_DISGUISE = {"change.sql", "foreign_keys.sql", "merge.sql", "with_writes.sql"}
+#: The files that run in the binary format with every change. They cover most types.
+QUICK_IN_BINARY = {
+    "arrays.sql",
+    "bytes.sql",
+    "change.sql",
+    "composites.sql",
+    "cursors.sql",
+    "enums.sql",
+    "expressions.sql",
+    "json.sql",
+    "ranges.sql",
+    "reals.sql",
+    "select.sql",
+    "times.sql",
+}
+QUICK_WHEN_DISTRIBUTED = QUICK_IN_DISGUISE | {
+    "aggregates.sql",
+    "alter.sql",
+    "cursors.sql",
+    "indexes.sql",
+    "insert.sql",
+    "joins.sql",
+    "partition_choice.sql",
+    "pauses.sql",
+    "recursive.sql",
+    "row_security.sql",
+    "select.sql",
+    "subqueries.sql",
+    "transactions.sql",
+    "triggers_after.sql",
+    "triggers_before.sql",
+    "views.sql",
+    "windows.sql",
+}
 QUICK_WHEN_COLD = {"merge.sql"}
 INITCAP = ("SELECT initcap(", "0A000 initcap under an ICU collation is not supported")
 #: The statements that differ under an ICU collation, by their first words, with their answers.
@@ -110,9 +144,13 @@ def run_file(name, protocol, wanted, found, *, spread=None, disguise=Disguise, p
 
 # "text" differs from "binary" only in the format of values, which "simple" covers.
 @pytest.mark.parametrize(
-    "protocol", slow_except(["simple", "text", "binary"], {"simple", "binary"})
+    ("name", "protocol"),
+    [
+        pytest.param(name, protocol, marks=() if name in quick else pytest.mark.slow)
+        for name in FILES
+        for protocol, quick in {"simple": FILES, "text": (), "binary": QUICK_IN_BINARY}.items()
+    ],
 )
-@pytest.mark.parametrize("name", FILES)
 def test_a_statement_has_postgresqls_answer(
     file_oracle: int, file_node: NodeProcess, name: str, protocol: str
 ) -> None:
@@ -142,6 +180,7 @@ def test_a_cold_cache_changes_no_answer(oracle, tmp_path, name, record_property)
     record_property("statements", dict(counts))
 
 
+@pytest.mark.slow
 def test_a_cold_node_finds_no_block_in_its_cache(tmp_path):
     lookup = "SELECT v FROM t WHERE k = 1;"
     with cold_node(tmp_path) as cold, Frontend.connect(cold.node.pg.port) as db:
@@ -169,7 +208,7 @@ def test_a_follower_has_postgresqls_answer(oracle: int, follower: NodeProcess, n
         run_file(name, "simple", wanted, found)
 
 
-@pytest.mark.parametrize("name", FILES)
+@pytest.mark.parametrize("name", slow_except(FILES, QUICK_WHEN_DISTRIBUTED))
 def test_distributed_tables_have_postgresqls_answer(
     file_oracle: int, file_node: NodeProcess, name: str
 ) -> None:

@@ -154,6 +154,7 @@ def test_an_and_soon_stops_reading_the_items_that_rule_nothing_out(db):
     assert counted("Rows Removed by Filter", plan_of(db, query, "ANALYZE")) <= 15
 
 
+@pytest.mark.slow
 def test_a_search_of_a_large_table_runs_once_and_not_on_each_worker(db, node):
     db.execute("""
         CREATE TABLE large (id int PRIMARY KEY, tags int[], other int[]);

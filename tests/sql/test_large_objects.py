@@ -136,6 +136,7 @@ def test_a_role_with_an_object_in_another_database_is_not_dropped(databases):
             here.execute("DROP TABLE near; COMMIT")
 
 
+@pytest.mark.slow
 def test_the_tables_are_hidden_and_protected(databases):
     views = "SELECT viewname FROM pg_views WHERE schemaname = 'information_schema'"
     with databases[1].connect() as db:

@@ -330,6 +330,7 @@ def test_a_failing_constant_is_reported_by_bind_and_not_by_describe(both: Both, 
         assert (bound.kinds, bound.sqlstate) == ("EZ", "22012")
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + TOTAL // STATEMENTS))
 def test_drawn_statements_have_postgresqls_types_and_answers(both: Both, seed: int) -> None:

@@ -43,6 +43,7 @@ def db(node):
         yield db
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("schema", "rename"), RENAMES)
 def test_a_rename_is_refused_while_a_regnamespace_may_name_the_schema(db, schema, rename):
     for definition in HOLDERS:

@@ -52,6 +52,7 @@ def test_an_upsert_changes_the_new_row(db):
     assert [db.execute(f"{upsert} RETURNING v").fetchone() for _ in range(2)] == [(50,), (51,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by_copy", [True, False])
 def test_a_large_write_hides_no_row_either(db, by_copy):
     def write_and_read():

@@ -262,6 +262,7 @@ def test_work_without_a_budget_is_left_to_workers(both, quiet_node, value):
     assert counts["worker_queries"] >= RUNS
 
 
+@pytest.mark.slow
 def test_a_block_outside_the_cache_is_left_to_a_worker(tmp_path):
     with cold_node(tmp_path) as cold, session(cold.node) as db:
         db.execute("CREATE TABLE t (k int PRIMARY KEY, v int UNIQUE); INSERT INTO t VALUES (1, 2)")

@@ -123,6 +123,7 @@ def test_no_search_of_an_array_with_the_last_subscript_is_an_internal_error(swee
     sweep.check(6)
 
 
+@pytest.mark.slow
 def test_no_call_of_a_sample_is_an_internal_error(sweep, oracle):
     for template, types in sweep.random.sample(calls(oracle), 400):
         sweep.draw(template, types, 1)

@@ -46,6 +46,7 @@ def both(oracle, shared_node):
         yield theirs, ours
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", ["v", "ARRAY[v]", "ROW(v)::wrapped"])
 @pytest.mark.parametrize(("ty", "draw"), [("tsquery", random_query), ("hstore", random_pairs)])
 def test_values_compare_alike_with_an_index_and_in_shards(both, ty, draw, value):

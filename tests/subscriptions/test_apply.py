@@ -77,6 +77,7 @@ def test_cascades_identities_and_generated_columns_arrive_as_the_source_has_them
         pair.target.execute("UPDATE parent SET n = 1")
 
 
+@pytest.mark.slow
 def test_a_change_of_a_keyless_table_reaches_one_of_several_equal_rows(pair):
     tables = ("plain", "parted", "spread")
     columns = "k int, n numeric, j json, large text"

@@ -23,6 +23,7 @@ def wait_blocked(pair):
     pair.wait("the worker waits", lambda: any(it[1] for it in pair.target.execute(WAITS)))
 
 
+@pytest.mark.slow
 def test_a_conflict_pauses_after_the_earlier_commits_and_can_be_skipped(pair):
     step = partial(quoted_in, "A subscription is not running")
     pair.both(TABLE)

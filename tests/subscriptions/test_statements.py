@@ -25,6 +25,7 @@ STATES = """
 """
 
 
+@pytest.mark.slow
 def test_a_subscription_shows_in_the_views_and_leaves_nothing_behind(pair):
     pair.both(TABLE)
     pair.subscribe()
@@ -272,6 +273,7 @@ def connect_as_worker(node):
     return psycopg.pq.PGconn.connect(login.encode()).error_message
 
 
+@pytest.mark.slow
 def test_a_node_without_workers_does_not_listen_for_them(tmp_path):
     with running_cluster(tmp_path, nodes=1) as cluster:
         assert b"Connection refused" in connect_as_worker(cluster.nodes[0])

@@ -2,6 +2,7 @@
 
 import hashlib
 import re
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -42,12 +43,17 @@ NAMES = {
 
 @pytest.mark.parametrize("pattern", FORBIDDEN)
 def test_forbidden_words_are_nowhere(pattern: str) -> None:
-    found = []
+    found, search = [], re.compile(pattern).search
     for path in SOURCES:
         for number, line in enumerate(path.read_text(errors="replace").splitlines(), start=1):
-            if re.search(pattern, line) and "allowed-word" not in line:
+            if search(line) and "allowed-word" not in line:
                 found.append(f"{path.relative_to(ROOT)}:{number}: {line.strip()[:80]}")
     assert not found, FORBIDDEN[pattern]
+
+
+@cache
+def is_name(word: str) -> bool:
+    return hashlib.sha256(word.encode()).hexdigest()[:16] in NAMES
 
 
 def test_no_tool_of_an_author_is_named() -> None:
@@ -55,7 +61,7 @@ def test_no_tool_of_an_author_is_named() -> None:
         f"{path.relative_to(ROOT)}: {word}"
         for path in SOURCES
         for word in set(re.findall(r"[a-z]{3,}", path.read_text(errors="replace").lower()))
-        if hashlib.sha256(word.encode()).hexdigest()[:16] in NAMES
+        if is_name(word)
     ]
     assert not found
 

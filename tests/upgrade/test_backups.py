@@ -15,6 +15,7 @@ from phantomdb.tools.backup.files import FORMAT
 HERE = Path(__file__).parent
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", range(1, FORMAT + 1))
 def test_a_recorded_backup_is_restored_whole(number, tmp_path, monkeypatch):
     expected = extract(HERE / f"backup-{number}" / "folder.tar.xz", tmp_path)
@@ -26,6 +27,7 @@ def test_a_recorded_backup_is_restored_whole(number, tmp_path, monkeypatch):
             check_rules(cluster.nodes[0], schema)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("folder", sorted(HERE.glob("*/backup")), ids=lambda it: it.parent.name)
 def test_a_backup_of_a_release_has_its_keys_documents_vectors_and_sagas(folder, tmp_path):
     expected = extract(folder / "folder.tar.xz", tmp_path)

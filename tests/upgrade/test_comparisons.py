@@ -32,6 +32,7 @@ def check_keys(node):
         assert db.execute("TABLE hits").fetchall() == [("'a':*", 2)]
 
 
+@pytest.mark.slow
 def test_the_keys_of_a_backup_work(tmp_path):
     unpack(FOLDER / "backup.tar.xz", tmp_path)
     with restored(tmp_path / "backups", tmp_path / "new") as cluster:

@@ -34,6 +34,7 @@ def rows(node: NodeProcess, table: str = "plain") -> list[tuple[object, ...]]:
         return db.execute(f"SELECT * FROM {table} ORDER BY 1".encode()).fetchall()
 
 
+@pytest.mark.slow
 def test_its_table_is_there_before_and_after_a_flush(directory: Path) -> None:
     with running_cluster(directory, nodes=1, memory_bytes=16 << 20) as cluster:
         [node] = cluster.nodes

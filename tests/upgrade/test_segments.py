@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 from kit.cluster import running_cluster
 from kit.search import ids, ok
 from upgrade.archives import unpack
@@ -16,6 +17,7 @@ DOCUMENTS = (
 )
 
 
+@pytest.mark.slow
 def test_documents_of_old_segments_are_found_by_todays_terms(tmp_path):
     unpack(ARCHIVE, tmp_path)
     [file] = tmp_path.glob("*/indexes/*.seg")

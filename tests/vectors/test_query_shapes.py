@@ -72,6 +72,7 @@ def chunks(db, request):
     return db
 
 
+@pytest.mark.slow
 def test_joins_subqueries_and_ranks_use_the_index_and_keep_their_answers(chunks):
     expected = {it: rows(chunks, it) for it in SERVED + SCANNED + OTHERS}
     chunks.execute(INDEX)

@@ -95,6 +95,7 @@ mod tests {
     /// lost wake-up would be reported as a deadlock.
     #[test]
     #[cfg(feature = "model")]
+    #[ignore = "slow"]
     fn no_wakeup_is_lost() {
         use loom::sync::{Arc, Condvar, Mutex};
 

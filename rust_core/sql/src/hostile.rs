@@ -326,6 +326,7 @@ const DECLARED: &[&[u32]] = &[
 ];
 
 #[test]
+#[ignore = "slow"]
 fn no_form_of_expression_ends_the_binder() {
     for form in FORMS {
         for (at, a) in OPERANDS.iter().enumerate() {

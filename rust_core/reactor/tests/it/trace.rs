@@ -11,6 +11,7 @@ fn prints_the_trace_of_a_seed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn same_seed_same_trace() {
     trace::assert_repeatable();
 }

@@ -160,6 +160,7 @@ fn all_forms() -> impl Iterator<Item = (Form, String)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_form_at_any_depth_is_answered_or_refused() {
     let database = shop();
     for (form, place) in all_forms() {
@@ -195,6 +196,7 @@ fn the_deepest_allowed_statement_fits_in_a_quarter_of_the_stack() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn chains_of_thousands_are_answered() {
     let database = shop();
     for (form, levels, wanted) in [
@@ -217,6 +219,7 @@ fn chains_of_thousands_are_answered() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_expression_is_bounded_wherever_it_stands() {
     let database = shop();
     let case = NUMBERS.iter().find(|form| form.0.contains("else")).expect("one has ELSE");

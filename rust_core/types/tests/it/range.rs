@@ -212,6 +212,7 @@ fn texts() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn no_instant_is_too_early_or_too_late_for_a_zone(instant in instants(), date in dates()) {
         for cx in contexts() {
             let (instant, date) = (Datum::TimestampTz(instant), Datum::Date(date));

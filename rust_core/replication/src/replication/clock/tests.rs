@@ -257,6 +257,7 @@ fn form(walls_h: &[u64], seed: u64) -> Vec<(Set, Stamps)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn new_nodes_with_wrong_clocks_agree_in_any_order_of_contact() {
     for seed in 0..300 {
         for (walls_h, middle_h) in

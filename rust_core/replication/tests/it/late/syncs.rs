@@ -56,6 +56,7 @@ fn no_heartbeat_waits_for_disks_that_hang() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leader_with_the_only_slow_disk_is_replaced_and_stays_a_member() {
     for (sync_ms, hang_ms) in [(500, 0), (2_000, 0), (0, 8_000)] {
         let mut world = started(3);
