@@ -142,17 +142,22 @@ def imports(folder: str) -> dict[str, set[str]]:
     return found
 
 
+@cache
+def rust_sources() -> dict[str, str]:
+    """Return the text of each source file without its comments, by its path."""
+    comment = re.compile(r"^\s*//.*$", re.MULTILINE)
+    return {
+        path.relative_to(ROOT).as_posix(): comment.sub("", path.read_text())
+        for path in (ROOT / "rust_core").glob("*/src/**/*.rs")
+    }
+
+
 def sources_that_name(crate: str) -> set[str]:
     """Return our sources, without the tests beside them, that name a crate."""
     named_otherwise = {package: module for module, package in MODULES.items()}
     module = named_otherwise.get(crate, crate.replace("-", "_"))
     naming = re.compile(rf"\b{module}::|\buse {module}\b", re.ASCII)
-    comment = re.compile(r"^\s*//.*$", re.MULTILINE)
-    return {
-        path.relative_to(ROOT).as_posix()
-        for path in (ROOT / "rust_core").glob("*/src/**/*.rs")
-        if naming.search(comment.sub("", path.read_text()))
-    }
+    return {path for path, text in rust_sources().items() if module in text and naming.search(text)}
 
 
 def assert_named_only_there(line: dict[str, Any], files: set[str]) -> None:
