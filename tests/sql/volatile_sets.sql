@@ -70,6 +70,14 @@ SELECT * FROM set_config('vs.set', 'yes', false) WHERE NOT EXISTS (SELECT FROM v
 
 WITH made AS (SELECT set_config('vs.set', 'yes', false)) SELECT * FROM made WHERE NOT EXISTS (SELECT FROM vs_rows)
 
+WITH made AS (SELECT set_config('vs.set', 'yes', false)) INSERT INTO vs_rows SELECT 1 FROM made WHERE NOT EXISTS (SELECT FROM vs_rows)
+
+WITH locked AS (SELECT pg_advisory_xact_lock(1)) INSERT INTO vs_rows SELECT 4 FROM locked WHERE NOT EXISTS (SELECT FROM vs_rows WHERE k = 4)
+
+WITH tried AS (SELECT pg_try_advisory_xact_lock(1) ok) DELETE FROM vs_rows USING tried WHERE ok AND k = 4 AND EXISTS (SELECT FROM vs_rows)
+
+SELECT count(*) FROM vs_rows WHERE k = 9 AND (SELECT k FROM vs_rows) = 1
+
 SELECT current_setting('vs.set', true) = 'yes' IS TRUE
 
 SELECT * FROM pg_try_advisory_xact_lock(5) WHERE EXISTS (SELECT FROM vs_rows)

@@ -4,7 +4,7 @@
 //! references become columns of the join's left side. `a IN (query)` is already bound in this form.
 //! NOT EXISTS becomes an anti join. NOT IN does not, because of its NULL semantics.
 //!
-//! A condition that reads no column of FROM stays as it is if it may have to prevent calls.
+//! A condition that reads no column of FROM stays as it is, and decides once before FROM is read.
 
 use phantom_query::bound::{
     Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Subquery, SubqueryKind,
@@ -17,11 +17,10 @@ pub(super) fn semi_join(query: &mut Query) {
     if query.from.is_empty() {
         return;
     }
-    let may_call = query.filter.as_ref().is_some_and(Expr::has_subquery) && query.may_call();
     let mut kept = Vec::new();
     for condition in Expr::split_all(query.filter.take()) {
-        let is_gate = may_call && !reads_from(&condition, &query.from);
-        let Some((kind, subquery)) = joinable(&condition).filter(|_| !is_gate) else {
+        let join = joinable(&condition).filter(|_| reads_from(&condition, &query.from));
+        let Some((kind, subquery)) = join else {
             kept.push(condition);
             continue;
         };

@@ -59,3 +59,9 @@ UPDATE jobs SET state = 'running' WHERE ctid = (SELECT ctid FROM jobs WHERE id =
 UPDATE jobs SET state = 'running' WHERE ctid = ANY (ARRAY(
     SELECT ctid FROM jobs ORDER BY id LIMIT 5 FOR UPDATE SKIP LOCKED
 )) RETURNING id;
+
+-- a user, if there is any job: 2
+SELECT id FROM users WHERE id = 7 AND EXISTS (SELECT FROM jobs);
+
+-- all orders, unless there is a job: 1
+SELECT id FROM orders WHERE NOT EXISTS (SELECT FROM jobs);

@@ -44,7 +44,7 @@ use crate::op::{
 use crate::operator::Operator;
 use crate::path::RowGoal;
 use crate::pause::CallQueue;
-use crate::plan::{Join, KeyFeed, Plan, Role, is_one_time, plan};
+use crate::plan::{Join, KeyFeed, Plan, Role, is_gate, plan};
 use crate::program::{Compiler, Failures, Program, Shape, Source};
 use lock::identity_type;
 
@@ -403,11 +403,11 @@ impl Builder<'_> {
         Ok((Box::new(Append::new(inputs, shape.types().to_vec())), shape))
     }
 
-    /// Like `filtered`, but in a query with calls the conditions without columns decide before the input runs.
+    /// Like `filtered`, but gates decide before the input runs.
     fn gated(&self, (input, shape): Built, conditions: &[&Expr]) -> Result<Built> {
         let (gates, others): (Vec<&Expr>, Vec<&Expr>) =
-            conditions.iter().partition(|it| is_one_time(it));
-        if gates.is_empty() || !self.query.may_call() {
+            conditions.iter().partition(|it| is_gate(it, self.query));
+        if gates.is_empty() {
             return self.filtered((input, shape), conditions);
         }
         let (check, _) = self.filtered((Box::new(OneRow::default()), Shape::default()), &gates)?;

@@ -10,8 +10,8 @@
 //! a full join.
 //!
 //! Conditions on the same rows are checked cheapest first, starting with those that read no
-//! columns. Ties keep the order of FROM and WHERE. In a query with calls, those stay above all joins,
-//! where they decide before any row is read.
+//! columns. Ties keep the order of FROM and WHERE. A *gate* stays above all joins, and decides
+//! before any row is read.
 //!
 //! The right side of each join is the build side. `lookup` feeds its keys to scans of the left side.
 //! If only the first rows are needed, `chain` may join in an order that can stop early.
@@ -188,20 +188,18 @@ fn found<'q>(query: &'q Query, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_
         flatten(tree, &mut items, &mut conditions);
     }
     split_over(query.filter.as_ref(), &query.from, &mut conditions);
-    let is_gate = |it: &Condition<'_>| !items.is_empty() && is_one_time(it.expr);
-    let has_gates = conditions.iter().any(is_gate) && query.may_call();
     let (gates, conditions): (Vec<_>, Vec<_>) =
-        conditions.into_iter().partition(|it| has_gates && is_gate(it));
+        conditions.into_iter().partition(|it| !items.is_empty() && is_gate(it.expr, query));
     let with = &Estimator { fixed: &fixed_columns(query), ..*with };
     filtered(joined(items, conditions, wanted, with), &gates)
 }
 
-/// Whether a condition has the same value for all rows.
-pub(crate) fn is_one_time(condition: &Expr) -> bool {
-    Source::of_all([condition])
-        .iter()
-        .all(|it| matches!(it, Source::Subquery(_) | Source::Failure(_)))
+/// Whether a condition has the same value for all rows, and either has a subquery or may have to prevent calls.
+pub(crate) fn is_gate(condition: &Expr, query: &Query) -> bool {
+    let is_own = |it: &Source| matches!(it, Source::Subquery(_) | Source::Failure(_));
+    Source::of_all([condition]).iter().all(is_own)
         && !condition.is_volatile()
+        && (condition.has_subquery() || query.may_call())
 }
 
 /// The columns that WHERE or an ON equates with one value.

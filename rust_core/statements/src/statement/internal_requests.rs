@@ -312,7 +312,8 @@ pub fn needs_pauses(query: &mut Query, reader: RowReader) -> bool {
             runs_to_its_end &= SessionUse::of(call) != Some(SessionUse::Reported);
         });
     });
-    visit_query(query, true, &mut |call, is_certain| {
+    let is_certain = !may_skip_from(query);
+    visit_query(query, is_certain, &mut |call, is_certain| {
         let is_draw = matches!(call.kind, ExprKind::Call(NEXTVAL, _));
         draws_repeatedly |= is_draw && !is_certain;
         reads_drawn |= !is_draw && SessionUse::of(call) == Some(SessionUse::Sequence);
@@ -339,6 +340,15 @@ pub fn needs_pauses(query: &mut Query, reader: RowReader) -> bool {
             && (reads_drawn
                 || reader == RowReader::Cursor && !reads_all_rows
                 || draws_twice_for_a_row(query))
+}
+
+/// Whether a condition without columns may decide that a FROM is not read, at any depth.
+fn may_skip_from(query: &Query) -> bool {
+    let mut conditions = query.filter.iter().flat_map(Expr::conjuncts);
+    let mut found =
+        !query.from.is_empty() && conditions.any(|it| !it.reads_columns() && !it.is_volatile());
+    query.for_each_query(&mut |inside| found = found || may_skip_from(inside));
+    found
 }
 
 /// Whether a query draws from one sequence in two places. A batch would number its rows column by column.
@@ -375,18 +385,15 @@ type Visit<'a> = dyn FnMut(&mut Expr, bool) + 'a;
 /// Calls `visit` for the calls of a query that use the session, always in the same order. `is_certain` says
 /// whether the query runs exactly once.
 fn visit_query(query: &mut Query, is_certain: bool, visit: &mut Visit<'_>) {
-    // A condition without columns may decide that FROM is not read.
-    let mut conditions = query.filter.iter().flat_map(Expr::conjuncts);
-    let reads_from = is_certain && conditions.all(|it| it.reads_columns() || it.is_volatile());
     for common in &mut query.with {
-        visit_query(&mut common.query, reads_from && common.recursion.is_none(), visit);
+        visit_query(&mut common.query, is_certain && common.recursion.is_none(), visit);
         if let Some(recursion) = &mut common.recursion {
             visit_query(&mut recursion.query, false, visit);
         }
     }
     // A single FROM item is read to its end, unless there is a limit.
     let has_limit = query.limit.is_some() || query.offset.is_some();
-    let reads_all = reads_from && query.from.len() == 1 && !has_limit;
+    let reads_all = is_certain && query.from.len() == 1 && !has_limit;
     let mut from = std::mem::take(&mut query.from);
     for tree in &mut from {
         visit_tree(tree, reads_all, visit);
