@@ -23,6 +23,14 @@ fn is_own_conflict(error: &Error) -> bool {
         && !cause.is_some_and(|cause| in_postgresql.iter().any(|it| cause.starts_with(it)))
 }
 
+/// Whether an error refuses something that PostgreSQL supports.
+pub fn is_own_refusal(error: &Error) -> bool {
+    error.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED
+        && error.place.routine != RAISE_ROUTINE
+        && error.message.ends_with(" not supported")
+        && !error.message.contains(" multidimensional arrays ")
+}
+
 /// Whether the condition of a handler matches an error: a SQLSTATE, a class that ends with 000, or `others`.
 pub fn catches(condition: &str, error: &Error) -> bool {
     let code = error.sqlstate.as_str();
@@ -181,8 +189,11 @@ impl<'p> Call<'p> {
 
     /// Leaves blocks until one has a handler for the error. Returns the position of that.
     fn catch(&mut self, error: Error) -> Result<usize> {
+        // A pure routine cannot warn that it hides a refusal.
+        let is_hidden = |condition: &str| condition == "others" && is_own_refusal(&error);
         while let Some(PureOp::Try { sqlstate, sqlerrm, handlers }) = self.blocks.pop() {
-            if let Some((_, to)) = handlers.iter().find(|(condition, _)| catches(condition, &error))
+            if let Some((_, to)) =
+                handlers.iter().find(|(it, _)| catches(it, &error) && !is_hidden(it))
             {
                 self.set(*sqlstate, Datum::text(error.sqlstate.as_str()))?;
                 self.set(*sqlerrm, Datum::text(&error.message))?;
