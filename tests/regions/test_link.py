@@ -203,7 +203,6 @@ def test_a_resolver_merges_rows_and_its_failures_fall_back_to_the_later_write(pa
         ("(k int PRIMARY KEY); CREATE TABLE child (k int REFERENCES t)", None, "child_k_fkey"),
         ("(k serial PRIMARY KEY)", None, "INCREMENT 2 RESTART 3"),
         ("(k int GENERATED ALWAYS AS IDENTITY PRIMARY KEY)", None, "the same value"),
-        ("(k tsquery PRIMARY KEY); INSERT INTO t VALUES ('a & (b & c)')", None, "another value"),
         ("(k int PRIMARY KEY)", "(k bigint PRIMARY KEY)", 'the column "k"'),
         ("(k int PRIMARY KEY CHECK (k > 0))", "(k int PRIMARY KEY)", "CHECK"),
         ("(k int PRIMARY KEY)", "(k int PRIMARY KEY); DROP TABLE t", "does not exist"),
@@ -211,7 +210,7 @@ def test_a_resolver_merges_rows_and_its_failures_fall_back_to_the_later_write(pa
     ],
 )
 def test_tables_that_cannot_converge_are_refused(pair, tmp_path, here, there, words):
-    schema = f"s{abs(hash(words))}"
+    schema = f"s{abs(hash((here, there)))}"
     for node, columns in zip(pair, (here, there or here), strict=True):
         run_sql(
             [node], f"CREATE SCHEMA {schema}; SET search_path = {schema}; CREATE TABLE t {columns}"

@@ -3,6 +3,7 @@
 import pytest
 from kit.backups import restored
 from kit.cluster import running_cluster, session
+from kit.regions import linked, refusal, run_sql
 from upgrade.archives import unpack
 from upgrade.record_comparisons import FOLDER
 
@@ -44,3 +45,16 @@ def test_the_keys_of_a_cluster_work(tmp_path):
     unpack(FOLDER / "nodes.tar.xz", tmp_path)
     with running_cluster(tmp_path) as cluster:
         check_keys(cluster.nodes[0])
+
+
+@pytest.mark.slow
+def test_a_link_refuses_a_key_whose_text_reads_as_another_value(tmp_path):
+    unpack(FOLDER / "backup.tar.xz", tmp_path)
+    with (
+        restored(tmp_path / "backups", tmp_path / "eu") as eu,
+        restored(tmp_path / "backups", tmp_path / "us") as us,
+    ):
+        pair = [eu.nodes[0], us.nodes[0]]
+        run_sql(pair, "DROP TABLE hits; INSERT INTO searches VALUES ('a & (b & c)')")
+        with linked("searches", pair, "searches", tmp_path) as link:
+            assert "another value" in refusal(link)
