@@ -140,3 +140,6 @@ SELECT json_agg(b ORDER BY a.k) FROM lined a LEFT JOIN lined b ON b.k = a.k * 2
 SELECT json_agg(lined) OVER (ORDER BY k ROWS 1 PRECEDING) FROM lined ORDER BY k
 
 SELECT (SELECT json_agg(t) FROM (SELECT v FROM lined WHERE v = a.k) t) FROM lined a ORDER BY k
+
+# Operands without types choose the operator of jsonb.
+SELECT '{"a": 1}' ? 'a', '["a"]' ? 'b'

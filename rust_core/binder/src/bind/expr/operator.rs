@@ -103,6 +103,10 @@ impl Binder<'_> {
         // Nor may those of `hstore` make an operator over literals ambiguous.
         candidates
             .retain(|row| row.left != Some(TypeId::HSTORE) || types.contains(&TypeId::HSTORE));
+        // Nor those of `ltree`: `$1 ? $2` is the operator of `jsonb`.
+        if types == [TypeId::UNKNOWN; 2] && matches!(name, "?" | "@") {
+            candidates.retain(|row| !row.left.is_some_and(TypeId::is_of_extension));
+        }
         let exact = exact_types(types);
         let mut chosen =
             candidates.iter().position(|row| (row.left, row.right) == (Some(exact[0]), exact[1]));
