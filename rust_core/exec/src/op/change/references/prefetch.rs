@@ -117,8 +117,12 @@ impl References {
         let mut ahead = cx.storage.scan(&self.rows(table)?.table, Some(start), None)?;
         let mut places = Vec::new();
         let mut bytes = 0;
-        for _ in 0..count {
-            let Some(row) = ahead.next()?.filter(|_| bytes < BATCH_BYTES) else { break };
+        for seen in 0..count {
+            if bytes >= BATCH_BYTES {
+                self.announced_parents = Announced(seen);
+                break;
+            }
+            let Some(row) = ahead.next()? else { break };
             bytes += row.bytes.len();
             let row = self.rows(table)?.values(row.bytes)?;
             places.extend(self.parent_of(table, foreign_key, &row, cx));
