@@ -59,11 +59,10 @@ Seq Scan on people p (actual rows=4 loops=1)
                 Index Cond: (o.person = p.id)",
         ),
         (
-            "SELECT 1 FROM people WHERE id = 7 AND (SELECT true FROM notes LIMIT 1)",
+            "SELECT (SELECT true FROM notes LIMIT 1) FROM people WHERE id = 7",
             "\
 Index Scan using people_pkey on people (actual rows=0 loops=1)
   Index Cond: (people.id = 7)
-  Filter: (SubPlan 1)
   SubPlan 1
     ->  Limit (never executed)
           ->  Seq Scan on notes (never executed)",
