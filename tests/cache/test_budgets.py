@@ -15,6 +15,7 @@ def transaction(raw, commands):
     return raw.pipeline([["MULTI"], *commands, ["EXEC"]])[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "commands",
     [
@@ -26,7 +27,7 @@ def transaction(raw, commands):
         [["HRANDFIELD", "hash", -100, "WITHVALUES"]] * 3,
         [["SETRANGE", number, 3_999_999, "x"] for number in range(100)],
         [["COPY", "blob", number] for number in range(300)],
-        pytest.param([["EVAL", "return ('x'):rep(4e6)", 0]] * 100, marks=pytest.mark.slow),
+        [["EVAL", "return ('x'):rep(4e6)", 0]] * 100,
     ],
     ids=lambda it: it[0][0],
 )

@@ -33,9 +33,7 @@ def transfer(connection, number):
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(
-    ("count", "kills"), [pytest.param(120, 2, marks=pytest.mark.smoke), (1_000, 8)]
-)
+@pytest.mark.parametrize(("count", "kills"), [(120, 2), (1_000, 8)])
 def test_keyed_transfers_happen_once_while_leaders_and_gateways_die(
     tmp_path, record_property, count, kills
 ):

@@ -97,7 +97,6 @@ def takes_writes(node: NodeProcess) -> bool:
     return True
 
 
-@pytest.mark.smoke
 @pytest.mark.timeout(600)
 def test_a_leader_with_a_full_disk_hands_over_and_writes_go_on(tmp_path: Path) -> None:
     ledger = Ledger()

@@ -167,6 +167,7 @@ def test_a_distributed_plan_depends_only_on_its_own_tables(quiet_node):
             assert metric(quiet_node, "phantomdb_query_plans_total") - before == plans, statement
 
 
+@pytest.mark.slow
 def test_the_tables_behind_system_views_do_not_count_against_a_querys_limit(quiet_node):
     arm = "SELECT 1 FROM information_schema.columns WHERE table_name = 'subject'"
     with fresh_database(quiet_node.pg.port) as database, database.connect() as db:

@@ -7,7 +7,6 @@ from contextlib import nullcontext
 import pytest
 from kit.cluster import session
 from kit.databases import fresh_database
-from kit.marks import slow_except
 from psycopg import errors
 
 #: A local table, one whose equal values share a shard, and one whose equal values do not.
@@ -22,8 +21,9 @@ def create_seats(db, column, timing):
         db.execute(f"SELECT create_distributed_table('seats', '{column}', shard_count => 4)")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("timing", ["DEFERRABLE", "INITIALLY DEFERRED"])
-@pytest.mark.parametrize("column", slow_except(PLACEMENTS, ["place"]))
+@pytest.mark.parametrize("column", PLACEMENTS)
 def test_racing_sessions_take_each_value_once(sharding_cluster, column, timing):
     nodes = sharding_cluster.nodes
     start = threading.Barrier(6, timeout=60)
@@ -73,8 +73,9 @@ def test_a_check_waits_for_the_holder_of_its_value(node, column, end, rows):
         assert first.execute(f"SELECT count(*) FROM seats WHERE place = {rows}").fetchone() == (1,)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("timing", ["DEFERRABLE", "INITIALLY DEFERRED"])
-@pytest.mark.parametrize("column", slow_except(PLACEMENTS, ["place"]))
+@pytest.mark.parametrize("column", PLACEMENTS)
 def test_a_large_copy_is_checked(node, column, timing):
     def copy(places):
         with db.cursor().copy("COPY seats FROM STDIN") as stream:

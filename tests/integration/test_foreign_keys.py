@@ -58,14 +58,15 @@ def write(node: NodeProcess, seed: int, level: str) -> None:
                 pass
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("when", ["", "DEFERRABLE INITIALLY DEFERRED"])
 @pytest.mark.parametrize(
     ("level", "partitions"),
     [
         ("read committed", 0),
-        pytest.param("read committed", 3, marks=pytest.mark.slow),
-        pytest.param("repeatable read", 0, marks=pytest.mark.slow),
-        pytest.param("serializable", 0, marks=pytest.mark.slow),
+        ("read committed", 3),
+        ("repeatable read", 0),
+        ("serializable", 0),
     ],
 )
 def test_no_row_is_without_its_parent_whoever_writes(

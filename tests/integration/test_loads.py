@@ -58,6 +58,7 @@ def test_every_gateway_loads_rows_in_any_order_with_their_indexes(dbs, layout):
     assert result(dbs[2], "SELECT count(*) FROM t WHERE code % 10 = 3") == [(3 * MANY // 10,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "form",
     ["", "(FORMAT csv, HEADER match)", "(FORMAT binary)", "(FORMAT csv, ENCODING 'latin1')"],

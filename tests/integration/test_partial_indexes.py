@@ -7,7 +7,6 @@ from threading import Barrier
 import psycopg
 import pytest
 from kit.cluster import session
-from kit.marks import slow_except
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 
@@ -94,9 +93,8 @@ def change(node: NodeProcess, seed: int, level: str) -> None:
                 pass
 
 
-@pytest.mark.parametrize(
-    "level", slow_except(["read committed", "serializable"], ["read committed"])
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("level", ["read committed", "serializable"])
 def test_entries_are_those_of_the_rows_whoever_writes(shared_cluster: Cluster, level: str) -> None:
     nodes = shared_cluster.nodes
     with session(nodes[0]) as db:

@@ -130,7 +130,8 @@ def test_a_build_shows_its_wait_for_writers(node):
         db.execute("ROLLBACK")
 
 
-@pytest.mark.parametrize("shards", [0, pytest.param(2, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("shards", [0, 2])
 def test_every_node_sees_a_build_that_runs_on_another(shared_cluster, shards):
     gateway, leader = follower(shared_cluster), leader_of(shared_cluster, ROWS_GROUP)
     with session(gateway) as db:

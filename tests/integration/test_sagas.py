@@ -206,12 +206,13 @@ def test_the_deadline_applies_until_the_pivot(db, steps, state, expected):
     assert (finish(db, saga).state(), effects(db)) == (state, expected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("steps", "sleep_s", "state", "expected"),
     [
         ("a b", 600, "compensated", "a -a"),
         ("a bx", 600, "compensated", "a b -b -a"),
-        pytest.param("a bp", 3, "done", "a b", marks=pytest.mark.slow),
+        ("a bp", 3, "done", "a b"),
     ],
 )
 def test_the_deadline_cancels_a_statement_before_the_pivot(db, steps, sleep_s, state, expected):

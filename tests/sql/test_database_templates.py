@@ -7,7 +7,6 @@ from pathlib import Path
 import psycopg
 import pytest
 from kit.databases import Database, fresh_database
-from kit.marks import slow_except
 from kit.pg_tools import dump
 from kit.sqlfile import assert_same_answers, statements
 
@@ -61,7 +60,8 @@ def ports(oracle, node):
         run(server, "DROP ROLE template_user")
 
 
-@pytest.mark.parametrize("has_home", slow_except([False, True], [True]))
+@pytest.mark.slow
+@pytest.mark.parametrize("has_home", [False, True])
 def test_a_copy_has_the_same_dump_and_works_without_its_template(ports, has_home):
     with ExitStack() as copies:
         for port in ports:

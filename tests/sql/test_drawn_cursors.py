@@ -64,9 +64,8 @@ KEYS = {
 }
 
 
-@pytest.mark.parametrize(
-    ("rows", "rounds"), [(40, 300), pytest.param(1500, 60, marks=pytest.mark.slow)]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize(("rows", "rounds"), [(40, 300), (1500, 60)])
 def test_a_window_frame_has_postgresqls_rows(agree, rows, rounds):
     draw = random.Random(rows)
     source = f"(SELECT n, nullif(n * n % 61, 9) AS k FROM generate_series(1, {rows}) n) t"

@@ -24,6 +24,7 @@ def both(oracle: int, node: NodeProcess) -> Iterator[tuple[Frontend, Frontend]]:
             db.query(f"DROP TABLE IF EXISTS pair, {', '.join(CHAIN)}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_writes_to_a_chain_of_foreign_keys_leave_postgresqls_rows(
     both: tuple[Frontend, Frontend], seed: int

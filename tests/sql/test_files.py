@@ -25,7 +25,7 @@ HERE = Path(__file__).parent
 FILES = sorted(path.name for path in HERE.glob("*.sql"))
 #: The files that run through a node without shards with every change.
 QUICK = {"change.sql"}
-QUICK_IN_DISGUISE = {"change.sql", "foreign_keys.sql", "merge.sql", "with_writes.sql"}
+QUICK_IN_DISGUISE = {"change.sql", "merge.sql", "with_writes.sql"}
 #: The files that run in the binary format with every change. They cover most types.
 QUICK_IN_BINARY = {
     "arrays.sql",
@@ -45,6 +45,7 @@ QUICK_WHEN_DISTRIBUTED = QUICK_IN_DISGUISE | {
     "aggregates.sql",
     "alter.sql",
     "cursors.sql",
+    "foreign_keys.sql",
     "indexes.sql",
     "insert.sql",
     "joins.sql",

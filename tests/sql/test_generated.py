@@ -285,6 +285,7 @@ def is_of_data(answer: Answer) -> bool:
     return error["C"].startswith("22") or error["M"].startswith("cannot convert ")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_generated_statements_have_postgresqls_answers(
     oracle: int, node: NodeProcess, seed: int

@@ -55,7 +55,8 @@ def twins(db, index, layout, draw):
 CASES = [f"{index}-{layout}" for index in INDEXES for layout in LAYOUTS]
 
 
-@pytest.mark.parametrize("case", slow_except(CASES, {"several-local", "several-distributed"}))
+@pytest.mark.slow
+@pytest.mark.parametrize("case", CASES)
 def test_drawn_queries_give_the_same_rows_with_and_without_an_index(db, case):
     draw = Documents(SEED * 100 + CASES.index(case))
     twins(db, *case.split("-"), draw)

@@ -71,6 +71,7 @@ def db(quiet_node):
         yield opened
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STATEMENTS | WRITES)
 def test_a_warm_statement_makes_few_allocations(quiet_node, db, name):
     found = costs([quiet_node], db, (STATEMENTS | WRITES)[name])

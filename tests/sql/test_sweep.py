@@ -112,6 +112,7 @@ def sweep_casts(sweep: Sweep, sources: Sequence[str]) -> None:
                     sweep.call(template, [source], [value])
 
 
+@pytest.mark.slow
 def test_no_cast_of_an_array_of_oids_is_an_internal_error(sweep):
     sweep_casts(sweep, ["oid[]", "regtype[]"])
     sweep.check(300)

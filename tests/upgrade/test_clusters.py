@@ -20,10 +20,10 @@ ARCHIVES = sorted(
     if (file.parent / "interface.json").exists()
 )
 SURFACES = sorted(Path(__file__).parent.glob("*/*-surfaces.json"))
-#: The default lane opens only the killed nodes of releases whose surfaces are recorded too, and
-#: uses the surfaces of one.
-QUICK = {file.with_name("killed.tar.xz") for file in SURFACES}
-QUICK.add(Path(__file__).parent / "50ec0068" / "killed-surfaces.json")
+#: The default lane opens only the killed nodes of the previous release.
+QUICK = {
+    Path(__file__).parent / "50ec0068" / name for name in ("killed.tar.xz", "killed-surfaces.json")
+}
 
 
 def extract(archive: Path, folder: Path) -> dict[str, list[str]]:

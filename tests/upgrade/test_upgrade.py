@@ -15,7 +15,6 @@ from typing import Any, get_args
 import cbor2
 import pytest
 from kit.cluster import running_cluster, session
-from kit.marks import slow_except
 from upgrade.control_messages import MESSAGES
 
 from phantomdb.core import messages
@@ -72,7 +71,8 @@ def node_on_copy(release: Path, kind: str, directory: Path) -> Iterator[NodeProc
         yield cluster.nodes[0]
 
 
-@pytest.mark.parametrize("kind", slow_except(EXPECTED, ["killed"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", EXPECTED)
 @pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
 def test_a_directory_of_a_release_opens_and_serves(
     release: Path, kind: str, tmp_path: Path

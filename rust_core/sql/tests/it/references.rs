@@ -78,6 +78,7 @@ fn drawn(random: &mut SeededRandom) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_row_has_its_parent_whatever_statements_do() {
     let ways = [
         Referential::NoAction,

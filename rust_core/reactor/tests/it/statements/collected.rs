@@ -28,6 +28,7 @@ fn change(cluster: &mut Cluster, n: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_table_under_constant_updates_stops_growing() {
     let mut cluster = started();
     for key in 0..ROWS {

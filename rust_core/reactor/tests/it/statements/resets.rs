@@ -107,6 +107,7 @@ fn a_failed_rebind_does_not_shorten_the_next_statements_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_link_that_breaks_at_any_step_changes_no_answer() {
     (1..=4).for_each(break_at_every_step);
 }
@@ -188,6 +189,7 @@ fn wait_until_nothing_is_held(cluster: &mut Cluster, after: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_statement_releases_its_memory_wherever_it_is_interrupted() {
     let mut cluster = filled();
     let (mut at_leader, mut at_gateway) = (0, 0);
