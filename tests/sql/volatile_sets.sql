@@ -78,6 +78,8 @@ WITH tried AS (SELECT pg_try_advisory_xact_lock(1) ok) DELETE FROM vs_rows USING
 
 SELECT count(*) FROM vs_rows WHERE k = 9 AND (SELECT k FROM vs_rows) = 1
 
+SELECT set_config('timezone', 'Asia/Tokyo', true), to_timestamp(0)::text, (SELECT count(*) FROM vs_rows WHERE true)
+
 SELECT current_setting('vs.set', true) = 'yes' IS TRUE
 
 SELECT * FROM pg_try_advisory_xact_lock(5) WHERE EXISTS (SELECT FROM vs_rows)

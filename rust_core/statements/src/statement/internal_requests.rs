@@ -312,8 +312,7 @@ pub fn needs_pauses(query: &mut Query, reader: RowReader) -> bool {
             runs_to_its_end &= SessionUse::of(call) != Some(SessionUse::Reported);
         });
     });
-    let is_certain = !may_skip_from(query);
-    visit_query(query, is_certain, &mut |call, is_certain| {
+    let mut look = |call: &mut Expr, is_certain: bool| {
         let is_draw = matches!(call.kind, ExprKind::Call(NEXTVAL, _));
         draws_repeatedly |= is_draw && !is_certain;
         reads_drawn |= !is_draw && SessionUse::of(call) == Some(SessionUse::Sequence);
@@ -330,7 +329,9 @@ pub fn needs_pauses(query: &mut Query, reader: RowReader) -> bool {
             Some(SessionUse::Reported) => !(is_certain || is_set || runs_to_its_end),
             Some(SessionUse::ReadSetting) | None => false,
         };
-    });
+    };
+    visit_query(query, true, &mut look);
+    visit_gated(query, &mut look);
 
     // The effect of `setval` is written only after its statement, when a write may have committed.
     found |= sets_sequence && (uses_sequence || query.is_write());
@@ -342,13 +343,20 @@ pub fn needs_pauses(query: &mut Query, reader: RowReader) -> bool {
                 || draws_twice_for_a_row(query))
 }
 
-/// Whether a condition without columns may decide that a FROM is not read, at any depth.
-fn may_skip_from(query: &Query) -> bool {
+/// Visits again, as uncertain, the calls that a condition without columns may prevent. Returns whether the query has such a
+/// condition at any depth.
+fn visit_gated(query: &mut Query, visit: &mut Visit<'_>) -> bool {
     let mut conditions = query.filter.iter().flat_map(Expr::conjuncts);
-    let mut found =
+    let mut has_gate =
         !query.from.is_empty() && conditions.any(|it| !it.reads_columns() && !it.is_volatile());
-    query.for_each_query(&mut |inside| found = found || may_skip_from(inside));
-    found
+    if has_gate {
+        query.from.iter_mut().for_each(|tree| visit_tree(tree, false, visit));
+    }
+    query.for_each_query_mut(&mut |inside| has_gate |= visit_gated(inside, visit));
+    if has_gate {
+        query.with.iter_mut().for_each(|it| visit_query(&mut it.query, false, visit));
+    }
+    has_gate
 }
 
 /// Whether a query draws from one sequence in two places. A batch would number its rows column by column.
