@@ -527,3 +527,17 @@ def test_a_function_that_cannot_warn_hides_no_refusal(database):
         assert db.execute("SELECT shown(k - 1) FROM t").fetchall() == [(None,)]
         with pytest.raises(FeatureNotSupported, match="to_char"):
             db.execute("SELECT shown(k + 'NaN'::numeric) FROM t")
+
+
+@pytest.mark.parametrize(
+    ("value", "setting", "new"),
+    [("at::text", "timezone", "Japan"), ("current_user", "role", "pg_read_all_data")],
+)
+def test_a_setting_that_a_computed_command_changes_during_a_query(database, value, setting, new):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute("""
+            CREATE FUNCTION run(verb text, name text, new text) RETURNS void LANGUAGE plpgsql
+                AS $$ BEGIN EXECUTE format('%s %s = %s', verb, name, new); END $$""")
+        db.execute(f"SELECT run('SET', 'app.other', '1'), {value} FROM t")
+        with pytest.raises(FeatureNotSupported, match=f'changing "{setting}" during'):
+            db.execute(f"SELECT run('SET', '{setting}', '{new}'), {value} FROM t")

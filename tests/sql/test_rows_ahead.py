@@ -130,13 +130,12 @@ def test_a_polymorphic_variable_of_a_domain_refuses_the_null_of_no_row(databases
 
 
 @pytest.mark.parametrize("call", ["logged()", "(SELECT logged() WHERE n = 1)"])
-def test_a_writer_beside_a_set_is_refused_because_postgresql_calls_it_once_more(databases, call):
+def test_a_writer_beside_a_set_runs_once_more(databases, call):
     query = f"SELECT generate_series(1, 3), {call} FROM generate_series(1, 1) n"
-    with databases[0].connect() as db, db.transaction(force_rollback=True):
-        db.execute(query)
-        assert db.execute("SELECT seen()").fetchone() == (4,)
-    with databases[1].begun() as db, pytest.raises(FeatureNotSupported, match="writes beside"):
-        db.execute(query)
+    for database in databases:
+        with database.connect() as db, db.transaction(force_rollback=True):
+            assert len(db.execute(query).fetchall()) == 3
+            assert db.execute("SELECT seen()").fetchone() == (4,)
 
 
 def test_a_row_limit_of_the_protocol_counts_as_a_cursor(databases):

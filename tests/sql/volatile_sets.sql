@@ -117,6 +117,36 @@ SELECT k, unnest(ARRAY[vs_next()]) FROM vs_rows ORDER BY -k LIMIT 1 OFFSET 1
 
 SELECT k, length(unnest(ARRAY[gen_random_uuid()::text])) FROM vs_rows ORDER BY -k LIMIT 2
 
+# The other targets are computed once more for each input row, as its sets end.
+SELECT nextval('vs_ids'), generate_series(1, n), 'x' FROM generate_series(0, 3) n
+
+SELECT generate_series(1, 2), nextval('vs_ids'), unnest('{1,2,3}'::int[]) FROM vs_rows
+
+SELECT k, nextval('vs_ids'), generate_series(1, 2) FROM vs_rows ORDER BY -k LIMIT 3 OFFSET 1
+
+SELECT * FROM (SELECT nextval('vs_ids'), generate_series(1, 5000)) many LIMIT 2
+
+SELECT DISTINCT nextval('vs_ids') / 4, unnest('{1,1}'::int[]) FROM vs_rows
+
+SELECT count(*), vs_next(), generate_series(1, 2) FROM vs_rows GROUP BY k
+
+SELECT nextval('vs_ids'), generate_series(1, 2) + 1 FROM vs_rows
+
+SELECT n, (SELECT sum(id) FROM (SELECT nextval('vs_ids') id, generate_series(1, n)) ids) FROM generate_series(1, 3) n
+
+CREATE TABLE vs_stored (id int8 PRIMARY KEY, n int, day date)
+
+INSERT INTO vs_stored SELECT nextval('vs_ids'), generate_series(1, 2), '2020-01-01' FROM vs_rows RETURNING *
+
+# A STABLE function that draws values returns a new one for each row.
+CREATE FUNCTION vs_stable() RETURNS int8 STABLE LANGUAGE plpgsql AS $$BEGIN PERFORM FROM vs_rows; RETURN vs_next(); END$$
+
+INSERT INTO vs_stored SELECT vs_stable() FROM vs_rows RETURNING id
+
+SELECT vs_stable(), vs_stable()
+
+DROP TABLE vs_stored; DROP FUNCTION vs_stable
+
 # In FROM it runs once.
 SELECT id FROM vs_rows, vs_pair() id
 

@@ -7,7 +7,7 @@ use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_query::membership::membership;
 use phantom_query::statistics::Known;
 use phantom_types::{
-    BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, SequenceValues, SideEffects,
+    BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, SequenceValues, SessionFormat, SideEffects,
 };
 
 use crate::brief::allows_brief_steps;
@@ -456,8 +456,12 @@ impl Fragment {
         self.session.as_ref().is_some_and(|it| it.allows_brief_steps)
     }
 
-    /// Ends a pause.
-    pub fn resume(&mut self, results: CallResults) {
+    /// Ends a pause. The calls may have changed the session's `format`, which aggregates and constraints then follow.
+    pub fn resume(&mut self, results: CallResults, format: &Arc<SessionFormat>) {
+        if !Arc::ptr_eq(&self.eval.format, format) {
+            let own = Arc::make_mut(&mut self.eval.format);
+            *own = SessionFormat { names: own.names.clone(), ..SessionFormat::clone(format) };
+        }
         self.session.as_ref().expect("only a query with calls pauses").queue.answer(results);
     }
 

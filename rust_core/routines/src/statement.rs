@@ -10,7 +10,8 @@ use phantom_query::catalog::Referential;
 use phantom_statements::routine::staged::{Callable, Event, Input, Staged, Verb};
 use phantom_statements::routine::view::{OpenView, Suspension};
 use phantom_statements::schema::SchemaChange;
-use phantom_statements::statement::{Body, Footprint, Prepared};
+use phantom_statements::settings::Settings;
+use phantom_statements::statement::{Body, Footprint, Prepared, check_unchanged};
 use phantom_types::{Datum, RowEvent};
 
 use crate::actions::ActionQueue;
@@ -92,6 +93,8 @@ pub(crate) struct StatementFrame {
     can_undo_triggers: bool,
     /// Whether one precedes its inputs.
     can_undo_calls: bool,
+    /// The settings before its first call, or the first of this fetch, if it has `Staged::fixed_settings`.
+    start_settings: Option<Box<Settings>>,
 }
 
 impl StatementFrame {
@@ -130,6 +133,7 @@ impl StatementFrame {
             view: if reads_view { view } else { FrameView::Unused },
             can_undo_triggers: false,
             can_undo_calls: false,
+            start_settings: None,
         }
     }
 
@@ -171,6 +175,7 @@ impl StatementFrame {
             cx.host.end_savepoint(true);
         }
         self.is_continued = true;
+        self.start_settings = None;
         self.note_fetch(Some(lease), cx)?;
         Err(Stop::Suspend(std::mem::take(&mut self.rows)))
     }
@@ -510,11 +515,24 @@ impl StatementFrame {
                 .callable
                 .and_then(|callable| Some(RunningCall::new(callable, arguments.pop()?)));
             let Some(call) = call else { return Ok(arguments) };
-            self.call = Some(call);
+            self.begin_call(call, cx);
         }
         let rows = self.call.as_mut().expect("a call has begun").advance(staged, reply, cx)?;
-        self.call = None;
+        self.end_call(cx)?;
         Ok(rows)
+    }
+
+    fn begin_call(&mut self, call: RunningCall, cx: &Context<'_>) {
+        if !self.staged.fixed_settings.is_empty() {
+            self.start_settings.get_or_insert_with(|| Box::new(cx.host.settings().clone()));
+        }
+        self.call = Some(call);
+    }
+
+    fn end_call(&mut self, cx: &Context<'_>) -> Result<()> {
+        self.call = None;
+        let Some(start) = &self.start_settings else { return Ok(()) };
+        check_unchanged(&self.staged.fixed_settings, start, cx.host.settings())
     }
 
     fn run_main(&mut self, staged: &Staged, reply: Reply, cx: &mut Context<'_>) -> Step {
@@ -568,7 +586,7 @@ impl StatementFrame {
         };
         if let Some(call) = &mut self.call {
             results.push(call.advance(staged, reply, cx)?.into_vec());
-            self.call = None;
+            self.end_call(cx)?;
         } else if request.number == NEXT_FETCH && results.is_empty() {
             let wanted = self
                 .lease
@@ -581,7 +599,8 @@ impl StatementFrame {
             cx.tick()?;
             let callable =
                 call_position(request.number).expect("the query asks for a session's call");
-            self.call = Some(RunningCall::new(callable, std::mem::take(arguments)));
+            let call = RunningCall::new(callable, std::mem::take(arguments));
+            self.begin_call(call, cx);
         } else {
             let resume = Stop::Resume(*number, std::mem::take(results));
             self.phase = Phase::Main;

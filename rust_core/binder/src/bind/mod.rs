@@ -67,6 +67,7 @@ use query::cluster_calls;
 use query::level::QueryLevel;
 use query::with::{self, Named};
 pub use routines::nested::bind_nested;
+use routines::setting_changes::with_current_identity;
 use scope::Range;
 pub use shape::prepare_shape;
 use stored::constants::Origin;
@@ -140,9 +141,12 @@ pub fn prepare(text: &str, parameter_types: &[u32], context: Context<'_>) -> Res
     if let Node::ExplainStmt(explain) = &statement.node {
         return explain::explain(text, explain, parameter_types, context);
     }
-    let mut binder = Binder::new(text, parameter_types, context)?;
-    let bound = binder.statement(&statement.node)?;
-    Ok(binder.finish(bound)?.0)
+    with_current_identity(|calls_identity| {
+        let mut binder = Binder::new(text, parameter_types, context)?;
+        binder.routines.calls_identity = calls_identity;
+        let bound = binder.statement(&statement.node)?;
+        Ok(binder.finish(bound)?.0)
+    })
 }
 
 /// Parses and binds a step of a schema change that has exemptions.
@@ -151,15 +155,18 @@ pub fn prepare(text: &str, parameter_types: &[u32], context: Context<'_>) -> Res
 /// As `prepare`.
 pub fn prepare_step(
     text: &str,
-    exemptions: Arc<Exemptions>,
+    exemptions: &Arc<Exemptions>,
     context: Context<'_>,
 ) -> Result<Prepared> {
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
-    let mut binder = Binder::new(text, &[], Context { eval: &eval, ..context })?;
-    binder.exemptions = Some(exemptions);
-    binder.dependencies.is_single_use = true;
-    let bound = binder.statement(&statement_of(text)?)?;
-    Ok(binder.finish(bound)?.0)
+    with_current_identity(|calls_identity| {
+        let mut binder = Binder::new(text, &[], Context { eval: &eval, ..context })?;
+        binder.routines.calls_identity = calls_identity;
+        binder.exemptions = Some(Arc::clone(exemptions));
+        binder.dependencies.is_single_use = true;
+        let bound = binder.statement(&statement_of(text)?)?;
+        Ok(binder.finish(bound)?.0)
+    })
 }
 
 /// Binds a statement again, with the values of its literals if they last.
@@ -171,7 +178,7 @@ pub fn prepare_again(
     parameter_types: &[u32],
     context: Context<'_>,
 ) -> Result<Prepared> {
-    let kept = old.literals.clone().filter(|it| it.is_current(context.catalog, context.settings));
+    let kept = old.literals.as_ref().filter(|it| it.is_current(context.catalog, context.settings));
     let has_keys = !old.cursor_tables.is_empty() && !matches!(old.body, Body::Declare(_));
     if old.cursor.is_none() && !has_keys && (kept.is_none() || old.explains) {
         return prepare(&old.text, parameter_types, context);
@@ -185,24 +192,27 @@ fn prepare_query(
     parameter_types: &[u32],
     locks: Option<CursorLocks>,
     has_keys: bool,
-    kept: Option<Arc<LiteralReading>>,
+    kept: Option<&Arc<LiteralReading>>,
     context: Context<'_>,
 ) -> Result<Prepared> {
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
-    let mut binder = Binder::new(text, parameter_types, Context { eval: &eval, ..context })?;
-    binder.routines.cursor = locks;
-    if locks.is_some() {
-        binder.routines.reader = crate::statement::internal_requests::RowReader::Cursor;
-    }
-    binder.dependencies.is_single_use = locks.is_some() || has_keys;
-    binder.routines.is_named_cursor = has_keys;
-    binder.literals.kept = kept;
-    let node = statement_of(text)?;
-    let bound = binder.statement(&node)?;
-    if let (Node::SelectStmt(_), Bound::Query(query)) = (&node, &bound.0) {
-        locking_cursor::split(&mut binder, &node, query, None);
-    }
-    Ok(binder.finish(bound)?.0)
+    with_current_identity(|calls_identity| {
+        let mut binder = Binder::new(text, parameter_types, Context { eval: &eval, ..context })?;
+        binder.routines.calls_identity = calls_identity;
+        binder.routines.cursor = locks;
+        if locks.is_some() {
+            binder.routines.reader = crate::statement::internal_requests::RowReader::Cursor;
+        }
+        binder.dependencies.is_single_use = locks.is_some() || has_keys;
+        binder.routines.is_named_cursor = has_keys;
+        binder.literals.kept = kept.cloned();
+        let node = statement_of(text)?;
+        let bound = binder.statement(&node)?;
+        if let (Node::SelectStmt(_), Bound::Query(query)) = (&node, &bound.0) {
+            locking_cursor::split(&mut binder, &node, query, None);
+        }
+        Ok(binder.finish(bound)?.0)
+    })
 }
 
 /// A bound statement whose parameter types may still be open.

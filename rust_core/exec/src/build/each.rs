@@ -150,11 +150,9 @@ impl Builder<'_> {
         let procedure = procedure.ok_or_else(|| {
             Error::internal(format!("wrong signature for function {}", call.procedure))
         })?;
-        Ok(LateralCall {
-            function: SetFunction::BuiltIn(procedure),
-            arguments,
-            types: call.types.clone(),
-        })
+        let function =
+            if call.is_end_row() { SetFunction::EndRow } else { SetFunction::BuiltIn(procedure) };
+        Ok(LateralCall { function, arguments, types: call.types.clone() })
     }
 }
 

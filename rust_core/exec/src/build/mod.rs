@@ -24,7 +24,7 @@ use phantom_agg::{Phase, States};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{
-    Aggregate, Expr, Grouping, IndexFormulas, Query, SessionCalls, SortKey, Window,
+    Aggregate, Expr, ExprKind, Grouping, IndexFormulas, Query, SessionCalls, SortKey, Window,
 };
 use phantom_query::catalog::Table;
 use phantom_query::equality::same_form;
@@ -131,6 +131,11 @@ impl Inputs {
     pub fn with_row(&self, outer: &Arc<[Column]>, row: usize) -> Self {
         let values = outer.iter().map(|column| column.datum(row)).collect();
         Self { upcoming: Some(Arc::clone(outer)), ..self.with_values(values) }
+    }
+
+    /// See `SessionCalls::follows_settings`.
+    fn follows_settings(&self) -> bool {
+        self.session.as_ref().is_some_and(|it| it.calls.follows_settings)
     }
 
     /// The estimator of row counts.
@@ -405,11 +410,15 @@ impl Builder<'_> {
 
     /// Like `filtered`, but gates decide before the input runs.
     fn gated(&self, (input, shape): Built, conditions: &[&Expr]) -> Result<Built> {
-        let (gates, others): (Vec<&Expr>, Vec<&Expr>) =
+        let (mut gates, others): (Vec<&Expr>, Vec<&Expr>) =
             conditions.iter().partition(|it| is_gate(it, self.query));
         if gates.is_empty() {
             return self.filtered((input, shape), conditions);
         }
+        // A gate that only starts a query of WITH comes last, so that the others can prevent its effects.
+        gates.sort_by_key(
+            |gate| matches!(&gate.kind, ExprKind::Subquery(it) if it.nested.query.reads_common()),
+        );
         let (check, _) = self.filtered((Box::new(OneRow::default()), Shape::default()), &gates)?;
         self.filtered((Box::new(Gate::new(check, input)), shape), &others)
     }

@@ -24,7 +24,11 @@ impl Builder<'_> {
             && exprs.iter().any(|it| {
                 // A cursor must know which of its rows depend on each locked row.
                 session.calls.cursor.is_some() && it.has_locking_subquery()
-                    || if session.may_stop_early { it.has_call() } else { it.has_volatile_call() }
+                    || if session.may_stop_early || session.calls.follows_settings {
+                        it.has_call()
+                    } else {
+                        it.has_volatile_call()
+                    }
             })
         {
             built.0 = Box::new(RowByRow::new(built.0));

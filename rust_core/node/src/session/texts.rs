@@ -96,7 +96,7 @@ impl Task {
                 Stepped::Done(Bound::Statement(self.prepare(&text, &types)?))
             }
             TextWork::Step(text, exemptions) => {
-                let step = bind::prepare_step(&text, exemptions, self.context())?;
+                let step = bind::prepare_step(&text, &exemptions, self.context())?;
                 Stepped::Done(Bound::Statement(Arc::new(step)))
             }
             TextWork::Again(old) => {

@@ -3,10 +3,10 @@
 //! Such a call is an `ExprKind::Call` or a `SetCall` with a number from `FIRST_SESSION_CALL` on. Its query runs at the
 //! gateway, and the executor pauses there until the session has the result.
 
-use phantom_types::Datum;
 use phantom_types::catalog::{self, Volatility};
+use phantom_types::{Datum, TypeId};
 
-use super::{Expr, ExprKind, Query, Rows, SubqueryKind, Test};
+use super::{Expr, ExprKind, Query, Rows, SetCall, SubqueryKind, Test};
 use crate::catalog::Event;
 
 /// The lowest number of a session's call. Lower ones are the OIDs of built-in functions.
@@ -73,8 +73,25 @@ pub struct SessionCalls {
     /// Whether a call may have effects. The statement then hands over its writes at each pause, and cannot simply
     /// run again.
     pub has_effects: bool,
+    /// Whether one call may change a setting that a stable one reads. Those must not run ahead of their rows then.
+    pub follows_settings: bool,
     /// Set if the query has a locking clause, and pauses between its fetches.
     pub cursor: Option<CursorLocks>,
+}
+
+impl SetCall {
+    /// The call that adds one row after its neighbours have ended. Its column is NULL in all other rows.
+    ///
+    /// It is encoded as packed rows that are NULL. A node of an older release finds no row in those, and so gives its own result.
+    pub fn end_row() -> Self {
+        let arguments = vec![Expr::null(TypeId::BYTEA)];
+        Self { procedure: catalog::PACKED_ROWS, arguments, types: vec![TypeId::BOOL] }
+    }
+
+    /// Whether it is that call.
+    pub fn is_end_row(&self) -> bool {
+        self.procedure == catalog::PACKED_ROWS && *self == Self::end_row()
+    }
 }
 
 impl Expr {
@@ -202,7 +219,8 @@ impl Query {
         self.has_call() || self.is_volatile() || self.reads_common()
     }
 
-    fn reads_common(&self) -> bool {
+    /// Whether it reads a query of WITH, at any depth.
+    pub fn reads_common(&self) -> bool {
         let mut found = self.derived().any(|it| matches!(it.rows, Rows::Common(_)));
         self.for_each_query(&mut |query| found = found || query.reads_common());
         found

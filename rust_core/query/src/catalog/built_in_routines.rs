@@ -19,6 +19,14 @@ pub const RANDOM: u32 = 1598;
 pub const DESCRIPTIONS: [u32; 2] = [1348, 1215];
 /// The routine that returns a cursor's row for WHERE CURRENT OF.
 pub const CURRENT_OF: u32 = 9796;
+/// `current_user`. It and the next three are such routines in a statement that may change their values.
+pub const CURRENT_USER: u32 = 745;
+/// `session_user`
+pub const SESSION_USER: u32 = 746;
+/// `current_schema`
+pub const CURRENT_SCHEMA: u32 = 1402;
+/// `current_schemas(bool)`
+pub const CURRENT_SCHEMAS: u32 = 1403;
 /// `tsvector_update_trigger` and `tsvector_update_trigger_column`.
 const VECTOR_TRIGGERS: [u32; 2] = [3752, 3753];
 const TRIGGER: TypeId = TypeId(2279);
@@ -70,6 +78,8 @@ const OWN: [(u32, &str); 5] = [
 static ALL: LazyLock<Vec<Arc<Routine>>> = LazyLock::new(|| {
     let own = OWN.map(|(oid, declaration)| builtin(declaration, ()).oid(oid).resolve());
     let replacing = DESCRIPTIONS.into_iter().chain([RANDOM]).filter_map(catalog::signature);
+    let identity = ["current_user", "session_user", "current_schema", "current_schemas"];
+    let replacing = replacing.chain(identity.into_iter().flat_map(postgres_overloads));
     signatures().chain(replacing).copied().chain(own).map(|it| Arc::new(routine(&it))).collect()
 });
 

@@ -3,6 +3,7 @@
 mod array_names;
 mod bound_name;
 pub mod built_in_routines;
+mod changed_settings;
 mod check;
 mod codec;
 #[cfg(test)]
@@ -33,6 +34,7 @@ mod user_type;
 mod view;
 
 pub use bound_name::BoundName;
+pub use changed_settings::ChangedSettings;
 pub use check::REGCLASS_CAST;
 pub use codec::never_omitted;
 pub use collation::{Collation, Locale, UserCollation};

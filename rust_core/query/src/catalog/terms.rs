@@ -6,7 +6,7 @@ use phantom_base::Set;
 use rpds::RedBlackTreeSetSync;
 
 use super::system::numbers::default_of;
-use super::{Column, Object, Table};
+use super::{ChangedSettings, Column, Object, Table};
 
 /// A fact by which objects are found.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,6 +42,8 @@ pub enum Term {
     VectorIndex,
     /// The routine has a polymorphic parameter, or an input of a domain.
     TakesDomains,
+    /// The text of the routine changes a setting.
+    ChangesSettings,
     /// The type is a domain.
     Domain,
 }
@@ -127,6 +129,9 @@ fn terms_of(object: &Object) -> Vec<Term> {
     if matches!(object, Object::Routine(routine) if routine.is_polymorphic() || routine.has_domain_input())
     {
         terms.push(Term::TakesDomains);
+    }
+    if matches!(object, Object::Routine(it) if !ChangedSettings::of_text(&it.source).is_empty()) {
+        terms.push(Term::ChangesSettings);
     }
     terms.extend(
         matches!(object, Object::UserType(it) if it.ty().is_domain()).then_some(Term::Domain),

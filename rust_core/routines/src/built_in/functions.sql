@@ -1,5 +1,17 @@
 -- The built-in functions that are one query, by name. An omitted second argument is NULL.
 
+-- current_user
+SELECT current_user
+
+-- session_user
+SELECT session_user
+
+-- current_schema
+SELECT current_schema
+
+-- current_schemas
+SELECT CASE WHEN $1 THEN pg_catalog.current_schemas(true) ELSE pg_catalog.current_schemas(false) END
+
 -- obj_description
 SELECT description FROM pg_catalog.pg_description
 WHERE objoid = $1 AND objsubid = 0

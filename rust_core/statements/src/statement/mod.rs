@@ -47,7 +47,7 @@ use routine::NestedUse;
 use routine::staged::{Staged, Verb};
 pub use session_calls::{Fact, LastValues, SessionRequest};
 pub use session_calls::{RAW, SessionUse, is_asked};
-pub use settings_read::{LoopSettings, SettingsRead};
+pub use settings_read::{LoopSettings, SettingsRead, check_unchanged, settings_read_by};
 pub use shared_plan::SharedPlan;
 pub use table_locks::{LockTables, TableLockMode};
 pub use utility::{Direction, Discard, FetchRows, TransactionVerb, TwoPhaseVerb, Utility};

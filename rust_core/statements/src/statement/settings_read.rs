@@ -1,17 +1,19 @@
 //! The settings and other state of its session that the query of a cursor or a loop has read ahead of its next fetch.
 //!
 //! A cursor starts its query when it is opened. PostgreSQL computes each row when it is fetched, with the settings of that time.
+//! The same dependencies matter to a statement whose own calls change a setting.
 
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Expr, ExprKind, FIRST_SESSION_CALL, Query, Rows, call_position};
 use phantom_query::catalog::built_in_routines::RANDOM;
 use phantom_query::catalog::{LAST_VALUE, Language, STATE};
+use phantom_types::catalog::{self, Volatility};
 use phantom_types::{Datum, TypeId};
 
 use super::late_parts::{LateParts, LaterFetch};
 use super::name_reads::{NameRead, has_qualified_text};
 use super::routine::staged::{Callable, Input, Staged};
-use super::session_calls::{CURRENT_SETTING, CURRVAL, LASTVAL, LastValues, RAW};
+use super::session_calls::{CURRENT_SETTING, CURRVAL, LASTVAL, LastValues, RAW, is_asked};
 use super::{Body, Planned, Prepared};
 use crate::settings::{FORMATS, Settings};
 
@@ -256,6 +258,51 @@ impl Dependencies {
             .then(|| ("currval".to_owned(), self.sequences.iter().map(last_value).collect()));
         shown.chain(role).chain(seed).chain(last_values).collect()
     }
+}
+
+/// The lower-case names of the settings on which an expression itself may depend, apart from its operands and routines.
+pub fn settings_read_by(expr: &Expr) -> Vec<String> {
+    let mut read = Dependencies::default();
+    read.add_node(expr);
+    let mut names: Vec<&str> = read.names.iter().map(String::as_str).collect();
+    if read.has_formats && may_use_formats(expr) {
+        names.extend(FORMATS);
+    }
+    names.extend((read.identity != NameRead::Nothing).then_some("role"));
+    names.extend((read.identity == NameRead::Path).then_some("search_path"));
+    names.into_iter().map(str::to_ascii_lowercase).collect()
+}
+
+/// Whether an expression that is not immutable may be so because of formats, and not for an effect or as a mark.
+fn may_use_formats(expr: &Expr) -> bool {
+    let ExprKind::Call(oid, arguments) = &expr.kind else { return true };
+    let is_plain = |it: &Expr| it.ty == TypeId::BOOL || PLAIN_TYPES.contains(&it.ty);
+    let has_plain_types = is_plain(expr) && arguments.iter().all(is_plain);
+    !arguments.is_empty()
+        && !is_asked(expr)
+        && catalog::procedure(*oid).is_some_and(|it| {
+            it.volatility == Volatility::Stable && !(it.name.is_empty() && has_plain_types)
+        })
+}
+
+/// Checks that the calls of a statement have changed none of the settings that its query has read at its start.
+///
+/// # Errors
+/// `0A000`.
+pub fn check_unchanged(names: &Set<String>, start: &Settings, now: &Settings) -> Result<()> {
+    if now.has_values_of(start) {
+        return Ok(());
+    }
+    let has_changed = |name: &&String| match name.as_str() {
+        "role" => now.role() != start.role(),
+        name => now.show(name).ok() != start.show(name).ok(),
+    };
+    let Some(name) = names.iter().find(has_changed) else { return Ok(()) };
+    let error = Error::unsupported(format!(
+        "changing \"{name}\" during a statement that has read it at its start"
+    ));
+    Err(error
+        .with_hint("Change it in an earlier statement, or restore it before the routine returns."))
 }
 
 /// The values of the settings on which a query's rows may depend.

@@ -165,6 +165,8 @@ impl Query {
 pub struct Resumption {
     /// The results of its calls.
     pub results: phantom_exec::CallResults,
+    /// The session's formats after those calls.
+    pub format: Arc<phantom_types::SessionFormat>,
     /// For a query that writes or locks beside calls with effects: its session's present state, and its own view.
     pub transaction: Option<(Caller, ViewWrites)>,
     /// Whether it is a cursor. Other statements may then have run since its pause, whose work its failure must not undo.

@@ -136,9 +136,9 @@ fn scalar_call(
             let call = builtin::scalar_call(binder, &site, arguments)?;
             super::collation::visibility(binder, call)
         }
-        ("current_schema", [], []) => Ok(binder.current_schema()),
+        ("current_schema", [], []) => Ok(super::identity::current_schema(binder)),
         ("current_schemas", [Expr { kind: ExprKind::Const(Datum::Bool(with_system)), .. }], []) => {
-            Ok(binder.current_schemas(*with_system))
+            Ok(super::identity::current_schemas(binder, *with_system))
         }
         // In PostgreSQL this selects the field of that name, and is never a cast.
         (name @ ("name" | "text" | "varchar" | "bpchar"), [row], []) if row.ty.is_row() => {

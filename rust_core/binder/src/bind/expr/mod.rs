@@ -13,6 +13,7 @@ pub(super) mod fields;
 mod frame;
 mod function;
 mod hypothetical;
+mod identity;
 pub(super) mod operator;
 pub(in crate::bind) mod parts;
 pub(super) mod percentile;
@@ -32,7 +33,7 @@ use pg_query::protobuf::{
 };
 use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, Test};
-use phantom_types::{Array, Column, Datum, NO_TYPMOD, Numeric, TypeId};
+use phantom_types::{Datum, NO_TYPMOD, Numeric, TypeId};
 
 use super::expr::coerce::Context;
 use super::view::row_labels;
@@ -481,49 +482,16 @@ impl Binder<'_> {
                 )?
             }
             Op::SvfopCurrentRole | Op::SvfopCurrentUser | Op::SvfopUser => {
-                self.dependencies.asks_session = true;
-                Expr::constant(Datum::text(self.context.role), TypeId::NAME)
+                identity::current_user(self)
             }
-            Op::SvfopSessionUser => {
-                self.dependencies.asks_session = true;
-                Expr::constant(Datum::text(self.context.settings.session_role()), TypeId::NAME)
-            }
+            Op::SvfopSessionUser => identity::session_user(self),
             Op::SvfopCurrentCatalog => Expr::constant(self.database().into(), TypeId::NAME),
-            Op::SvfopCurrentSchema => self.current_schema(),
+            Op::SvfopCurrentSchema => identity::current_schema(self),
             Op::SqlvalueFunctionOpUndefined => {
                 let what = names::sql_value_function_name(op);
                 return Err(self.unsupported(function.location, what));
             }
         })
-    }
-
-    /// `current_schemas()`: the effective search path.
-    pub(super) fn current_schemas(&mut self, with_system: bool) -> Expr {
-        self.dependencies.asks_session = true;
-        self.dependencies.asks_path = true;
-        let mut names = self.path();
-        if with_system && !names.contains(&"pg_catalog") {
-            names.insert(0, "pg_catalog");
-        }
-        let leading = self.context.settings.leading_schema().filter(|_| with_system);
-        if let Some(leading) = leading.filter(|name| self.context.catalog.has_schema(name)) {
-            names.insert(0, leading);
-        }
-        let names: Vec<Datum> = names.into_iter().map(Datum::text).collect();
-        let names = Column::from_datums(TypeId::NAME, &names);
-        let ty = TypeId::NAME.array().expect("type name has an array type");
-        Expr::constant(Datum::Array(Array::list(ty, names).into()), ty)
-    }
-
-    /// `current_schema()`: the schema for new tables; NULL if no schema in the path exists.
-    pub(super) fn current_schema(&mut self) -> Expr {
-        self.dependencies.asks_session = true;
-        self.dependencies.asks_path = true;
-        // The plan is out of date once that schema is renamed or dropped.
-        let first =
-            self.first_schema().inspect(|name| self.looked_for((String::new(), name.clone())));
-        let first = first.map_or(Datum::Null, |name| Datum::text(&name));
-        Expr::constant(first, TypeId::NAME)
     }
 }
 

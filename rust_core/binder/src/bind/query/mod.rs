@@ -20,6 +20,7 @@ mod sample;
 pub(super) mod select;
 mod sequences;
 pub(super) mod set;
+mod set_ends;
 mod shown;
 mod traversal;
 mod view_functions;

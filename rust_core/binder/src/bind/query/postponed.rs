@@ -12,6 +12,7 @@ use super::rows::{arguments_mut, column};
 use super::select::{TARGETS_MAX, too_many_targets};
 use super::volatile_sets::has_volatile_call;
 use crate::bind::Binder;
+use crate::statement::SessionUse;
 
 /// More rows than any query has; twice this still fits a `bigint`.
 const ALL_ROWS: i64 = i64::MAX / 2;
@@ -22,7 +23,16 @@ impl Binder<'_> {
         let is_key = |at: u16| {
             query.sort.iter().any(|key| key.target == at) || query.distinct_on.contains(&at)
         };
-        let is_late = |(at, target): (u16, &Target)| target.expr.draws() && !is_key(at);
+        // Without a sort, a target sees the settings that earlier ones have changed.
+        let mut may_set = |it: &Expr| SessionUse::of(it) == Some(SessionUse::SetSetting);
+        let keeps_order = query.sort.is_empty()
+            && query
+                .targets
+                .iter()
+                .any(|it| it.expr.has_volatile_call() || it.expr.any(&mut may_set));
+        let is_late = |(at, target): (u16, &Target)| {
+            (target.expr.draws() || keeps_order && target.expr.ty != TypeId::UNKNOWN) && !is_key(at)
+        };
         let late: Vec<bool> = (0..).zip(&query.targets).map(is_late).collect();
         let is_arranged =
             !query.sort.is_empty() || query.limit.is_some() || !query.distinct_on.is_empty();
@@ -177,7 +187,7 @@ pub(super) fn subquery(
     Ok(JoinTree::Derived(Box::new(rows)))
 }
 
-fn is_column_of(expr: &Expr, of: Option<u16>) -> bool {
+pub(super) fn is_column_of(expr: &Expr, of: Option<u16>) -> bool {
     matches!(expr.kind, ExprKind::Column { relation, .. } if Some(relation) == of)
 }
 

@@ -16,9 +16,9 @@ use super::grouping_sets::{GroupBy, is_grouping_call, target_as_key};
 use super::locking::refuse_locking;
 use super::nested::Selected;
 use super::order::order_of;
-use super::postponed::postpone_sets;
 use super::postponed::postpone_values;
 use super::rows::{arguments_mut, refuse_repeated_subqueries};
+use super::set_ends::place_sets;
 use crate::bind::expr::collation::clauses;
 use crate::bind::expr::domains::domain_of;
 use crate::bind::expr::fields::row_of;
@@ -138,7 +138,7 @@ impl Binder<'_> {
                 "combining a set-returning function with a window function",
             ));
         }
-        listed.iter().try_for_each(|it| super::volatile_sets::check(self, it, &targets, &sort))?;
+        listed.iter().try_for_each(|it| super::volatile_sets::check_repeats(it, &targets))?;
         let mut offset = self.limit(select.limit_offset.as_deref(), "OFFSET")?;
         let (mut limit, with_ties) = self.limit_clause(select)?;
 
@@ -191,7 +191,7 @@ impl Binder<'_> {
             calls
         };
         self.filtered_lists.extend(calls.filter(|_| query.filter.iter().any(Expr::is_volatile)));
-        let query = postpone_sets(self, query, calls)?;
+        let query = place_sets(self, query, calls)?;
         Ok(Selected { query: postpone_values(self, query, &as_keys)?, columns })
     }
 

@@ -7,8 +7,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
 use phantom_query::bound::{
-    DERIVED, Derived, Expr, ExprKind, JoinKind, JoinTree, Query, Rows, SetCall, SortKey, Target,
-    Test, is_volatile_call,
+    DERIVED, Derived, Expr, ExprKind, JoinKind, JoinTree, Query, Rows, SetCall, Target, Test,
+    is_volatile_call,
 };
 use phantom_query::catalog::Table;
 use phantom_types::{Datum, TypeId};
@@ -16,29 +16,17 @@ use phantom_types::{Datum, TypeId};
 use super::rows::with_columns;
 use crate::bind::Binder;
 use crate::bind::rewrite::items;
-use crate::bind::routines::lazy_sets::{has_expr, writes_tables};
 
 /// The OID of `generate_series(int4, int4)`.
 const SERIES: u32 = 1067;
 /// The OID of `int4(bool)`.
 const BOOL_TO_INT4: u32 = 2558;
 
-/// Refuses a select list in which PostgreSQL would make more volatile calls.
+/// Refuses the same volatile set twice. Equal calls share their results, while PostgreSQL makes both.
 ///
 /// # Errors
 /// `0A000`.
-pub(super) fn check(
-    binder: &Binder<'_>,
-    listed: &Derived,
-    targets: &[Target],
-    sort: &[SortKey],
-) -> Result<()> {
-    check_repeats(listed, targets)?;
-    check_writers(binder, listed, targets, sort)
-}
-
-/// Refuses the same volatile set twice. Equal calls share their results, while PostgreSQL makes both.
-fn check_repeats(listed: &Derived, targets: &[Target]) -> Result<()> {
+pub(super) fn check_repeats(listed: &Derived, targets: &[Target]) -> Result<()> {
     let Rows::Calls { of, .. } = &listed.rows else { return Ok(()) };
     let volatile: Vec<_> = with_columns(of).filter(|(call, _)| is_volatile(call)).collect();
     let mut is_drawn = |expr: &Expr| {
@@ -51,40 +39,6 @@ fn check_repeats(listed: &Derived, targets: &[Target]) -> Result<()> {
         let error =
             Error::unsupported("the same volatile set-returning call twice in a select list");
         return Err(error.with_hint("Call the functions in ROWS FROM."));
-    }
-    Ok(())
-}
-
-/// Refuses a routine that writes, beside sets that are whole targets. PostgreSQL then calls it once more for each input
-/// row, as it finds that the sets have ended. It does not if an expression uses a set, or if it sorts the sets' results.
-fn check_writers(
-    binder: &Binder<'_>,
-    listed: &Derived,
-    targets: &[Target],
-    sort: &[SortKey],
-) -> Result<()> {
-    let mut is_set = |it: &Expr| matches!(it.kind, ExprKind::Column { relation, .. } if relation == listed.relation);
-    let is_sorted = sort.iter().any(|key| is_set(&targets[usize::from(key.target)].expr));
-    if is_sorted || targets.iter().any(|it| !is_set(&it.expr) && it.expr.any(&mut is_set)) {
-        return Ok(());
-    }
-    let is_writer = |expr: &Expr| {
-        let ExprKind::Call(number, _) = expr.kind else { return false };
-        let routine = binder.routines.callee(number).and_then(|it| it.routine());
-        routine.is_some_and(|it| writes_tables(binder.context.catalog, it))
-    };
-    // A subquery without outer references runs once anyway.
-    let mut writes = |expr: &Expr| match &expr.kind {
-        ExprKind::Subquery(it) => {
-            !it.nested.outer.is_empty() && has_expr(&it.nested.query, &is_writer)
-        }
-        _ => is_writer(expr),
-    };
-    if targets.iter().any(|it| it.expr.any(&mut writes)) {
-        let error = Error::unsupported(
-            "a function that writes beside a set-returning one in a select list",
-        );
-        return Err(error.with_hint("Call the set-returning function in FROM."));
     }
     Ok(())
 }
@@ -195,7 +149,9 @@ pub(super) fn has_volatile_call(derived: &Derived) -> bool {
 }
 
 fn is_volatile(call: &SetCall) -> bool {
-    is_volatile_call(call.procedure) || call.arguments.iter().any(Expr::is_volatile)
+    is_volatile_call(call.procedure)
+        || call.is_end_row()
+        || call.arguments.iter().any(Expr::is_volatile)
 }
 
 /// Whether a FROM item has the calls of a select list, which have no name, and one of them or its WHERE is volatile.

@@ -71,3 +71,15 @@ pub(in crate::bind) fn or_routine(binder: &mut Binder<'_>, expr: Expr) -> Expr {
     }
     call(binder, *oid, arguments.clone(), expr.ty)
 }
+
+/// The call that stands for `current_user` or one of its kin, unless the value can be a constant.
+pub(in crate::bind) fn identity_call(
+    binder: &mut Binder<'_>,
+    oid: u32,
+    arguments: Vec<Expr>,
+    ty: TypeId,
+) -> Option<Expr> {
+    let is_called =
+        binder.routines.calls_identity && !binder.routines.is_printed && !binder.is_kept();
+    is_called.then(|| call(binder, oid, arguments, ty))
+}

@@ -25,6 +25,21 @@ const EFFECT_WORDS: [&str; 18] = [
     "merge", "notify", "refresh", "revoke", "set", "share", "truncate", "update",
 ];
 
+/// The built-in functions that return a new value in each call.
+const DRAWING_WORDS: [&str; 11] = [
+    "gen_random_bytes",
+    "gen_random_uuid",
+    "gen_salt",
+    "nextval",
+    "random",
+    "random_normal",
+    "uuid_generate_v1",
+    "uuid_generate_v1mc",
+    "uuid_generate_v4",
+    "uuidv4",
+    "uuidv7",
+];
+
 /// The behaviour of whatever reads a query's rows.
 #[derive(Clone, Copy, Default)]
 struct Consumer<'s> {
@@ -158,12 +173,15 @@ fn without_last_calls(statement: &Query) -> Query {
     rest
 }
 
-/// Whether a routine may write a table.
-pub(in crate::bind) fn writes_tables(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
-    may_use(catalog, &routine.source, is_volatile(routine), |text, may_write| {
-        let words = names_in_text(text);
-        may_write && ["insert", "update", "delete", "merge"].iter().any(|it| words.contains(*it))
-    })
+/// Whether a routine is declared STABLE, but may draw a new value in each call, or write through a volatile one.
+pub(super) fn is_falsely_stable(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
+    routine.volatility == Volatility::Stable
+        && may_use(catalog, &routine.source, false, |text, may_write| {
+            let words = names_in_text(text);
+            let has_word = |any: &[&str]| any.iter().any(|it| words.contains(*it));
+            has_word(&DRAWING_WORDS)
+                || may_write && has_word(&["insert", "update", "delete", "merge"])
+        })
 }
 
 /// Whether a query sorts by the results of a call. Other sort keys are applied before the call.
@@ -238,7 +256,7 @@ fn has_one_row(select: &SelectStmt) -> bool {
 }
 
 /// Whether a call itself may have an effect or show one, apart from its arguments.
-fn has_effect(binder: &Binder<'_>, expr: &Expr) -> bool {
+pub(in crate::bind) fn has_effect(binder: &Binder<'_>, expr: &Expr) -> bool {
     let ExprKind::Call(oid, _) = expr.kind else { return false };
     let routine = binder.routines.callee(oid).and_then(|it| it.routine());
     routine.map_or_else(
@@ -276,7 +294,7 @@ fn may_have_effects(catalog: &CatalogSnapshot, text: &str, may_write: bool) -> b
 }
 
 /// Whether a test holds for a text, or for a routine or a view that it may use. It also gets whether that may write.
-fn may_use(
+pub(super) fn may_use(
     catalog: &CatalogSnapshot,
     text: &str,
     may_write: bool,

@@ -4,32 +4,35 @@
 //! the statement is bound, `staged` decides which calls precede it, and for which it pauses.
 //!
 //! ```text
-//! resolve        named arguments, defaults and results
-//! overloads      the choice among routines of one name
-//! variables      the variables that a statement can read
-//! inline         bodies that become expressions
-//! nested         the statements and expressions of a body
-//! once           volatile values that are reused
-//! presence       NULL, as opposed to a row of NULLs
-//! load           programs, and the types of variables
-//! rows           expressions whose value is a row
-//! triggers       the triggers that a write fires
-//! staged         the plan of a statement with calls
-//! inputs         calls that precede their statement
-//! pauses         calls inside the executor
-//! cascades       the changes that foreign keys make
-//! subqueries     bodies that become subqueries
-//! lazy_sets      sets whose rows have effects
-//! pure           bodies that the executor runs
-//! zones          the time zone of an IMMUTABLE body
-//! table_rows     a view's dependency on the table whose rows a function returns
-//! index_domains  the indexes whose calls would ignore a domain
+//! resolve          named arguments, defaults and results
+//! overloads        the choice among routines of one name
+//! variables        the variables that a statement can read
+//! inline           bodies that become expressions
+//! nested           the statements and expressions of a body
+//! once             volatile values that are reused
+//! presence         NULL, as opposed to a row of NULLs
+//! load             programs, and the types of variables
+//! rows             expressions whose value is a row
+//! triggers         the triggers that a write fires
+//! staged           the plan of a statement with calls
+//! inputs           calls that precede their statement
+//! pauses           calls inside the executor
+//! early_items      calls in FROM that precede their joins
+//! setting_changes  settings that change while a statement runs
+//! cascades         the changes that foreign keys make
+//! subqueries       bodies that become subqueries
+//! lazy_sets        sets whose rows have effects
+//! pure             bodies that the executor runs
+//! zones            the time zone of an IMMUTABLE body
+//! table_rows       a view's dependency on the table whose rows a function returns
+//! index_domains    the indexes whose calls would ignore a domain
 //! ```
 
 mod aggregates;
 pub mod bound_names;
 pub mod built_in;
 mod cascades;
+mod early_items;
 mod executable;
 pub mod index_domains;
 mod inline;
@@ -44,6 +47,7 @@ pub(super) mod presence;
 pub(super) mod pure;
 mod resolve;
 mod rows;
+pub(super) mod setting_changes;
 mod shared_names;
 mod shared_state;
 pub(super) mod staged;
@@ -136,6 +140,8 @@ pub struct Routines {
     pub is_explained: bool,
     /// Whether it calls `setseed`.
     sets_seed: bool,
+    /// Whether `current_user` and its kin become calls, because the statement may change their values.
+    pub calls_identity: bool,
     /// Whether it is the query of a cursor that WHERE CURRENT OF may name.
     pub is_named_cursor: bool,
 }

@@ -14,6 +14,7 @@ use super::Resolved;
 use super::compact_parameters;
 use super::presence;
 use super::rows::RowValue;
+use super::setting_changes::with_current_identity;
 use super::variables::{VariableValue, Variables};
 use crate::bind::expr::coerce::{self, can_coerce};
 use crate::bind::expr::collation;
@@ -98,7 +99,21 @@ fn bind_statement(
             ..prepared
         })));
     }
-    let mut binder = Binder::new(text, &[], context)?;
+    let prepared = with_current_identity(|calls_identity| {
+        let mut binder = Binder::new(text, &[], context)?;
+        binder.routines.calls_identity = calls_identity;
+        prepare_nested(binder, node, usage, environment)
+    })?;
+    Ok(Bound::Statement(Arc::new(prepared)))
+}
+
+fn prepare_nested(
+    mut binder: Binder<'_>,
+    node: &Node,
+    usage: &Usage,
+    environment: &Environment,
+) -> Result<Prepared> {
+    let context = binder.context;
     if environment.is_stored {
         binder.origin = Origin::Stored;
     }
@@ -148,7 +163,7 @@ fn bind_statement(
     if let Some(declared) = declared {
         prepared = prepared.declared(declared);
     }
-    Ok(Bound::Statement(Arc::new(prepared)))
+    Ok(prepared)
 }
 
 fn limit_to_one_row(query: &mut Query) {

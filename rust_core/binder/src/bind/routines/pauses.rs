@@ -3,14 +3,17 @@
 //! The session normally answers built-in functions such as `set_config` and `nextval` before a query runs, or applies
 //! them after it. Where that could change the result, each call becomes a statement of its own, run at its turn.
 
-use phantom_base::Result;
+use phantom_base::{Result, Set};
 use phantom_query::bound::{
-    Command, Common, Derived, Expr, ExprKind, JoinTree, Nested, Outer, Query, Rows, Target,
-    call_number,
+    Command, Common, Derived, Expr, ExprKind, FIRST_VOLATILE_CALL, JoinTree, Nested, Outer, Query,
+    Rows, Target, call_number, call_position,
 };
+use phantom_query::catalog::{ChangedSettings, Volatility};
 use phantom_types::{TypeId, catalog};
 
 use super::inputs::try_operands;
+use super::lazy_sets::{has_expr, is_falsely_stable};
+use super::setting_changes::{SettingChanges, depends_on, has_stable_reader};
 use super::staged::{CallList, value_part};
 use super::{for_all_nodes, for_all_queries};
 use crate::bind::Binder;
@@ -57,71 +60,129 @@ pub(super) fn has_built_ins(binder: &Binder<'_>, query: &mut Query) -> bool {
         || uses_session && needs_pauses(query, reader_of(binder))
 }
 
-/// Makes calls of the session of those built-in functions that need it. Returns whether one changes a setting.
+/// The freedom that stable calls have, given the settings that their statement may change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum StableCalls {
+    /// They may run ahead of the statement, or for whole batches.
+    Free,
+    /// They run row by row, but those on constants in conditions may still precede the statement.
+    RowByRow,
+    /// All run at their turn.
+    InOrder,
+}
+
+/// Makes calls of the session of those built-in functions that need it.
 pub(super) fn convert_built_ins(
     binder: &mut Binder<'_>,
     query: &mut Query,
     calls: &mut CallList,
+    changes: &SettingChanges,
     has_triggers: bool,
-) -> Result<bool> {
-    let mut changes_settings = false;
-    for_all_nodes(query, &mut |it| {
-        changes_settings |= SessionUse::of(it) == Some(SessionUse::SetSetting);
-    });
+) -> Result<StableCalls> {
+    mark_falsely_stable(binder, query);
+    let has_set_config = has_expr(query, &|it| SessionUse::of(it) == Some(SessionUse::SetSetting));
     let converts_clock = returns_fetch_time(binder, query);
     let has_volatile_call = converts_clock || query.has_volatile_call();
     let has_effects = has_triggers
         || has_volatile_call
-        || changes_settings
+        || has_set_config
         || needs_pauses(query, reader_of(binder))
         || has_routed_effect(binder, query);
+    let stable_calls = if has_set_config || has_stable_reader(binder, &changes.by_calls) {
+        StableCalls::InOrder
+    } else if has_stable_reader(binder, &changes.all) {
+        StableCalls::RowByRow
+    } else {
+        StableCalls::Free
+    };
     let mut converter = Converter {
         binder,
         calls,
+        changes,
         known: Vec::new(),
         has_effects,
         has_volatile_call,
-        changes_settings,
         converts_clock,
+        stable_calls,
     };
-    converter.query(query).map(|()| changes_settings)
+    converter.query(query).map(|()| converter.stable_calls)
 }
 
-#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
+/// Makes the calls of STABLE routines that draw values volatile, so that rows do not share a result. Conditions stay as
+/// they are, because PostgreSQL may evaluate those once too.
+fn mark_falsely_stable(binder: &Binder<'_>, statement: &mut Query) {
+    fn mark(expr: &mut Expr, positions: &Set<usize>) {
+        expr.for_each_operand_mut(&mut |operand| mark(operand, positions));
+        if let ExprKind::Call(number, _) = &mut expr.kind
+            && call_position(*number).is_some_and(|it| positions.contains(&it))
+        {
+            *number |= FIRST_VOLATILE_CALL;
+        }
+    }
+
+    let callees = &binder.routines.callees;
+    let draws = |at: &usize| {
+        callees[*at].routine().is_some_and(|it| is_falsely_stable(binder.context.catalog, it))
+    };
+    let positions: Set<usize> = (0..callees.len()).filter(draws).collect();
+    if positions.is_empty() {
+        return;
+    }
+    for_all_queries(statement, &mut |query| {
+        let filter = query.filter.take();
+        query.for_each_expr_mut(&mut |expr| mark(expr, &positions));
+        query.filter = filter;
+    });
+}
+
 struct Converter<'b, 'a> {
     binder: &'b mut Binder<'a>,
     calls: &'b mut CallList,
+    changes: &'b SettingChanges,
     /// The converted calls, over their parameters, and their positions.
     known: Vec<(Expr, usize)>,
     /// Whether the order of the statement's effects can be observed.
     has_effects: bool,
     has_volatile_call: bool,
-    changes_settings: bool,
     converts_clock: bool,
+    stable_calls: StableCalls,
 }
 
 impl Converter<'_, '_> {
     fn query(&mut self, query: &mut Query) -> Result<()> {
-        // A routine may change a setting too. Conditions keep reading theirs first, so that they can name keys.
-        query
-            .targets
-            .iter_mut()
-            .try_for_each(|it| self.expr(&mut it.expr, self.has_volatile_call))?;
+        let SettingChanges { by_calls, all, .. } = self.changes;
+        query.targets.iter_mut().try_for_each(|it| self.expr(&mut it.expr, all, true))?;
 
-        // A table's own constraints are evaluated by its writer, which cannot pause.
+        // UPDATE and DELETE find their rows before the first trigger.
+        let is_search = matches!(query.command, Command::Update { .. } | Command::Delete);
+        let mut filter = query.filter.take_if(|_| is_search);
+        filter.iter_mut().try_for_each(|it| self.expr(it, by_calls, false))?;
+
+        // A table's own expressions are evaluated by its writer, which cannot pause.
         let constraints: Vec<_> = query.checks.extract_if(.., |it| it.is_plain()).collect();
+        let generated = std::mem::take(&mut query.generated);
         let mut result = Ok(());
         query.for_each_expr_mut(&mut |expr| {
             if result.is_ok() {
-                result = self.expr(expr, self.changes_settings);
+                result = self.expr(expr, all, false);
             }
         });
         query.checks.extend(constraints);
+        query.generated = generated;
+        query.filter = filter.or(query.filter.take());
         result.and_then(|()| try_inside(query, &mut |inside| self.query(inside)))
     }
 
-    fn expr(&mut self, expr: &mut Expr, may_settings_change: bool) -> Result<()> {
-        try_operands(expr, &mut |operand| self.expr(operand, may_settings_change))?;
+    fn expr(&mut self, expr: &mut Expr, changed: &ChangedSettings, is_target: bool) -> Result<()> {
+        try_operands(expr, &mut |operand| self.expr(operand, changed, is_target))?;
+        if depends_on(expr, changed) {
+            self.stable_calls = StableCalls::InOrder;
+            let is_volatile = matches!(&expr.kind, ExprKind::Pure(it, _) if it.volatility == Volatility::Volatile);
+            return self.convert(expr, is_volatile);
+        }
+
+        // A select list also follows the changes that were not predicted. Conditions do not, so that they can name keys.
+        let may_settings_change = is_target && self.has_volatile_call;
         match SessionUse::of(expr) {
             Some(SessionUse::ReadSetting) if may_settings_change || has_unknown_argument(expr) => {
                 self.convert(expr, false)
@@ -149,8 +210,9 @@ impl Converter<'_, '_> {
             if let Some((_, position)) = self.known.iter().find(|(known, _)| *known == call) {
                 *position
             } else {
-                let ExprKind::Call(oid, _) = call.kind else {
-                    unreachable!("only a call uses the session")
+                let function = match call.kind {
+                    ExprKind::Call(oid, _) => catalog::procedure(oid),
+                    _ => None,
                 };
                 let types: Vec<_> = arguments.iter().map(|it| it.ty).collect();
                 let part = value_part(
@@ -158,9 +220,8 @@ impl Converter<'_, '_> {
                     Query::select(Vec::new(), vec![Target::of(call.clone())]),
                     &types,
                 )?;
-                let position = self
-                    .calls
-                    .add(catalog::procedure(oid).map_or("", |it| it.name), Callable::BuiltIn(part));
+                let position =
+                    self.calls.add(function.map_or("", |it| it.name), Callable::BuiltIn(part));
                 self.known.push((call, position));
                 position
             };

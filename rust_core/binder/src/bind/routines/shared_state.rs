@@ -1,10 +1,13 @@
-//! Finds the sequences and tables through which a set-returning function and the reader of its rows may affect each other.
+//! Finds the sequences and tables through which a set-returning function and the reader of its rows may affect each other,
+//! and the settings that a routine may change.
 //!
 //! Bodies are bound only when they run, so this search goes by the words of their texts.
 
 use phantom_base::Set;
 use phantom_query::bound::{Expr, ExprKind, Query, Rows};
-use phantom_query::catalog::{CatalogSnapshot, ColumnDefault, Routine, Table, Volatility};
+use phantom_query::catalog::{
+    CatalogSnapshot, ChangedSettings, ColumnDefault, Routine, Table, Volatility,
+};
 use phantom_types::Datum;
 
 use crate::bind::Binder;
@@ -22,6 +25,7 @@ pub(super) struct SharedState {
     has_any_table: bool,
     /// The routines and views that have been searched.
     searched: Set<u32>,
+    pub changed_settings: ChangedSettings,
 }
 
 impl SharedState {
@@ -29,6 +33,16 @@ impl SharedState {
     pub fn of_text(catalog: &CatalogSnapshot, text: &str) -> Self {
         let mut state = Self::default();
         state.add_texts(catalog, vec![(text, false)]);
+        state
+    }
+
+    /// The state that some routines use.
+    pub fn of_routines<'c>(
+        catalog: &'c CatalogSnapshot,
+        routines: impl Iterator<Item = &'c Routine>,
+    ) -> Self {
+        let mut state = Self::default();
+        state.add_texts(catalog, routines.map(body_of).collect());
         state
     }
 
@@ -129,6 +143,7 @@ impl SharedState {
     /// Searches texts, each with whether it is volatile. Only such code writes, or sees the writes of its statement.
     fn add_texts<'c>(&mut self, catalog: &'c CatalogSnapshot, mut texts: Vec<(&'c str, bool)>) {
         while let Some((text, is_volatile)) = texts.pop() {
+            self.changed_settings.add_text(text);
             let words = names_in_text(text);
             let has_word = |any: &[&str]| any.iter().any(|it| words.contains(*it));
             let mut names_sequence = false;

@@ -6,8 +6,10 @@ use phantom_query::bound::{Command, CursorLocks, Query, SessionCalls, Target, ca
 use phantom_types::TypeId;
 
 use super::inputs::{self, Hoisting};
+use super::pauses::StableCalls;
+use super::setting_changes::SettingChanges;
 use super::triggers::{Change, Triggers};
-use super::{compact_parameters, pauses};
+use super::{compact_parameters, early_items, pauses};
 use crate::bind::expr::collation;
 use crate::bind::rewrite::policies::merge_plain_checks;
 use crate::bind::{Binder, names, temporary};
@@ -41,6 +43,18 @@ impl CallList {
         self.names.push(name.to_owned());
         self.callables.push(callable);
         self.callables.len() - 1
+    }
+
+    /// Adds the calls of BEFORE ROW triggers, and returns `SessionCalls::before_rows`.
+    fn add_before_rows(&mut self, triggers: &Triggers) -> Map<(u32, Event), u32> {
+        let mut numbers = Map::new();
+        for (at, watched) in triggers.watched.iter().enumerate() {
+            if !watched.is_cascade && watched.before_rows().next().is_some() {
+                let position = self.add("", Callable::BeforeRow(at));
+                numbers.insert((watched.table.oid, watched.event), call_number(position, true));
+            }
+        }
+        numbers
     }
 }
 
@@ -84,45 +98,59 @@ fn verb_of(query: &Query, is_call: bool) -> Verb {
     }
 }
 
-fn staged(binder: &mut Binder<'_>, mut query: Query, triggers: Triggers) -> Result<Staged> {
+fn staged(
+    binder: &mut Binder<'_>,
+    mut query: Query,
+    triggers: Triggers,
+    changes: &SettingChanges,
+) -> Result<Staged> {
     let outputs = binder.routines.outputs.take();
     let verb = verb_of(&query, outputs.is_some());
 
     // Number the calls of triggers and of built-in functions.
     let mut calls = CallList::of(binder);
-    let mut before_rows = Map::new();
-    for (at, watched) in triggers.watched.iter().enumerate() {
-        if !watched.is_cascade && watched.before_rows().next().is_some() {
-            let position = calls.add("", Callable::BeforeRow(at));
-            before_rows.insert((watched.table.oid, watched.event), call_number(position, true));
-        }
-    }
+    let mut before_rows = calls.add_before_rows(&triggers);
     let row_trigger = inputs::table_of_only_row(&query)
         .filter(|table| binder.context.catalog.table_by_oid(*table).is_some_and(|it| !it.is_view()))
         .and_then(|table| before_rows.remove(&(table, Event::Insert)));
-    let changes_settings =
-        pauses::convert_built_ins(binder, &mut query, &mut calls, !before_rows.is_empty())?;
+    let stable_calls = pauses::convert_built_ins(
+        binder,
+        &mut query,
+        &mut calls,
+        changes,
+        !before_rows.is_empty(),
+    )?;
 
     // Move the calls that run at most once ahead of the statement.
     pauses::pass_counts_in(binder, &mut query);
     let mut hoisting = Hoisting::new(binder, std::mem::take(&mut query.parameters));
     hoisting.hoist_from_only_row(&mut query, row_trigger)?;
-    hoisting.hoist_constants(&mut query, changes_settings)?;
+    hoisting.hoist_constants(&mut query, stable_calls == StableCalls::InOrder)?;
     let only_call = hoisting.only_call(&mut query, verb == Verb::Call)?;
     let inputs;
     (inputs, query.parameters) = hoisting.finish();
 
     // The statement pauses for the rest.
     pauses::share_function_rows(binder, &mut query);
+    early_items::start_first(binder, &mut query);
     pauses::place_calls(binder, &mut query);
     merge_plain_checks(&mut query);
     triggers.request_events(&mut query);
     let cursor = binder.routines.cursor;
     let has_effects = cursor.is_some() || !before_rows.is_empty() || query.has_volatile_call();
     if has_effects || query.has_call() {
-        query.calls =
-            Some(Arc::new(SessionCalls { names: calls.names, before_rows, has_effects, cursor }));
+        let follows_settings = stable_calls != StableCalls::Free;
+        let names = calls.names;
+        query.calls = Some(Arc::new(SessionCalls {
+            names,
+            before_rows,
+            has_effects,
+            follows_settings,
+            cursor,
+        }));
     }
+    let fixed_settings =
+        if only_call.is_none() { changes.fixed_in(binder, &mut query) } else { Set::new() };
     let all = (0..query.parameters.len()).map(|at| at as u16).collect();
     let main = (verb != Verb::Call).then(|| part(binder, query, all)).transpose()?;
 
@@ -141,6 +169,8 @@ fn staged(binder: &mut Binder<'_>, mut query: Query, triggers: Triggers) -> Resu
         locking: binder.routines.locking.take().map(Arc::new),
         listed_sets: binder.routines.listed.clone(),
         fetch_refusal: binder.routines.fetch_refusal.take(),
+        fixed_settings,
+        outdates_identity: changes.outdates_identity,
     })
 }
 
@@ -182,7 +212,9 @@ impl Binder<'_> {
             _ if query.returns_locked_rows() => Some(CursorLocks::AtStart),
             _ => (query.has_locks() && !query.is_write()).then_some(CursorLocks::InSubqueries),
         });
+        let changes = SettingChanges::of(self, &mut query, &triggers);
         let has_calls = self.routines.cursor.is_some()
+            || changes.needs_stages(&query)
             || !self.routines.callees.is_empty() && query.has_call()
             || pauses::has_built_ins(self, &mut query)
             || pauses::has_routed_effect(self, &mut query);
@@ -201,7 +233,7 @@ impl Binder<'_> {
         // Folding removes the calls that no row can reach.
         self.routines.is_used = true;
         let error = fold::fold_query(&mut query, self.context.eval).err();
-        Ok((Body::Staged(Arc::new(staged(self, query, triggers)?)), error))
+        Ok((Body::Staged(Arc::new(staged(self, query, triggers, &changes)?)), error))
     }
 
     /// Wraps a TRUNCATE in a staged plan if it fires triggers.

@@ -158,6 +158,7 @@ fn inlined(
     )
     .ok()?;
     inner.shows_plan = binder.shows_plan;
+    inner.routines.calls_identity = binder.routines.calls_identity;
     inner.routines.definer = definer.map(|_| routine.oid);
 
     let first = binder.relations.len();

@@ -30,6 +30,8 @@ pub(crate) enum SetFunction {
     BuiltIn(&'static SetProcedure),
     /// The session's call with this number.
     Session(CallQueue, u32),
+    /// See `SetCall::end_row`.
+    EndRow,
 }
 
 /// A call of a function that returns rows.
@@ -150,11 +152,14 @@ impl LateralJoin {
                             pending.push((calls.len(), queue.post(*number, vec![values])));
                             None
                         }
+                        SetFunction::EndRow => None,
                     };
                     calls.push((rows, call.types.clone()));
                 }
                 let held = Reservation::new("A function in FROM");
-                Ok(Box::new(CallRows { calls, pending, counted: counted.then_some(0), held }))
+                let end_row = of.iter().position(|it| matches!(it.function, SetFunction::EndRow));
+                let counted = counted.then_some(0);
+                Ok(Box::new(CallRows { calls, pending, end_row, counted, held }))
             }
             LateralSource::Query { query, inputs, exported, .. } => {
                 let inputs = inputs.with_row(&left.arguments, left.row);
@@ -258,6 +263,8 @@ struct CallRows {
     calls: Vec<FunctionRows>,
     /// The session's calls that have not returned, each with its position in `calls`.
     pending: Vec<(usize, PendingCalls)>,
+    /// The position of `SetFunction::EndRow` in `calls`, until its row is returned.
+    end_row: Option<usize>,
     /// The number of rows so far, for WITH ORDINALITY.
     counted: Option<i64>,
     held: Reservation,
@@ -296,6 +303,10 @@ impl Operator for CallRows {
                 }
             }
             made.push(columns);
+        }
+        let have_ended = made.iter().flatten().all(Column::is_empty);
+        if let Some(mark) = self.end_row.take_if(|_| have_ended).and_then(|at| made.get_mut(at)) {
+            *mark = vec![Column::constant(TypeId::BOOL, &Datum::Bool(true), 1)];
         }
         let count = made.iter().flatten().map(Column::len).max().unwrap_or(0);
         cx.give_back(most - count);

@@ -37,7 +37,7 @@ pub(crate) struct SubqueryParts {
 /// Appends two columns to its input: the subquery's value, and the number of its error.
 pub(crate) struct SubqueryColumn {
     parts: SubqueryParts,
-    /// Whether the subquery is volatile, so that its results cannot be memoised.
+    /// Whether the subquery is volatile or may read a changing setting, so that its results cannot be memoised.
     draws: bool,
     asking: Option<PendingBatch>,
     run: Option<Run>,
@@ -75,7 +75,9 @@ impl SubqueryColumn {
     pub fn new(parts: SubqueryParts) -> Self {
         Self {
             // An uncorrelated subquery has one value for the whole statement.
-            draws: !parts.outer.is_empty() && parts.query.is_volatile(),
+            draws: !parts.outer.is_empty()
+                && (parts.query.is_volatile()
+                    || parts.inputs.follows_settings() && parts.query.has_call()),
             asking: None,
             run: None,
             memory: Memory::new(&parts.inputs.memory),

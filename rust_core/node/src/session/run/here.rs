@@ -9,7 +9,7 @@ use phantom_exec::{
 use phantom_txn::gateway::Delivery;
 use phantom_txn::heavy::{Ticket, Waiter};
 use phantom_txn::leader::cancelled;
-use phantom_types::{EvalContext, Meter, QueryMemory};
+use phantom_types::{EvalContext, Meter, QueryMemory, SessionFormat};
 use phantom_wire::pg::Outcome;
 
 use crate::session::census::Census;
@@ -47,8 +47,8 @@ pub struct LocalQuery {
 
 impl LocalQuery {
     /// Ends a pause.
-    pub(super) fn resume(&mut self, results: CallResults) {
-        self.fragment.as_mut().expect("a paused query has a fragment").resume(results);
+    pub(super) fn resume(&mut self, results: CallResults, format: &Arc<SessionFormat>) {
+        self.fragment.as_mut().expect("a paused query has a fragment").resume(results, format);
     }
 
     /// Runs one step, unless the query is queued. Returns its outcome after the last step.

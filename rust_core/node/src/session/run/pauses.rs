@@ -107,9 +107,10 @@ pub(super) fn resume(
     let session = &mut sessions.live[id];
     let running = session.running.as_mut().expect("a statement is running");
     running.number = number;
+    let format = session.pg.settings().format().clone();
 
     if let Some(mut query) = local {
-        query.resume(results);
+        query.resume(results, &format);
         running.stage = Stage::Queued(query);
         return sessions.resume_here(services.now, id, number);
     }
@@ -122,8 +123,12 @@ pub(super) fn resume(
         .zip(session.transaction.as_mut())
         .and_then(|(planned, it)| it.views.resume(planned, locks_from));
     let transaction = view.map(|view| (session.caller(services), view));
-    let resumption =
-        Resumption { results, transaction, is_cursor: session.paused.leases.contains_key(&number) };
+    let resumption = Resumption {
+        results,
+        format,
+        transaction,
+        is_cursor: session.paused.leases.contains_key(&number),
+    };
     if !services.spans.resume(Owner::Session(id, number), resumption) {
         sessions.fail_running(services, id, Error::internal("a paused query has lost its job"));
     }

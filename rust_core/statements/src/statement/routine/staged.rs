@@ -45,6 +45,10 @@ pub struct Staged {
     pub listed_sets: Set<u32>,
     /// The error for fetching it in parts, if the effects of such a routine would then run ahead of the fetches.
     pub fetch_refusal: Option<Error>,
+    /// The settings that its query reads only at its start. The statement fails if a call changes one.
+    pub fixed_settings: Set<String>,
+    /// Whether it may change a value such as `current_user` that is bound into it as a constant.
+    pub outdates_identity: bool,
 }
 
 /// A value that a statement needs at most once. Computing it first lets the statement run by key, without a pause.
@@ -84,6 +88,8 @@ impl Staged {
             locking: None,
             listed_sets: Set::new(),
             fetch_refusal: None,
+            fixed_settings: Set::new(),
+            outdates_identity: false,
         }
     }
 

@@ -9,6 +9,7 @@ use phantom_exec::{
 };
 use phantom_mvcc::Reader;
 use phantom_mvcc::run::Run;
+use phantom_types::SessionFormat;
 
 use super::build::{encode_run, run_bytes};
 use super::pinned::check_parents;
@@ -167,8 +168,8 @@ impl Running {
     }
 
     /// Ends a pause.
-    pub fn resume(&mut self, results: CallResults) {
-        self.fragment.as_mut().expect("a paused query has a fragment").resume(results);
+    pub fn resume(&mut self, results: CallResults, format: &Arc<SessionFormat>) {
+        self.fragment.as_mut().expect("a paused query has a fragment").resume(results, format);
         // The next rows are probably followed by another pause.
         self.peeks.count = 0;
     }

@@ -54,7 +54,8 @@ impl Statement {
 
     /// Continues after the session has made the calls of a pause.
     pub fn served(&mut self, resumption: Resumption, flows: &mut Flows<'_, '_>) -> Result<()> {
-        self.run.parked.as_mut().expect("a paused run is parked").resume(resumption.results);
+        let parked = self.run.parked.as_mut().expect("a paused run is parked");
+        parked.resume(resumption.results, &resumption.format);
         if resumption.is_cursor {
             self.first_flows = (flows.next_flow(), flows.next_flow());
         }

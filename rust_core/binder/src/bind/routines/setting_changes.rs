@@ -1,0 +1,151 @@
+//! Finds the expressions that depend on a setting which their own statement may change.
+//!
+//! A query normally reads the settings once, at its start. `pauses` makes calls of the session of these expressions,
+//! so that each is evaluated at its turn. If a setting changes that was not predicted here, and the query depends on it,
+//! the statement fails (`Staged::fixed_settings`).
+
+use phantom_base::{Result, Set};
+use phantom_query::bound::{Command, Expr, ExprKind, Query, call_position};
+use phantom_query::catalog::{CatalogSnapshot, ChangedSettings, Routine, Term, Timing};
+
+use super::lazy_sets::{has_expr, may_use};
+use super::shared_state::SharedState;
+use super::triggers::Triggers;
+use super::{for_all_nodes, for_all_queries};
+use crate::bind::Binder;
+use crate::statement::{Body, Prepared, SessionUse, settings_read_by};
+
+/// The settings that a statement may change while its query runs.
+#[derive(Default)]
+pub(super) struct SettingChanges {
+    /// The changes by its calls.
+    pub by_calls: ChangedSettings,
+    /// Those, and the changes by its BEFORE ROW triggers.
+    pub all: ChangedSettings,
+    /// Whether one of them, or a BEFORE STATEMENT trigger, may outdate a constant such as `current_user`.
+    pub outdates_identity: bool,
+}
+
+impl SettingChanges {
+    pub fn of(binder: &Binder<'_>, query: &mut Query, triggers: &Triggers) -> Self {
+        let catalog = binder.context.catalog;
+        let callees = binder.routines.callees.iter().filter_map(|it| it.routine());
+        let mut by_calls = changed_by(catalog, callees.map(|it| &**it));
+        for_all_nodes(query, &mut |expr| {
+            let ExprKind::Call(number, arguments) = &expr.kind else { return };
+            let mut texts = arguments.iter().map(|it| it.known_value(&[])?.as_str());
+            if SessionUse::of(expr) == Some(SessionUse::SetSetting) {
+                by_calls.add(texts.next().flatten());
+            } else if call_position(*number).is_some() {
+                // The routine may execute its argument.
+                texts.flatten().for_each(|it| by_calls.add_text(it));
+            }
+        });
+
+        let by_triggers = |is_for_each_row: bool| {
+            let firings = triggers.watched.iter().flat_map(|it| &it.firings).filter(|it| {
+                it.trigger.timing != Timing::After && it.trigger.is_for_each_row == is_for_each_row
+            });
+            changed_by(catalog, firings.filter_map(|it| it.callee.routine()).map(|it| &**it))
+        };
+        let mut all = by_triggers(true);
+        all.extend(by_calls.clone());
+        let outdates_identity =
+            bound_identity(binder).any(|it| all.contains(it) || by_triggers(false).contains(it));
+        Self { by_calls, all, outdates_identity }
+    }
+
+    /// Whether a query without routines must be staged, so that it reads and changes its settings in the right order.
+    pub fn needs_stages(&self, query: &Query) -> bool {
+        if self.all.is_empty() {
+            return false;
+        }
+        // The session answers the calls of a single select list from left to right.
+        let is_flat = query.command == Command::Select
+            && query.from.is_empty()
+            && query.with.is_empty()
+            && !query.is_nested();
+        self.outdates_identity
+            || has_expr(query, &|it| {
+                depends_on(it, &self.all) && !(is_flat && SessionUse::of(it).is_some())
+            })
+    }
+
+    /// The settings that a converted query reads only at its start.
+    pub fn fixed_in(&self, binder: &Binder<'_>, query: &mut Query) -> Set<String> {
+        let mut fixed = Set::new();
+        let mut has_constant = false;
+        for_all_nodes(query, &mut |it| {
+            fixed.extend(settings_read_by(it));
+            has_constant |= matches!(it.kind, ExprKind::Const(_));
+        });
+        fixed.retain(|it| !self.all.contains(it));
+        fixed.extend(bound_identity(binder).filter(|_| has_constant).map(str::to_owned));
+
+        // A table's own constraints cannot pause for `current_setting`.
+        if query.pauses() {
+            let mut add = |it: &Expr| {
+                if SessionUse::of(it) == Some(SessionUse::ReadSetting) {
+                    fixed.extend(settings_read_by(it));
+                }
+                false
+            };
+            for_all_queries(query, &mut |query| {
+                query.checks.iter().for_each(|it| _ = it.condition.any(&mut add));
+            });
+        }
+        fixed
+    }
+}
+
+/// Whether an expression itself, apart from its operands, depends on one of some settings.
+pub(super) fn depends_on(expr: &Expr, changed: &ChangedSettings) -> bool {
+    let has_computed_name = || {
+        SessionUse::of(expr) == Some(SessionUse::ReadSetting)
+            && !matches!(expr.operands()[0].kind, ExprKind::Const(_))
+    };
+    !changed.is_empty()
+        && (has_computed_name() || settings_read_by(expr).iter().any(|it| changed.contains(it)))
+}
+
+/// Whether the statement calls a stable routine that may depend on one of some settings. One that keeps its own result in
+/// a setting does not count.
+pub(super) fn has_stable_reader(binder: &Binder<'_>, changed: &ChangedSettings) -> bool {
+    let catalog = binder.context.catalog;
+    let stable = binder.routines.callees.iter().filter(|it| it.is_stable());
+    !changed.is_empty()
+        && stable.filter_map(|it| it.routine()).any(|routine| {
+            may_use(catalog, &routine.source, false, |text, _| changed.may_affect(text))
+                && changed_by(catalog, [&**routine].into_iter()) != *changed
+        })
+}
+
+/// Binds a statement, and binds it again if it may outdate a constant such as `current_user`. The argument of `bind` is
+/// the value for `Routines::calls_identity`.
+pub(in crate::bind) fn with_current_identity(
+    bind: impl Fn(bool) -> Result<Prepared>,
+) -> Result<Prepared> {
+    let prepared = bind(false)?;
+    let query = if let Body::Declare(it) = &prepared.body { &it.query } else { &prepared };
+    if matches!(&query.body, Body::Staged(it) if it.outdates_identity) {
+        return bind(true);
+    }
+    Ok(prepared)
+}
+
+/// The settings whose values the binder has made constants of.
+fn bound_identity(binder: &Binder<'_>) -> impl Iterator<Item = &'static str> {
+    let role = binder.dependencies.asks_session.then_some("role");
+    role.into_iter().chain(binder.dependencies.asks_path.then_some("search_path"))
+}
+
+fn changed_by<'c>(
+    catalog: &'c CatalogSnapshot,
+    routines: impl Iterator<Item = &'c Routine>,
+) -> ChangedSettings {
+    let mut routines = routines.peekable();
+    if routines.peek().is_none() || catalog.find(Term::ChangesSettings).next().is_none() {
+        return ChangedSettings::default();
+    }
+    SharedState::of_routines(catalog, routines).changed_settings
+}
