@@ -10,6 +10,9 @@ use quick_cache::Weighter;
 use quick_cache::unsync::{self, DefaultLifecycle};
 use xxhash_rust::xxh3::Xxh3Default;
 
+/// The fewest insertions between two sweeps for outdated entries.
+const SWEEP_INTERVAL_MIN: usize = 64;
+
 /// The limits of a cache.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
@@ -34,6 +37,7 @@ impl<K, V> Weighter<K, (V, u64)> for StoredWeight {
 pub struct Cache<K, V> {
     bounds: Bounds,
     entries: unsync::Cache<K, (V, u64), StoredWeight, BuildHasherDefault<Xxh3Default>>,
+    insertions_until_sweep: usize,
 }
 
 impl<K: Hash + Eq, V> Cache<K, V> {
@@ -43,7 +47,7 @@ impl<K: Hash + Eq, V> Cache<K, V> {
         let (hasher, lifecycle) = (BuildHasherDefault::default(), DefaultLifecycle::default());
         let entries =
             unsync::Cache::with(bounds.count, bounds.bytes as u64, StoredWeight, hasher, lifecycle);
-        Self { bounds, entries }
+        Self { bounds, entries, insertions_until_sweep: SWEEP_INTERVAL_MIN }
     }
 
     /// Returns the value of a key, and marks it as used.
@@ -60,6 +64,17 @@ impl<K: Hash + Eq, V> Cache<K, V> {
         // A minimum weight makes the limit on bytes a limit on entries too.
         let weight = size_bytes.max(self.bounds.bytes.div_ceil(self.bounds.count));
         self.entries.insert(key, (value, weight as u64));
+        self.insertions_until_sweep = self.insertions_until_sweep.saturating_sub(1);
+    }
+
+    /// Removes the outdated values, once the cache may have doubled since the last sweep. That costs constant time for each insertion.
+    ///
+    /// The hash of a query changes with the versions of its tables, so no lookup would ever find and remove its old entry.
+    pub fn sweep_if_due(&mut self, is_current: impl Fn(&V) -> bool) {
+        if self.insertions_until_sweep == 0 {
+            self.entries.retain(|_, (value, _)| is_current(value));
+            self.insertions_until_sweep = self.entries.len().max(SWEEP_INTERVAL_MIN);
+        }
     }
 
     /// Removes the value of a key.
@@ -91,6 +106,22 @@ mod tests {
                 assert!(cache.entries.len() <= count_max);
             }
         }
+    }
+
+    #[test]
+    fn sweeps_remove_outdated_entries_at_a_constant_cost() {
+        let mut cache = Cache::new(Bounds { count: 10_000, bytes: 10_000, largest: 1 });
+        let visits = std::cell::Cell::new(0);
+        for key in 0..5_000_u32 {
+            cache.sweep_if_due(|value| {
+                visits.set(visits.get() + 1);
+                *value < 500
+            });
+            cache.insert(key, key, 1);
+            assert!(cache.entries.len() <= 1_000);
+        }
+        assert!((0..500).all(|key| cache.get(&key).is_some()));
+        assert!(visits.get() <= 2 * 5_000);
     }
 
     #[test]

@@ -226,6 +226,8 @@ impl Shared {
         if planned.hash != *hash {
             return Err(Error::internal("plan does not match its hash"));
         }
+        let applied = self.catalog.snapshot();
+        self.plans.sweep_if_due(|known| is_current(known, &applied));
         self.plans.insert(planned.hash, planned.clone(), tree.len());
         Ok(Some(planned))
     }

@@ -52,6 +52,11 @@ impl Dependencies {
         })
     }
 
+    /// Whether a catalog of all databases still has the descriptors.
+    fn are_in(&self, catalog: &CatalogSnapshot) -> bool {
+        self.0.iter().all(|(table, _)| table.upgrade().is_some_and(|it| catalog.holds(&it)))
+    }
+
     fn size_bytes(&self) -> usize {
         size_of_val(self.0.as_slice())
     }
@@ -127,6 +132,12 @@ impl Routes {
         let size_bytes = size_bytes + dependencies.size_bytes();
         let cached = CachedPlan { plan, dependencies, rows, checked_at: Cell::new(now) };
         self.plans.insert(query.hash, cached, size_bytes);
+    }
+
+    /// Drops the decisions about altered tables from time to time. `applied` is the catalog of all databases.
+    pub fn sweep_if_due(&mut self, applied: &CatalogSnapshot) {
+        self.groups.sweep_if_due(|(_, dependencies)| dependencies.are_in(applied));
+        self.plans.sweep_if_due(|it| it.dependencies.are_in(applied));
     }
 
     /// Counts a request for a distributed plan.

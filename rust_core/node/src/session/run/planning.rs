@@ -148,6 +148,8 @@ impl Sessions {
             return self.run_plan(services, id, query, plan);
         }
 
+        self.routes.sweep_if_due(&self.catalog.snapshot());
+
         // Small local tables gain nothing. Cache that decision too.
         let rows = rows();
         let rows_min = if may_use_replica { REPLICA_ROWS_MIN } else { PARALLEL_ROWS_MIN };
