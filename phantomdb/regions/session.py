@@ -155,9 +155,10 @@ class Session:
         )
         try:
             # Triggers have fired where a row was written, and the link carries their effects too.
-            # A release without triggers refuses this value.
-            with suppress(psycopg.errors.FeatureNotSupported):
+            # Older releases lack these settings, and do not need them.
+            with suppress(psycopg.errors.FeatureNotSupported, psycopg.errors.UndefinedObject):
                 connection.execute("SET session_replication_role = replica")
+                connection.execute("SET phantom.applies_changes = on")
         except psycopg.Error:
             connection.close()
             raise

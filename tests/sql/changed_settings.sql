@@ -86,4 +86,35 @@ SELECT * FROM set_config('cs.key', '8', false), cs_rows WHERE (SELECT count(*) F
 
 SHOW cs.key
 
+# A policy or a barrier that follows a setting still precedes the conditions whose errors would show hidden rows.
+CREATE TABLE cs_owned (k int PRIMARY KEY, tenant int, v text); INSERT INTO cs_owned VALUES (1, 7, '1'), (2, 8, 'secret')
+
+ALTER TABLE cs_owned ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON cs_owned USING (tenant + 0 = current_setting('cs.key')::int)
+
+CREATE VIEW cs_shown WITH (security_barrier) AS SELECT * FROM cs_owned WHERE tenant + 0 = current_setting('cs.key')::int WITH CHECK OPTION
+
+CREATE FUNCTION cs_set(name text, value text) RETURNS text LANGUAGE plpgsql AS $$BEGIN RETURN set_config(name, value, true); END$$
+
+CREATE ROLE cs_reader; GRANT ALL ON cs_owned, cs_shown TO cs_reader
+
+SET ROLE cs_reader
+
+SELECT set_config('cs.other' || k, '1', true) FROM cs_owned WHERE v::int = 1
+
+SELECT cs_enter(7) FROM cs_shown WHERE v::int = 1
+
+UPDATE cs_owned SET v = set_config('cs.other' || k, '1', true) WHERE v::int = 1
+
+UPDATE cs_shown SET v = set_config('cs.other' || k, '1', true) WHERE v::int = 1
+
+DELETE FROM cs_owned USING generate_series(5, 6) n WHERE v::int = n RETURNING cs_enter(7)
+
+UPDATE cs_owned SET tenant = 8, v = cs_set('cs.other', '1')
+
+INSERT INTO cs_owned VALUES (3, 7, cs_set('TimeZone', 'Japan') || to_timestamp(0)) RETURNING v
+
+RESET ROLE
+
+DROP VIEW cs_shown; DROP TABLE cs_owned; DROP FUNCTION cs_set; DROP ROLE cs_reader
+
 DROP TABLE cs_rows, cs_texts, cs_none, cs_other.hidden; DROP FUNCTION cs_zone, cs_enter, cs_key, cs_fire; DROP SCHEMA cs_other

@@ -355,3 +355,14 @@ SELECT relname, reltuples FROM pg_class WHERE relname IN ('listed', 'listed_1') 
 DROP TABLE listed
 
 DROP FUNCTION listed_event
+
+# The transition tables of a partitioned table have the rows of all partitions, moved ones too.
+CREATE TABLE moving (k int PRIMARY KEY, v text) PARTITION BY RANGE (k); CREATE TABLE moving_low PARTITION OF moving FOR VALUES FROM (0) TO (10); CREATE TABLE moving_rest PARTITION OF moving DEFAULT
+
+CREATE FUNCTION show_moves() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE NOTICE '% to %', ARRAY(SELECT k || v FROM earlier ORDER BY k), ARRAY(SELECT k || v FROM later ORDER BY k); RETURN NULL; END$$
+
+CREATE TRIGGER show_moves AFTER UPDATE ON moving REFERENCING OLD TABLE earlier NEW TABLE later EXECUTE FUNCTION show_moves()
+
+INSERT INTO moving VALUES (1, 'a'), (9, 'b'), (20, 'c'); UPDATE moving SET k = k + 2
+
+DROP TABLE moving; DROP FUNCTION show_moves

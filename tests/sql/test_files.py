@@ -67,7 +67,6 @@ INITCAP = ("SELECT initcap(", "0A000 initcap under an ICU collation is not suppo
 IN_ENGLISH = {
     "words.sql": INITCAP,
     "functions.sql": INITCAP,
-    "patterns.sql": ("SELECT 'a1_b' ~", repr([tuple("ttftttftttttt")])),
 }
 PARTITIONED = HERE / "partitioned.toml"
 DIFFERENCES = HERE / "differences.toml"

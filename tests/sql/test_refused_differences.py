@@ -293,6 +293,7 @@ def test_a_generated_value_that_depends_on_the_writer(database, setting, body, p
         """)
         for refused in (
             f"EXECUTE put(3, {late})",
+            f"SET session_replication_role = replica; EXECUTE put(3, {late})",
             f"UPDATE days SET at = {late} WHERE k = 2",
             f"INSERT INTO days VALUES (2) ON CONFLICT (k) DO UPDATE SET at = {late}",
             "MERGE INTO days USING (SELECT) s ON k = 1 WHEN MATCHED THEN UPDATE SET n = 1",
@@ -306,7 +307,7 @@ def test_a_generated_value_that_depends_on_the_writer(database, setting, body, p
         db.execute(f"""
             UPDATE days SET n = 1 WHERE k = 1;
             ALTER TABLE days ALTER n TYPE bigint;
-            SET session_replication_role = replica;
+            SET session_replication_role = replica; SET phantom.applies_changes = on;
             EXECUTE put(3, {late});
             SET TimeZone = UTC; RESET DateStyle
         """)
@@ -541,3 +542,33 @@ def test_a_setting_that_a_computed_command_changes_during_a_query(database, valu
         db.execute(f"SELECT run('SET', 'app.other', '1'), {value} FROM t")
         with pytest.raises(FeatureNotSupported, match=f'changing "{setting}" during'):
             db.execute(f"SELECT run('SET', '{setting}', '{new}'), {value} FROM t")
+
+
+def test_a_setting_that_changes_beside_a_set_that_reads_it(database):
+    with database.connect() as db, pytest.raises(FeatureNotSupported, match="beside a set"):
+        db.execute("SELECT set_config('timezone', 'Japan', true), unnest(ARRAY[at::text]) FROM t")
+
+
+@pytest.mark.parametrize(
+    ("change", "action"),
+    [
+        ("SET TimeZone = Japan", "DO NOTHING"),
+        ("SET TimeZone = Japan", "(day(at)) DO UPDATE SET at = excluded.at"),
+        ("CREATE FUNCTION shift(int) RETURNS interval IMMUTABLE RETURN '9h'", "DO NOTHING"),
+    ],
+)
+def test_a_conflict_on_a_key_that_the_writer_would_compute_otherwise(database, action, change):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute(f"""
+            SET TimeZone = UTC;
+            CREATE FUNCTION shift(int8) RETURNS interval IMMUTABLE RETURN make_interval();
+            CREATE FUNCTION day(timestamptz) RETURNS date IMMUTABLE LANGUAGE plpgsql
+                AS 'BEGIN RETURN $1 + shift(1); END';
+            CREATE TABLE days (at timestamptz);
+            CREATE UNIQUE INDEX ON days (day(at));
+            PREPARE put AS INSERT INTO days VALUES ($1) ON CONFLICT {action};
+            EXECUTE put('2020-01-01 01:00Z');
+            {change};
+            EXECUTE put('2020-01-01 02:00Z')""")
+        with pytest.raises(FeatureNotSupported, match="a key of index"):
+            db.execute("EXECUTE put('2020-01-01 23:00Z')")

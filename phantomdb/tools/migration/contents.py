@@ -98,6 +98,7 @@ def copy_table(source: Endpoint, target: Endpoint, table: Table) -> None:
     copy = f"COPY {table.name} {columns}"
     with target.transaction(), closing(source.copy_out(f"{copy} TO STDOUT")) as data:
         target.run(f"{_OWN_PATH_AND_ZONE}; SET LOCAL session_replication_role = replica")
+        target.run("SET LOCAL phantom.applies_changes = on")
         target.run(f"DELETE FROM ONLY {table.name}")
         target.copy_in(f"{copy} FROM STDIN", data)
 

@@ -1,7 +1,7 @@
 //! Builds the operators for functions in FROM and for LATERAL subqueries.
 
 use phantom_base::{Error, Result, Set};
-use phantom_query::bound::{Derived, Expr, FIRST_SESSION_CALL, Rows, SetCall};
+use phantom_query::bound::{Derived, Expr, FIRST_SESSION_CALL, Query, Rows, SetCall};
 use phantom_query::equality::same_form;
 use phantom_types::TypeId;
 use phantom_types::catalog::{self, ResolvedTypes};
@@ -173,4 +173,23 @@ pub(super) fn push_columns(derived: &Derived, exported: &[Source], shape: &mut S
     for source in exported {
         shape.push(*source, identity_type(*source));
     }
+}
+
+/// Splits the rows of sets with an end row if the statement has a LIMIT. That cannot move below the query that discards the end
+/// rows, so a batch would draw too many values from a sequence.
+pub(super) fn on_demand(builder: &Builder<'_>, (input, shape): Built) -> Built {
+    let has_end_row = builder
+        .query
+        .derived()
+        .any(|it| matches!(&it.rows, Rows::Calls { of, .. } if of.iter().any(SetCall::is_end_row)));
+    if has_end_row && has_limit(&builder.inputs.statement) {
+        return (Box::new(RowByRow::new(input)), shape);
+    }
+    (input, shape)
+}
+
+fn has_limit(query: &Query) -> bool {
+    let mut found = query.limit.is_some();
+    query.for_each_query(&mut |inside| found = found || has_limit(inside));
+    found
 }

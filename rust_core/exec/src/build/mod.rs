@@ -257,7 +257,7 @@ impl Builder<'_> {
             }
         }
         let exprs = || query.targets.iter().map(|target| &target.expr);
-        let (input, shape) = self.with_subqueries(exprs(), built)?;
+        let (input, shape) = self.with_subqueries(exprs(), each::on_demand(self, built))?;
         let mut targets = self.compiler().compile_all(exprs(), &shape)?;
         targets.extend(self.shown_identities(exported, &shape)?);
         let types: Vec<TypeId> = targets.iter().map(Program::ty).collect();

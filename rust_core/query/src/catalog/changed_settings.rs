@@ -14,6 +14,8 @@ pub struct ChangedSettings {
     names: Set<String>,
     /// The known beginnings of computed names. An empty one stands for any setting.
     prefixes: Set<String>,
+    /// Whether a text takes a name from a variable. That stands for any custom setting.
+    pub has_variable_name: bool,
 }
 
 impl ChangedSettings {
@@ -26,12 +28,14 @@ impl ChangedSettings {
 
     /// Whether there is none.
     pub fn is_empty(&self) -> bool {
-        self.names.is_empty() && self.prefixes.is_empty()
+        self.names.is_empty() && self.prefixes.is_empty() && !self.has_variable_name
     }
 
     /// Whether they include the setting with a lower-case name.
     pub fn contains(&self, name: &str) -> bool {
-        self.names.contains(name) || self.prefixes.iter().any(|it| name.starts_with(it))
+        self.names.contains(name)
+            || self.prefixes.iter().any(|it| name.starts_with(it))
+            || self.has_variable_name && is_custom(name)
     }
 
     /// Whether the code in a text may depend on one of them. Only custom settings have to be read by name.
@@ -40,7 +44,8 @@ impl ChangedSettings {
         let mut read = Self::default();
         read.add_calls(&text, "current_setting");
         let mut all = self.names.iter().chain(&self.prefixes);
-        all.any(|it| !it.contains('.') || text.contains(it) || read.contains(it))
+        all.any(|it| !is_custom(it) || text.contains(it) || read.contains(it))
+            || self.has_variable_name && !read.is_empty()
     }
 
     /// Adds one setting, or any if its name is unknown.
@@ -59,6 +64,7 @@ impl ChangedSettings {
     pub fn extend(&mut self, other: Self) {
         self.names.extend(other.names);
         self.prefixes.extend(other.prefixes);
+        self.has_variable_name |= other.has_variable_name;
     }
 
     /// Adds the settings that a text changes by itself.
@@ -88,7 +94,7 @@ impl ChangedSettings {
         for after in text.split(function).skip(1) {
             let Some(arguments) = after.trim_start().strip_prefix('(') else { continue };
             let Some(literal) = arguments.trim_start().strip_prefix('\'') else {
-                self.add(None);
+                self.has_variable_name = true;
                 continue;
             };
             let (name, rest) = split_name(literal.trim_start_matches('\''));
@@ -122,6 +128,10 @@ impl ChangedSettings {
     }
 }
 
+fn is_custom(name: &str) -> bool {
+    name.contains('.') && !name.starts_with("pg_trgm.") && !name.starts_with("phantom.")
+}
+
 /// The name of a setting at the start of a text, and the rest.
 fn split_name(text: &str) -> (&str, &str) {
     let end = text.find(|it: char| !it.is_alphanumeric() && !matches!(it, '_' | '.' | '"'));
@@ -137,6 +147,7 @@ mod tests {
         for (text, name) in [
             ("BEGIN PERFORM set_config ( 'App.User', v, true); END", "app.user"),
             ("SELECT set_config('app.' || $1, $2, true)", "app.user"),
+            ("SELECT set_config($1, $2, true)", "app.user"),
             ("BEGIN -- the zone\n SET LOCAL TIME ZONE 'UTC'; END", "timezone"),
             ("BEGIN x := 1; RESET \"app.user\"; END", "app.user"),
             ("EXECUTE format('SET SESSION AUTHORIZATION %I', who)", "role"),
@@ -145,7 +156,6 @@ mod tests {
             let changed = ChangedSettings::of_text(text);
             assert!(changed.contains(name) && !changed.contains("search_path"), "{text}");
         }
-        assert!(ChangedSettings::of_text("SELECT set_config($1, $2, true)").contains("role"));
     }
 
     #[test]

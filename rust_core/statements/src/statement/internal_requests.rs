@@ -11,7 +11,7 @@ use std::time::Duration;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_query::bound::{
-    Expr, ExprKind, FIRST_SESSION_CALL, JoinTree, Query, Rows, SetCall, SubqueryKind,
+    Expr, ExprKind, FIRST_SESSION_CALL, JoinTree, Query, Rows, SubqueryKind,
 };
 use phantom_query::catalog::NEXTVAL;
 use phantom_query::catalog::SETVAL;
@@ -340,20 +340,7 @@ pub fn needs_pauses(query: &mut Query, reader: RowReader) -> bool {
         || draws_repeatedly
             && (reads_drawn
                 || reader == RowReader::Cursor && !reads_all_rows
-                || draws_twice_for_a_row(query)
-                || limits_end_rows(query, false))
-}
-
-/// Whether a LIMIT stands above sets with an end row. It cannot move below the query that discards those rows, so a batch
-/// would draw too many values.
-fn limits_end_rows(query: &Query, is_limited: bool) -> bool {
-    let is_limited = is_limited || query.limit.is_some();
-    let mut found = is_limited
-        && query.derived().any(
-            |it| matches!(&it.rows, Rows::Calls { of, .. } if of.iter().any(SetCall::is_end_row)),
-        );
-    query.for_each_query(&mut |inside| found = found || limits_end_rows(inside, is_limited));
-    found
+                || draws_twice_for_a_row(query))
 }
 
 /// Visits again, as uncertain, the calls that a condition without columns may prevent. Returns whether the query has such a

@@ -273,16 +273,13 @@ pub fn settings_read_by(expr: &Expr) -> Vec<String> {
     names.into_iter().map(str::to_ascii_lowercase).collect()
 }
 
-/// Whether an expression that is not immutable may be so because of formats, and not for an effect or as a mark.
+/// Whether an expression that is not immutable may be so because of formats, and not for an effect or as a policy's mark.
 fn may_use_formats(expr: &Expr) -> bool {
     let ExprKind::Call(oid, arguments) = &expr.kind else { return true };
-    let is_plain = |it: &Expr| it.ty == TypeId::BOOL || PLAIN_TYPES.contains(&it.ty);
-    let has_plain_types = is_plain(expr) && arguments.iter().all(is_plain);
-    !arguments.is_empty()
+    !matches!(*oid, catalog::POLICY | catalog::REQUIRE)
+        && !arguments.is_empty()
         && !is_asked(expr)
-        && catalog::procedure(*oid).is_some_and(|it| {
-            it.volatility == Volatility::Stable && !(it.name.is_empty() && has_plain_types)
-        })
+        && catalog::procedure(*oid).is_some_and(|it| it.volatility == Volatility::Stable)
 }
 
 /// Checks that the calls of a statement have changed none of the settings that its query has read at its start.

@@ -294,7 +294,7 @@ impl Binder<'_> {
             }
         }
         if matches!(query.command, Command::Insert(_) | Command::Update { .. }) {
-            query.checks = checks::checks_for_role(self, table)?;
+            query.checks = checks::checks_for_role(self, table, &query.command)?;
             checks::require_calls_of_write(self, table, &query.command);
             trust_domain_values(self, table, &mut query);
             query.generated = generation::generated_of(self, table, Some(&query.command))?;

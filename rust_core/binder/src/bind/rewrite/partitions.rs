@@ -441,7 +441,7 @@ impl Expander<'_, '_> {
 
         // Add the partition's own constraints and generated columns.
         if write.command != Command::Delete {
-            for mut check in checks::checks_for_role(self.binder, leaf)? {
+            for mut check in checks::checks_for_role(self.binder, leaf, &write.command)? {
                 fold::fold(&mut check.condition, self.binder.context.eval)?;
                 write.checks.push(check);
             }

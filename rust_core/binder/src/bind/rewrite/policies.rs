@@ -422,7 +422,7 @@ impl Applier<'_, '_> {
     }
 }
 
-fn reads(expr: &Expr, is_meant: impl Fn(u16) -> bool) -> bool {
+pub(in crate::bind) fn reads(expr: &Expr, is_meant: impl Fn(u16) -> bool) -> bool {
     expr.any(&mut |it| matches!(it.kind, ExprKind::Column { relation, .. } if is_meant(relation)))
 }
 

@@ -179,7 +179,10 @@ pub(super) fn is_falsely_stable(catalog: &CatalogSnapshot, routine: &Routine) ->
         && may_use(catalog, &routine.source, false, |text, may_write| {
             let words = names_in_text(text);
             let has_word = |any: &[&str]| any.iter().any(|it| words.contains(*it));
-            has_word(&DRAWING_WORDS)
+            let lower = text.to_ascii_lowercase();
+            let is_called =
+                |name: &&str| lower.split(name).skip(1).any(|it| it.trim_start().starts_with('('));
+            DRAWING_WORDS.iter().any(is_called)
                 || may_write && has_word(&["insert", "update", "delete", "merge"])
         })
 }

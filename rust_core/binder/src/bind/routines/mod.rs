@@ -17,6 +17,7 @@
 //! staged           the plan of a statement with calls
 //! inputs           calls that precede their statement
 //! pauses           calls inside the executor
+//! policy_calls     policies that gain such a call
 //! early_items      calls in FROM that precede their joins
 //! setting_changes  settings that change while a statement runs
 //! cascades         the changes that foreign keys make
@@ -43,6 +44,7 @@ pub(super) mod nested;
 pub(super) mod once;
 mod overloads;
 mod pauses;
+mod policy_calls;
 pub(super) mod presence;
 pub(super) mod pure;
 mod resolve;
@@ -134,8 +136,8 @@ pub struct Routines {
     pub is_used: bool,
     /// Whether an expression is bound only to be printed, so that its calls must stay as they are.
     pub is_printed: bool,
-    /// Whether stored calls take the session's zone and formats, instead of those of their definition.
-    follows_writer: bool,
+    /// Whether stored calls take the session's zone, formats and overloads, instead of those of their definition.
+    pub follows_writer: bool,
     /// Whether it is only explained, so that triggers which the session would fire are left out.
     pub is_explained: bool,
     /// Whether it calls `setseed`.

@@ -15,7 +15,7 @@ use super::inputs::try_operands;
 use super::lazy_sets::{has_expr, is_falsely_stable};
 use super::setting_changes::{SettingChanges, depends_on, has_stable_reader};
 use super::staged::{CallList, value_part};
-use super::{for_all_nodes, for_all_queries};
+use super::{for_all_nodes, for_all_queries, policy_calls};
 use crate::bind::Binder;
 use crate::bind::access::is_step;
 use crate::bind::dml::insert::queries_of;
@@ -130,8 +130,17 @@ fn mark_falsely_stable(binder: &Binder<'_>, statement: &mut Query) {
     }
     for_all_queries(statement, &mut |query| {
         let filter = query.filter.take();
+        let mut from = std::mem::take(&mut query.from);
         query.for_each_expr_mut(&mut |expr| mark(expr, &positions));
+        for item in items(&mut from) {
+            if let JoinTree::Derived(derived) = item
+                && let Rows::Values(rows) = &mut derived.rows
+            {
+                rows.iter_mut().flatten().for_each(|value| mark(value, &positions));
+            }
+        }
         query.filter = filter;
+        query.from = from;
     });
 }
 
@@ -151,12 +160,19 @@ struct Converter<'b, 'a> {
 impl Converter<'_, '_> {
     fn query(&mut self, query: &mut Query) -> Result<()> {
         let SettingChanges { by_calls, all, .. } = self.changes;
+        self.changes.check_listed_sets(query)?;
         query.targets.iter_mut().try_for_each(|it| self.expr(&mut it.expr, all, true))?;
 
         // UPDATE and DELETE find their rows before the first trigger.
         let is_search = matches!(query.command, Command::Update { .. } | Command::Delete);
-        let mut filter = query.filter.take_if(|_| is_search);
-        filter.iter_mut().try_for_each(|it| self.expr(it, by_calls, false))?;
+        let mut filter = query.filter.take();
+        if let Some(filter) = &mut filter {
+            let calls_before = policy_calls::count(filter);
+            self.expr(filter, if is_search { by_calls } else { all }, false)?;
+            if policy_calls::count(filter) > calls_before {
+                policy_calls::guard_conditions(filter);
+            }
+        }
 
         // A table's own expressions are evaluated by its writer, which cannot pause.
         let constraints: Vec<_> = query.checks.extract_if(.., |it| it.is_plain()).collect();
@@ -169,7 +185,7 @@ impl Converter<'_, '_> {
         });
         query.checks.extend(constraints);
         query.generated = generated;
-        query.filter = filter.or(query.filter.take());
+        query.filter = filter;
         result.and_then(|()| try_inside(query, &mut |inside| self.query(inside)))
     }
 

@@ -4,8 +4,9 @@
 //! so that each is evaluated at its turn. If a setting changes that was not predicted here, and the query depends on it,
 //! the statement fails (`Staged::fixed_settings`).
 
-use phantom_base::{Result, Set};
-use phantom_query::bound::{Command, Expr, ExprKind, Query, call_position};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Set};
+use phantom_query::bound::{Command, Expr, ExprKind, Query, Rows, SetCall, call_position};
 use phantom_query::catalog::{CatalogSnapshot, ChangedSettings, Routine, Term, Timing};
 
 use super::lazy_sets::{has_expr, may_use};
@@ -13,7 +14,11 @@ use super::shared_state::SharedState;
 use super::triggers::Triggers;
 use super::{for_all_nodes, for_all_queries};
 use crate::bind::Binder;
+use crate::settings::FORMATS;
 use crate::statement::{Body, Prepared, SessionUse, settings_read_by};
+
+/// The built-in settings that routines change most.
+const COMMON: [&str; 3] = ["role", "search_path", "timezone"];
 
 /// The settings that a statement may change while its query runs.
 #[derive(Default)]
@@ -30,23 +35,26 @@ impl SettingChanges {
     pub fn of(binder: &Binder<'_>, query: &mut Query, triggers: &Triggers) -> Self {
         let catalog = binder.context.catalog;
         let callees = binder.routines.callees.iter().filter_map(|it| it.routine());
-        let mut by_calls = changed_by(catalog, callees.map(|it| &**it));
+        let mut by_calls = ChangedSettings::default();
+        let mut passed = Vec::new();
         for_all_nodes(query, &mut |expr| {
             let ExprKind::Call(number, arguments) = &expr.kind else { return };
-            let mut texts = arguments.iter().map(|it| it.known_value(&[])?.as_str());
             if SessionUse::of(expr) == Some(SessionUse::SetSetting) {
-                by_calls.add(texts.next().flatten());
+                by_calls.add(constant_text(&arguments[0]));
             } else if call_position(*number).is_some() {
-                // The routine may execute its argument.
-                texts.flatten().for_each(|it| by_calls.add_text(it));
+                passed.extend(arguments.iter().filter_map(constant_text).map(str::to_owned));
             }
         });
+        by_calls.extend(changed_by(catalog, &callees.collect::<Vec<_>>(), &passed));
 
         let by_triggers = |is_for_each_row: bool| {
             let firings = triggers.watched.iter().flat_map(|it| &it.firings).filter(|it| {
                 it.trigger.timing != Timing::After && it.trigger.is_for_each_row == is_for_each_row
             });
-            changed_by(catalog, firings.filter_map(|it| it.callee.routine()).map(|it| &**it))
+            let passed: Vec<_> =
+                firings.clone().flat_map(|it| it.trigger.arguments.iter().cloned()).collect();
+            let routines: Vec<_> = firings.filter_map(|it| it.callee.routine()).collect();
+            changed_by(catalog, &routines, &passed)
         };
         let mut all = by_triggers(true);
         all.extend(by_calls.clone());
@@ -69,6 +77,27 @@ impl SettingChanges {
             || has_expr(query, &|it| {
                 depends_on(it, &self.all) && !(is_flat && SessionUse::of(it).is_some())
             })
+    }
+
+    /// Refuses the sets of a select list whose arguments depend on a changed setting, if other targets have effects. The
+    /// arguments are computed before those targets.
+    ///
+    /// # Errors
+    /// `0A000`.
+    pub fn check_listed_sets(&self, query: &Query) -> Result<()> {
+        for derived in query.derived() {
+            let Rows::Calls { of, .. } = &derived.rows else { continue };
+            let mut arguments = of.iter().flat_map(|it| &it.arguments);
+            if of.iter().any(SetCall::is_end_row)
+                && arguments.any(|argument| argument.any(&mut |it| depends_on(it, &self.by_calls)))
+            {
+                let error = Error::unsupported(
+                    "changing a setting beside a set-returning function whose arguments depend on it",
+                );
+                return Err(error.with_hint("Change it in an earlier statement."));
+            }
+        }
+        Ok(())
     }
 
     /// The settings that a converted query reads only at its start.
@@ -116,7 +145,7 @@ pub(super) fn has_stable_reader(binder: &Binder<'_>, changed: &ChangedSettings) 
     !changed.is_empty()
         && stable.filter_map(|it| it.routine()).any(|routine| {
             may_use(catalog, &routine.source, false, |text, _| changed.may_affect(text))
-                && changed_by(catalog, [&**routine].into_iter()) != *changed
+                && changed_by(catalog, &[routine], &[]) != *changed
         })
 }
 
@@ -139,13 +168,44 @@ fn bound_identity(binder: &Binder<'_>) -> impl Iterator<Item = &'static str> {
     role.into_iter().chain(binder.dependencies.asks_path.then_some("search_path"))
 }
 
-fn changed_by<'c>(
-    catalog: &'c CatalogSnapshot,
-    routines: impl Iterator<Item = &'c Routine>,
+fn constant_text(expr: &Expr) -> Option<&str> {
+    expr.known_value(&[])?.as_str()
+}
+
+/// The settings that some routines may change, given the constant texts that are `passed` to them.
+fn changed_by(
+    catalog: &CatalogSnapshot,
+    routines: &[&Arc<Routine>],
+    passed: &[String],
 ) -> ChangedSettings {
-    let mut routines = routines.peekable();
-    if routines.peek().is_none() || catalog.find(Term::ChangesSettings).next().is_none() {
-        return ChangedSettings::default();
+    let has_text = |wanted: &str| {
+        let is_match = |text: &str, _| text.to_ascii_lowercase().contains(wanted);
+        routines.iter().any(|it| may_use(catalog, &it.source, false, is_match))
+    };
+
+    // A routine may execute its argument.
+    let mut changed = ChangedSettings::of_text(&passed.join(";\n"));
+    if !changed.is_empty() && !has_text("execute") {
+        changed = ChangedSettings::default();
     }
-    SharedState::of_routines(catalog, routines).changed_settings
+    if routines.is_empty() || catalog.find(Term::ChangesSettings).next().is_none() {
+        return changed;
+    }
+    changed.extend(
+        SharedState::of_routines(catalog, routines.iter().map(|it| &***it)).changed_settings,
+    );
+
+    // A variable may also hold the name of a built-in setting, if that is written somewhere.
+    if changed.has_variable_name {
+        for name in passed
+            .iter()
+            .filter(|it| FORMATS.iter().chain(&COMMON).any(|name| it.eq_ignore_ascii_case(name)))
+        {
+            changed.add(Some(name));
+        }
+        for name in COMMON.into_iter().filter(|it| has_text(&format!("'{it}'"))) {
+            changed.add(Some(name));
+        }
+    }
+    changed
 }

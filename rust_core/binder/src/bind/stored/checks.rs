@@ -10,7 +10,7 @@ use phantom_types::{Right, TypeId, kept_calls};
 use super::{domain_rules, row_scope};
 use crate::bind::Binder;
 use crate::bind::expr::domains::domain_of;
-use crate::bind::routines::index_domains::key_checks;
+use crate::bind::routines::index_domains::{conflict_checks, key_checks};
 use crate::bind::stored::constants::bind_stored;
 use crate::schema::StepKind;
 
@@ -63,8 +63,10 @@ pub(in crate::bind) fn checks_of(
 pub(in crate::bind) fn checks_for_role(
     binder: &mut Binder<'_>,
     table: &Arc<Table>,
+    command: &Command,
 ) -> Result<Vec<Checked>> {
     let mut checks = checks_of(binder, table)?;
+    checks.extend(conflict_checks(binder, table, command)?);
     let catalog = binder.context.catalog;
     let role = catalog.role(binder.context.role).filter(|_| binder.step_kind().is_none());
     let Some(role) = role else { return Ok(checks) };

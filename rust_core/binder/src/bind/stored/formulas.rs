@@ -51,7 +51,8 @@ pub fn bound_formula(
 ) -> Result<Expr> {
     let text = formula.text(table, false);
     // A later overload must not change the entries of the index.
-    let around = binder.routines.pinned.replace(formula.indirect_calls().collect());
+    let pinned = (!binder.routines.follows_writer).then(|| formula.indirect_calls().collect());
+    let around = std::mem::replace(&mut binder.routines.pinned, pinned);
     let bound = row_scope::over_table(binder, table, |binder| {
         let bound = bind_stored(binder, &text, |binder, node| over_row(binder, node, clause))?;
         settled(binder, bound)

@@ -104,8 +104,8 @@ pub(in crate::bind) fn generated_of(
     table: &Arc<Table>,
     command: Option<&Command>,
 ) -> Result<Vec<(u16, Expr)>> {
-    // Rewrites and replicas repeat rows that other sessions have written.
-    let is_copy = binder.step_kind().is_some() || binder.context.settings.is_replica();
+    // Rewrites, links and subscriptions repeat rows that other sessions have written.
+    let is_copy = binder.step_kind().is_some() || binder.context.settings.is_applying_changes();
     let mut values = Vec::new();
     for (attnum, column) in (1..).zip(&table.columns) {
         let Some(formula) = &column.generated else { continue };
