@@ -1,11 +1,13 @@
 """Upgrades a release's cluster under load: `python tests/upgrade/roll.py PYTHON`; see README.md.
 
-PYTHON is the interpreter that has the earlier release installed. Its three nodes are restarted one
+PYTHON is the interpreter of release 50ec0068 or a later one. Its three nodes are restarted one
 by one with the installed package, while transfers cross shards. Each mixed state must keep all
 data, and must either take a backup that can be restored or refuse it clearly. The same holds for
-newer SQL.
+newer SQL. In the end, that release's routines, policies, views and partitions must govern new
+writes, both in the cluster and in a restored backup that the release itself has taken.
 """
 
+import subprocess
 import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -15,7 +17,7 @@ sys.path.append(str(Path(__file__).parent.parent))
 from kit.backups import attempt, restored
 from kit.bank import Books, Tellers, audit, open_bank
 from kit.cluster import running_cluster, session, wait_caught_up
-from upgrade import newer_sql, workload
+from upgrade import newer_sql, stored_logic, workload
 from upgrade.record import psql
 from upgrade.test_clusters import check_answers, check_rules
 
@@ -43,15 +45,33 @@ def check_newer_sql(node, *, is_upgraded):
     return len(refused)
 
 
+def write_workload(node):
+    """Create objects of all kinds, and return the release's own answers about them."""
+    for schema in workload.SCHEMAS:
+        psql(node, workload.OBJECTS.format(s=schema))
+        psql(node, stored_logic.OBJECTS.format(s=schema))
+        stored_logic.write_stream(node, schema)
+    psql(node, workload.FILLER)
+    return {it: psql(node, it).splitlines() for it in workload.ALL_QUERIES + stored_logic.QUERIES}
+
+
+def check_backup_of_release(python, node, folder, expected):
+    create = ["backup", "create", folder / "backups", "--address", str(node.admin)]
+    subprocess.run([python, "-P", "-m", "phantomdb", *create], check=True, timeout=300)
+    with restored(folder / "backups", folder / "restored", serves_resp=True) as copy:
+        check_answers(copy.nodes[0], expected)
+        for schema in workload.SCHEMAS:
+            stored_logic.check(copy.nodes[0], schema)
+
+
 def main(python, top):
     interpreter, books = top / "interpreter", Books()
     interpreter.write_text(python)
-    with running_cluster(top, command=("sh", "-c", START, str(interpreter))) as cluster:
+    command = ("sh", "-c", START, str(interpreter))
+    with running_cluster(top, command=command, serves_resp=True) as cluster:
         nodes = cluster.nodes
-        for schema in workload.SCHEMAS:
-            psql(nodes[0], workload.OBJECTS.format(s=schema))
-        psql(nodes[0], workload.FILLER)
-        expected = {query: psql(nodes[0], query).splitlines() for query in workload.ALL_QUERIES}
+        expected = write_workload(nodes[0])
+        check_backup_of_release(python, nodes[0], top / "before", expected)
         open_bank(cluster)
         with session(nodes[0]) as db:
             newer_sql.set_up(db)
@@ -76,6 +96,8 @@ def main(python, top):
             done = f"{len(books.acknowledged)} transfers, {refused} statements refused"
             print(f"{node.name}: {done}, backup {backup}")  # noqa: T201
         check_rules(nodes[0], "logged")
+        for node, schema in zip(nodes, workload.SCHEMAS, strict=False):
+            stored_logic.check(node, schema)
 
 
 if __name__ == "__main__":
