@@ -306,9 +306,12 @@ def test_an_index_keeps_the_time_zone_of_its_definition(site, zones):
         + "CREATE UNIQUE INDEX ON t (hour_of(at))"
     )
     site.distribute(own, t="id")
-    insert = "INSERT INTO t VALUES (%s, '2024-01-01 00:00Z') ON CONFLICT (hour_of(at)) DO NOTHING"
+    insert = "INSERT INTO t VALUES (%s, '2024-01-01 00:00Z')"
     for first, second in [(own, other), (other, own)]:
-        assert [first.execute(insert, [1]).rowcount, second.execute(insert, [2]).rowcount] == [1, 0]
+        first.execute(insert, [1])
+        with pytest.raises(errors.UniqueViolation):
+            second.execute(insert, [2])
+        assert own.execute(f"{insert} ON CONFLICT (hour_of(at)) DO NOTHING", [2]).rowcount == 0
         for db, zone in zip((own, other), zones, strict=True):
             query = f"SELECT id FROM t WHERE hour_of(at) = {0 if zone == 'UTC' else 9}"
             assert db.execute(query).fetchall() == [(1,)]

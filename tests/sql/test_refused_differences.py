@@ -572,3 +572,47 @@ def test_a_conflict_on_a_key_that_the_writer_would_compute_otherwise(database, a
             EXECUTE put('2020-01-01 02:00Z')""")
         with pytest.raises(FeatureNotSupported, match="a key of index"):
             db.execute("EXECUTE put('2020-01-01 23:00Z')")
+
+
+def test_a_conflict_is_found_by_a_writer_with_another_copy_of_a_function(database):
+    helper = "CREATE FUNCTION folded(text) RETURNS text IMMUTABLE RETURN lower($1)"
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute(f"""
+            {helper};
+            CREATE FUNCTION key(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT folded($1)';
+            CREATE TABLE names (v text); CREATE UNIQUE INDEX ON names (key(v));
+            CREATE SCHEMA tenant; SET search_path = tenant, public; {helper}""")
+        insert = "INSERT INTO names VALUES ('a'), ('A') ON CONFLICT DO NOTHING"
+        assert db.execute(insert).rowcount == 1
+
+
+ZONED_CHILD = """
+    SET TimeZone = UTC;
+    CREATE TABLE child (
+        k int DEFAULT extract(hour FROM now()) REFERENCES t ON DELETE SET DEFAULT, at timestamptz);
+    CREATE FUNCTION zone() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN SET LOCAL TimeZone = Japan; PERFORM FROM t; RETURN NEW; END';
+    CREATE TRIGGER zone BEFORE INSERT OR UPDATE ON child FOR EACH ROW EXECUTE FUNCTION zone()"""
+
+
+def test_a_trigger_that_changes_the_zone_of_a_copy(database):
+    def copy_rows():
+        with db.transaction(), db.cursor().copy("COPY child FROM STDIN") as copy:
+            copy.write("1\t2020-01-01\n" * 1_200)
+
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute(ZONED_CHILD)
+        with pytest.raises(FeatureNotSupported, match='changing "timezone" during'):
+            copy_rows()
+
+        db.execute("ALTER FUNCTION zone SET TimeZone = Japan")
+        copy_rows()
+        stored = db.execute("SELECT DISTINCT at::text FROM child").fetchall()
+        assert stored == [("2020-01-01 00:00:00+00",)]
+
+
+def test_a_trigger_that_changes_the_zone_of_a_foreign_keys_default(database):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute(ZONED_CHILD)
+        with pytest.raises(FeatureNotSupported, match="SET DEFAULT"):
+            db.execute("DELETE FROM t")

@@ -5,12 +5,12 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
 use phantom_exec::Chunk;
 use phantom_routines::StatementShare;
-use phantom_sql::copy::{Copy, CopyWith};
+use phantom_sql::copy::{Copy, CopyFormat, CopyWith};
 use phantom_sql::schema::{Step, foreign_keys};
 use phantom_sql::settings::{Constraints, Settings};
-use phantom_sql::statement::{Body, Prepared};
+use phantom_sql::statement::{Body, Prepared, check_unchanged};
 use phantom_system::progress::Progress as CopyProgress;
-use phantom_types::{Datum, EvalContext, RowEvent};
+use phantom_types::{Category, Datum, EvalContext, RowEvent, TypeId};
 
 use super::chunk::Input;
 use super::load::{Load, Next};
@@ -95,6 +95,8 @@ struct Lines {
 pub(in crate::pg) struct Incoming {
     stage: Stage,
     input: Input,
+    /// The settings with which it reads values. Rows are read ahead of their triggers, so those must not change them.
+    start_settings: Box<Settings>,
     pub after: After,
     reader: Reader,
     load: Load,
@@ -130,6 +132,7 @@ impl Incoming {
             reader: input.reader(),
             load: Load::new(input.clone()),
             input,
+            start_settings: Box::new(settings.clone()),
             after,
             postponed: Vec::new(),
             values: Vec::new(),
@@ -304,7 +307,10 @@ impl Incoming {
     ) -> Result<CopyAction> {
         match outcome {
             Outcome::Done { .. } if self.stage.has_begun_check() => self.unchecked_keys.clear(),
-            Outcome::Done { rows, .. } => self.count(rows),
+            Outcome::Done { rows, .. } => {
+                self.check_formats(settings)?;
+                self.count(rows);
+            }
             Outcome::Loaded { rows, end } => {
                 self.count(rows);
                 if let Some(last) = self.load.stepped(end, &mut self.reader) {
@@ -325,6 +331,17 @@ impl Incoming {
             outcome => panic!("an INSERT of COPY was answered with {outcome:?}"),
         }
         self.advance(settings, times)
+    }
+
+    /// Checks that the BEFORE triggers of a batch have changed no format that its text could depend on.
+    fn check_formats(&self, settings: &Settings) -> Result<()> {
+        if matches!(self.stage, Stage::Firing { .. })
+            || self.input.copy.form.format == CopyFormat::Binary
+        {
+            return Ok(());
+        }
+        let names = self.input.columns().iter().flat_map(|(_, ty)| input_settings(*ty));
+        check_unchanged(&names.map(|it| (*it).to_owned()).collect(), &self.start_settings, settings)
     }
 
     /// The error to report for a failed action.
@@ -381,6 +398,16 @@ impl Incoming {
         let keys = self_references(insert, settings.constraints());
         self.unchecked_keys.extend(&keys);
         settings.leave_untouched(keys);
+    }
+}
+
+/// The settings that may decide the value of a type's text.
+fn input_settings(ty: TypeId) -> &'static [&'static str] {
+    match ty.element().unwrap_or(ty).category() {
+        _ if ty.is_zoned() || ty.has_rows() => &["datestyle", "intervalstyle", "timezone"],
+        Category::DateTime | Category::Range => &["datestyle"],
+        Category::TimeSpan => &["intervalstyle"],
+        _ => &[],
     }
 }
 

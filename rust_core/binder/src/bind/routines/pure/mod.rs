@@ -227,15 +227,16 @@ impl Binder<'_> {
             let reached = std::mem::replace(&mut binder.routines.indirect, around);
             call.map(|it| (it, reached))
         };
-        let (call, mut reached) = bind(self, is_stored)?;
+        let (mut call, mut reached) = bind(self, is_stored)?;
 
         // A session that defines an index or computes a column must reach the same routines by its own path and rights.
-        if is_stored
-            && !reached.is_empty()
-            && self.routines.pinned.is_none()
-            && bind(self, false)?.1 != reached
-        {
-            return None;
+        if is_stored && !reached.is_empty() && self.routines.pinned.is_none() {
+            let (own_call, own_reached) = bind(self, false)?;
+            if own_reached != reached {
+                // A write only compares its own value with the stored one.
+                (call, reached) =
+                    self.routines.follows_writer.then_some((own_call, own_reached))?;
+            }
         }
         self.routines.indirect.append(&mut reached);
         Some(call)
