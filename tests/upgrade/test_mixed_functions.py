@@ -20,6 +20,7 @@ ROUTINE = """
     CREATE FUNCTION joined(a text[]) RETURNS text IMMUTABLE STRICT LANGUAGE plpgsql
     AS 'BEGIN LOOP RETURN concat(VARIADIC a); END LOOP; END'"""
 NEWER = [
+    "SELECT to_jsonb(name) @? '$.datetime()' FROM mixed",
     "SELECT concat(VARIADIC ARRAY[k]) FROM mixed_shards",
     "SELECT joined(ARRAY[name]) FROM mixed",
     "CREATE INDEX ON mixed (num_nulls(VARIADIC ARRAY[k]))",

@@ -2,8 +2,8 @@
 //! evaluate a subquery in RETURNING over the old row, or report an unknown function as a bug.
 
 use phantom_base::Set;
-use phantom_types::Addition;
 use phantom_types::catalog::{self, Signature};
+use phantom_types::{Addition, Datum, TypeId};
 
 use super::{Command, Expr, ExprKind, JoinKind, JoinTree, Pure, PureOp, Query, Rows};
 use crate::window_functions::WINDOW_FUNCTIONS;
@@ -91,6 +91,7 @@ impl Expr {
             ExprKind::Column { attnum: super::ROW_KEY, .. } => Addition::RowKeys.bit(),
             ExprKind::Column { attnum: super::IS_UPDATED, .. } => Addition::Level(1).bit(),
             _ if self.is_sample_by_row_key() => Addition::Level(1).bit(),
+            ExprKind::Const(value) if is_path_with_datetime(value) => Addition::Level(1).bit(),
             ExprKind::Pure(pure, _) => of_routine(pure),
             ExprKind::Call(oid, _)
             | ExprKind::Distinct(oid, ..)
@@ -100,6 +101,19 @@ impl Expr {
             _ => 0,
         };
         of_kind | self.ty.additions()
+    }
+}
+
+/// Whether a value is, or contains, a `jsonpath` that may call `datetime()`. An older node cannot decode it.
+fn is_path_with_datetime(value: &Datum) -> bool {
+    match value {
+        Datum::Packed(TypeId::JSONPATH, text) => {
+            String::from_utf8_lossy(text).contains(".datetime(")
+        }
+        Datum::Array(all) if all.elements().ty() == TypeId::JSONPATH => {
+            (0..all.len()).any(|at| is_path_with_datetime(&all.elements().datum(at)))
+        }
+        _ => false,
     }
 }
 
