@@ -204,21 +204,30 @@ def test_a_policy_function_of_one_query_runs_no_statements(quiet_node, db, rows,
     assert metric(quiet_node, "phantomdb_statements_total") - before < PAGE_ROWS
 
 
+def switches(node, thread=""):
+    """Count how often the threads with this start of a name have waited."""
+    statuses = (it.read_text() for it in Path(f"/proc/{node.pid}/task").glob("*/status"))
+    return sum(int(SWITCHES.search(it)[1]) for it in statuses if it.startswith(f"Name:\t{thread}"))
+
+
+def test_a_repeated_execute_is_not_parsed_again(quiet_node, db):
+    db.execute("PREPARE one AS SELECT n FROM doc WHERE id = $1")
+    before = switches(quiet_node, "parse")
+    for _ in range(200):
+        assert db.execute("EXECUTE one (7)", prepare=False).fetchall() == [(0,)]
+    assert switches(quiet_node, "parse") - before < 100
+
+
 def test_a_page_with_calls_stays_on_one_thread(quiet_node, db):
     """A hand-over to a worker and back would cost two context switches for each call."""
-
-    def switches():
-        threads = Path(f"/proc/{quiet_node.pid}/task").glob("*/status")
-        return sum(int(SWITCHES.search(it.read_text())[1]) for it in threads)
-
     db.execute(
         "CREATE FUNCTION noted(k int) RETURNS int LANGUAGE plpgsql "
         "AS $$ BEGIN RAISE DEBUG 'call'; RETURN k; END $$"
     )
     calls = 1000
-    before = switches()
+    before = switches(quiet_node)
     assert len(result(db, f"SELECT noted(id) FROM doc ORDER BY id LIMIT {calls}")) == calls
-    assert switches() - before < calls
+    assert switches(quiet_node) - before < calls
 
 
 def test_rounds_of_deferred_triggers_do_not_each_check_the_deferred_keys(db, rows, at_most):

@@ -88,3 +88,13 @@ def test_a_prepared_command_reads_its_literals_at_each_run(node: NodeProcess) ->
         for _ in range(2):
             with db.transaction():
                 assert db.execute("EXECUTE echo(now())", prepare=True).fetchall() == [(True,)]
+
+
+def test_a_repeated_execute_follows_its_statement_and_the_clock(db: Connection) -> None:
+    db.prepare_threshold = None
+    db.execute("PREPARE echo (text) AS SELECT $1")
+    for word in "now", "today", "now":
+        assert result(db, f"EXECUTE echo ('{word}')") == [(word,)]
+    db.execute("DEALLOCATE echo; PREPARE echo (timestamptz) AS SELECT $1 = now()")
+    for value in ["'now'", "now()"] * 2:
+        assert result(db, f"EXECUTE echo ({value})") == [(True,)]

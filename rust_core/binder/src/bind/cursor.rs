@@ -123,7 +123,9 @@ pub(super) fn execute_statement(
     execute: &protobuf::ExecuteStmt,
 ) -> Result<Utility> {
     let values = executed_values(binder, execute, &[])?;
-    binder.dependencies.is_single_use = true;
+    // The text of a plain literal is read again at each run, so it can be cached.
+    let is_literal = |it| matches!(inner(Some(it)), Some(Node::AConst(_)));
+    binder.dependencies.is_single_use |= !execute.params.iter().all(is_literal);
     Ok(Utility::Execute { name: execute.name.clone(), values })
 }
 
