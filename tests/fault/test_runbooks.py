@@ -50,6 +50,7 @@ def three(tmp_path):
         yield cluster
 
 
+@pytest.mark.smoke
 def test_every_runbook_has_a_test():
     titles = re.findall(r"^## (.*)", RUNBOOKS.read_text(), re.MULTILINE)
     texts = (it.read_text() for it in Path(__file__).parents[1].rglob("test_*.py"))

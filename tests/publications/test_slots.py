@@ -21,6 +21,7 @@ from kit.publications import (
     replication,
     slot,
 )
+from kit.runbooks import quoted_in
 from kit.servers import postgres
 from psycopg import errors
 
@@ -225,6 +226,8 @@ def test_a_stalled_consumer_loses_its_slot_and_no_other(tmp_path):
             with pytest.raises(psycopg.Error, match="exceeded the maximum reserved size"):
                 stalled.read()
         assert (slot(db).wal_status, slot(db).restart_lsn) == ("lost", None)
+        listing = quoted_in("A replication slot is behind or lost", "SELECT slot_name")
+        assert ("s", False, "lost", None) in db.execute(listing).fetchall()
         assert keys(database, name="kept") == [*range(701, 1402)]
         assert 'slot="s",state="lost"} 1' in str(fetch(node, "/metrics"))
         assert "slot s is lost" in str(fetch(node, "/ui/"))
