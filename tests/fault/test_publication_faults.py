@@ -12,7 +12,7 @@ from pathlib import Path
 import psycopg
 import pytest
 from kit import offline
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_until
+from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster, wait_until
 from kit.databases import Database
 from kit.publications import PROMPT, decoded, subscribed
 from kit.servers import POSTGRES_BIN, has_postgres, postgres
@@ -169,7 +169,8 @@ def test_three_consumers_get_every_transfer_through_faults_and_a_schema_change(t
     offline.install(offline.FETCH_JARS, cwd=java)
     received = tmp_path / "received"
     with postgres(**PROMPT) as port, running_cluster(tmp_path / "cluster") as cluster:
-        primary = leader_of(cluster, ROWS_GROUP)
+        # The rows follow the primary, but their first election may have had another winner.
+        primary = leader_of(cluster, SYSTEM_GROUP)
         other, witness = (it for it in cluster.nodes if it is not primary)
         url = url_of([primary, other, witness])
         recvlogical = [POSTGRES_BIN / "pg_recvlogical", "-d", url, "--slot=received"]
