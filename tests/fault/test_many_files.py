@@ -25,7 +25,8 @@ def scatter(node):
         # These rows fill the memtable, which flushes the others.
         for key in range(12):
             db.execute("INSERT INTO filler VALUES ($1, $2)", [key, "x" * MIB])
-        query = "SELECT relfilenode FROM pg_class WHERE relname = $1"
+        # A table's first storage has the number after its OID.
+        query = "SELECT oid::int + 1 FROM pg_class WHERE relname = $1"
         relations = [db.execute(query, [it]).fetchone()[0] for it in ("source", "scattered")]
     wait_zero(node, "phantomdb_frozen_memtables")
     assert node.stop() == 0
