@@ -164,9 +164,6 @@ def test_leaders_leave_a_lost_node_and_return_to_it(cluster, how):
     getattr(lost, how)()
     wait_spread(others)
     with session(others[0]) as db:
-        assert db.execute("SELECT count(*) FROM citus_get_active_worker_nodes()").fetchall() == [
-            (2,)
-        ]
         results = (
             "SELECT result, count(*) FROM citus_check_cluster_node_health() GROUP BY 1 ORDER BY 1"
         )
@@ -174,6 +171,9 @@ def test_leaders_leave_a_lost_node_and_return_to_it(cluster, how):
         wait_until(
             others[0], "links are reported", lambda: db.execute(results).fetchall() == wanted
         )
+        assert db.execute("SELECT count(*) FROM citus_get_active_worker_nodes()").fetchall() == [
+            (2,)
+        ]
     lost.start()
     lost.wait_ready()
     wait_spread(cluster.nodes)
