@@ -25,7 +25,7 @@ _REFUSED_LOGIN = ("28P01", "42501")
 _CLUSTER_TEXTS = frozenset(
     {"name", "role", "state", "host", "api_url", "version", "tags", "labels", "membership", "lag"}
     | {"leader", "node", "via", "nodes", "scope", "answered_by", "network", "cluster"}
-    | {"at", "from", "to"}
+    | {"at", "from", "to", "planned_leader"}
 )
 #: The same for the labels of metrics.
 _PLAIN_LABELS = frozenset(
