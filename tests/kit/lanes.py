@@ -30,7 +30,7 @@ LANES = ("tidy", "unit", "default", "slow", "fault", "specs", "timed")
 #: A file that matches may load the extension, so it has to wait for the build.
 _USES_PACKAGE = re.compile(r"^(from|import) (phantomdb|kit)\b|phantomdb\._core", re.MULTILINE)
 #: A file of another lane has tests of one of these lanes only if it has the marker's name.
-_MARKERS = {"default": "smoke", "slow": "slow", "timed": "mark.timed"}
+_MARKERS = {"default": "smoke", "timed": "mark.timed"}
 #: Hundreds of independent tests begin with each of these, and are handed to workers one by one.
 _SPREAD = (
     "rust_core/",
@@ -102,8 +102,10 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     lane = config.getoption("lane")
     if lane is None or collection_path.is_dir() or _lane_of_file(collection_path) == lane:
         return None
+    if lane == "slow":
+        return None  # Crates have slow tests too, and a shared fixture can bring that marker.
     if collection_path.suffix != ".py":
-        return lane != "slow" or None  # Crates have default and slow tests.
+        return True
     return lane not in _MARKERS or _MARKERS[lane] not in collection_path.read_text() or None
 
 
