@@ -235,7 +235,10 @@ def test_a_monitor_reads_nothing_of_a_database_without_connect(furnished):
 
 
 @pytest.mark.slow
-def test_the_command_beside_a_problem_mends_it(furnished):
+def test_the_command_beside_a_problem_mends_it(furnished, tmp_path):
+    for command in commands_of(furnished, ""):
+        if "backup create" in command:
+            run(command.replace("DIR", str(tmp_path / "backups")))
     for command in commands_of(furnished, "sagas"):
         run(command)
     assert "is stuck" not in text_of(furnished, "sagas")
