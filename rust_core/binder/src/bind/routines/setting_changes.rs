@@ -25,7 +25,7 @@ const COMMON: [&str; 3] = ["role", "search_path", "timezone"];
 pub(super) struct SettingChanges {
     /// The changes by its calls.
     pub by_calls: ChangedSettings,
-    /// Those, and the changes by its BEFORE ROW triggers.
+    /// The changes by its calls and by its BEFORE ROW triggers.
     pub all: ChangedSettings,
     /// Whether one of them, or a BEFORE STATEMENT trigger, may outdate a constant such as `current_user`.
     pub outdates_identity: bool,
