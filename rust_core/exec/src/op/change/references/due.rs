@@ -15,12 +15,13 @@ use phantom_query::bound::{Command, IndexFormulas, Query};
 use phantom_query::catalog::{ForeignKey, Table};
 use phantom_types::Datum;
 
+use super::scan::TableScan;
 use super::{ChangedRow, Key, ParentCheck, References};
 use crate::entries::names_no_row;
 use crate::foreign::{ParentKey, foreign_key_of, still_referenced};
 use crate::op::change::LockedRows;
 use crate::operator::StepContext;
-use crate::storage::{RowSource, StoredRow};
+use crate::storage::StoredRow;
 
 /// A pending check, with the OID of a table and the position of its foreign key.
 #[derive(PartialEq, Eq)]
@@ -35,14 +36,6 @@ pub(super) enum PendingCheck {
     Unique(u32),
     /// Check those of one row.
     UniqueRow(u32, Key),
-}
-
-/// A scan of a whole table.
-pub(super) struct TableScan {
-    pub table: u32,
-    /// The foreign key to check; `None` for the unique keys.
-    pub foreign_key: Option<usize>,
-    pub source: Box<dyn RowSource>,
 }
 
 impl References {
@@ -164,7 +157,7 @@ impl References {
             }
             phantom_base::mark!("all_rows_are_looked_at_before_a_commit");
             let source = cx.storage.scan(&table, None, None)?;
-            self.all = Some(TableScan { table: of, foreign_key: Some(foreign_key), source });
+            self.all = Some(TableScan::new(of, Some(foreign_key), source));
             return Ok(());
         };
         self.queued_bytes += rows
@@ -216,15 +209,16 @@ impl References {
     /// locked.
     pub(super) fn check_next_row(&mut self, cx: &StepContext<'_>) -> Result<()> {
         let Some(mut all) = self.all.take() else { return Ok(()) };
-        let Some(row) = all.source.next()? else { return Ok(()) };
+        self.prefetch_scanned(&mut all, cx)?;
+        let Some((row_key, row)) = all.next()? else { return Ok(()) };
         let of = all.table;
         self.batch_bytes += row.bytes.len();
         let Some(foreign_key) = all.foreign_key else {
             if cx.storage.is_own(row.version) {
-                let new = Some(self.rows(of)?.values(row.bytes)?);
+                let new = Some(self.rows(of)?.values(&row.bytes)?);
                 self.queue_unique_checks(&ChangedRow {
                     table: of,
-                    key: row.key.into(),
+                    key: row_key,
                     old: None,
                     new,
                     moved: None,
@@ -234,16 +228,20 @@ impl References {
             return Ok(());
         };
 
-        self.prefetch_scanned(of, foreign_key, row.key, cx)?;
-
         // The transaction's own rows get the ordinary check for a parent.
         if cx.storage.is_own(row.version) {
-            let row = row.key.into();
-            self.check(&ParentCheck { table: of, foreign_key, row, left: None }, cx)?;
+            let has_later_writes = cx.storage.since_view().is_some_and(|it| it.current.is_some());
+            let is_current = !has_later_writes && !self.rows(of)?.has_changed(&row_key);
+            let parent_check = ParentCheck { table: of, foreign_key, row: row_key, left: None };
+            if is_current {
+                self.check_row(&parent_check, &row.bytes, cx)?;
+            } else {
+                self.check(&parent_check, cx)?;
+            }
         } else {
             let table = self.table(of)?;
             let key = foreign_key_of(&table, foreign_key)?;
-            let values = self.rows(of)?.values(row.bytes)?;
+            let values = self.rows(of)?.values(&row.bytes)?;
             let (_, place) = self.tables.locate(key, &values, cx.eval)?;
             if let Some(under) = place.converted_key(&values, cx.eval)?
                 && cx.storage.get(&place.relation, &under)?.is_none()

@@ -13,6 +13,7 @@ mod columns;
 mod due;
 mod exclusion;
 mod prefetch;
+mod scan;
 mod unique;
 mod written;
 
@@ -38,10 +39,11 @@ use crate::parents::ConnectedTables;
 use crate::referring::referenced_key;
 use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
 use columns::{encoded, is_identical};
-use due::{PendingCheck, TableScan};
+use due::PendingCheck;
 pub(super) use exclusion::ExclusionArbiters;
 use prefetch::Announced;
 pub(super) use prefetch::announce;
+use scan::TableScan;
 use unique::UniqueCheck;
 use written::Rows;
 
@@ -401,15 +403,25 @@ impl References {
     /// Checks that a row has a parent after all changes, and locks that parent.
     fn check(&mut self, parent_check: &ParentCheck, cx: &StepContext<'_>) -> Result<()> {
         let rows = self.rows(parent_check.table)?;
-        let table = Arc::clone(&rows.table);
-        let foreign_key = foreign_key_of(&table, parent_check.foreign_key)?;
         let key = rows.now(&parent_check.row);
         let bytes = match rows.by_key.get(&key) {
             Some((row, _)) => row.clone(),
-            None => cx.newest().get(&table, &key)?.map(|stored| stored.bytes),
+            None => cx.newest().get(&rows.table, &key)?.map(|stored| stored.bytes),
         };
-        let Some(bytes) = bytes else { return Ok(()) };
-        let row = rows.values(&bytes)?;
+        bytes.map_or(Ok(()), |bytes| self.check_row(parent_check, &bytes, cx))
+    }
+
+    /// Like `check`, given the row after all changes.
+    fn check_row(
+        &mut self,
+        parent_check: &ParentCheck,
+        bytes: &[u8],
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
+        let rows = self.rows(parent_check.table)?;
+        let table = Arc::clone(&rows.table);
+        let foreign_key = foreign_key_of(&table, parent_check.foreign_key)?;
+        let row = rows.values(bytes)?;
         let declared = table.declared_key(foreign_key);
         let (parent, place) = self.tables.locate(declared, &row, cx.eval)?;
         let Some(key) = place.converted_key(&row, cx.eval)? else {

@@ -9,6 +9,7 @@ use phantom_types::Datum;
 
 use super::References;
 use super::due::PendingCheck;
+use super::scan::TableScan;
 use crate::operator::StepContext;
 use crate::path::{Place, Span};
 use crate::storage::Storage;
@@ -102,30 +103,20 @@ impl References {
         Ok(())
     }
 
-    /// Announces the parents of the rows that a scan of a whole table reads from `start` on, if that is due.
+    /// Reads the next batch of a scan for a foreign key, if that is due, and announces the parents of its rows.
     pub(super) fn prefetch_scanned(
         &mut self,
-        table: u32,
-        foreign_key: usize,
-        start: &[u8],
+        scan: &mut TableScan,
         cx: &StepContext<'_>,
     ) -> Result<()> {
-        let count = self.announced_parents.advance(CHECKS, cx.parents());
-        if count == 0 {
-            return Ok(());
-        }
-        let mut ahead = cx.storage.scan(&self.rows(table)?.table, Some(start), None)?;
+        let is_due = scan.ahead().is_empty() && cx.parents().is_disk_bound();
+        let Some(foreign_key) = scan.foreign_key.filter(|_| is_due) else { return Ok(()) };
+        scan.read_ahead(CHECKS, BATCH_BYTES)?;
+
         let mut places = Vec::new();
-        let mut bytes = 0;
-        for seen in 0..count {
-            if bytes >= BATCH_BYTES {
-                self.announced_parents = Announced(seen);
-                break;
-            }
-            let Some(row) = ahead.next()? else { break };
-            bytes += row.bytes.len();
-            let row = self.rows(table)?.values(row.bytes)?;
-            places.extend(self.parent_of(table, foreign_key, &row, cx));
+        for (_, row) in scan.ahead() {
+            let row = self.rows(scan.table)?.values(&row.bytes)?;
+            places.extend(self.parent_of(scan.table, foreign_key, &row, cx));
         }
         announce(places.into_iter(), cx.parents())
     }

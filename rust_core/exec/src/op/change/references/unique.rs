@@ -10,8 +10,9 @@ use phantom_query::catalog::{Index, Table};
 use phantom_types::Datum;
 use phantom_types::encode_key_column;
 
-use super::due::{PendingCheck, TableScan};
+use super::due::PendingCheck;
 use super::exclusion::{ExclusionIndex, IsLater, Member};
+use super::scan::TableScan;
 use super::{ChangedRow, LockedRows, References, Rows, WRITE_BYTES};
 use crate::operator::StepContext;
 use crate::path::{Place, Span};
@@ -142,7 +143,7 @@ impl References {
         let table = self.table(oid)?;
         let Some(keys) = cx.storage.written(&table) else {
             let source = cx.storage.scan_unordered(&table, None, None)?;
-            self.all = Some(TableScan { table: oid, foreign_key: None, source });
+            self.all = Some(TableScan::new(oid, None, source));
             return Ok(());
         };
         self.queued_bytes += keys.iter().map(|key| WRITE_BYTES + key.len()).sum::<usize>();

@@ -53,6 +53,11 @@ impl Rows {
         Arc::clone(self.now_at.get(row).unwrap_or(row))
     }
 
+    /// Whether the statement has written or moved the row with this key in storage.
+    pub fn has_changed(&self, row: &Key) -> bool {
+        self.by_key.contains_key(row) || self.now_at.contains_key(row)
+    }
+
     /// Gives a new row a stored key that no row has, because its own is that of a row which has moved away.
     pub fn name_apart(&mut self, key: &Key) {
         // No key is a prefix of another.
