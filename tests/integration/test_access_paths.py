@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 
 import pytest
+from asyncpg.introspection import INTRO_LOOKUP_TYPES
 from kit.cluster import running_cluster, session
 from kit.databases import fresh_database
 from kit.gauges import metric
@@ -209,3 +210,12 @@ def test_a_serializable_read_of_a_key_prefix_conflicts_only_there(db, other, wri
     other.execute("INSERT INTO lines VALUES (%s, 1, 1)", [written])
     with pytest.raises(SerializationFailure) if conflicts else nullcontext():
         db.execute("COMMIT")
+
+
+def test_asyncpgs_lookup_of_a_type_computes_nothing_for_other_types(db):
+    """Each new connection sends it. Its recursion joins all types, with subqueries for each."""
+    db.execute("CREATE TYPE mood AS ENUM ('calm')")
+    lookup = INTRO_LOOKUP_TYPES.replace("$1", "ARRAY['mood[]'::regtype]")
+    assert [row[2] for row in result(db, lookup)] == ["mood", "_mood"]
+    [(types,)] = result(db, "SELECT count(*) FROM pg_type")
+    assert keys_read(db, lookup) < 10 * types

@@ -6,6 +6,15 @@ INSERT INTO parts VALUES ('car', NULL, 1), ('wheel', 'car', 4), ('door', 'car', 
 
 WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < 5) SELECT * FROM r
 
+# A column with a subquery is computed only for the joined rows: the ship's would divide by zero.
+WITH RECURSIVE r(part, share) AS (SELECT 'car', 0::bigint UNION ALL SELECT p.part, p.share FROM r, (SELECT part, whole, 10 / (SELECT count(*) FROM parts s WHERE s.whole = q.whole) share FROM parts q) p WHERE p.whole = r.part) SELECT * FROM r
+
+WITH RECURSIVE r(part, own, twice) AS (SELECT 'car', 0::bigint, 0::bigint UNION SELECT p.part, p.own, p.own * 2 FROM r JOIN (SELECT part, whole, (SELECT count(*) FROM parts s WHERE s.whole = q.part) own FROM parts q) p ON p.whole = r.part AND p.own < 2) SELECT * FROM r
+
+WITH w AS MATERIALIZED (SELECT part FROM parts) SELECT w.part, p.own FROM w LEFT JOIN (SELECT whole, coalesce((SELECT max(pieces) FROM parts s WHERE s.whole = q.part), 0) own FROM parts q) p ON p.whole = w.part
+
+WITH w AS (SELECT part FROM parts) SELECT DISTINCT p.own, v.part FROM (SELECT part, whole, (SELECT max(pieces) FROM parts s WHERE s.whole = q.part) own FROM parts q) p JOIN w ON p.whole = w.part LEFT JOIN w v ON v.part = p.part ORDER BY 1, 2 LIMIT 4
+
 WITH RECURSIVE r(n) AS (VALUES (1) UNION ALL SELECT n + 1 FROM r WHERE n < 100) SELECT sum(n), count(*) FROM r
 
 WITH RECURSIVE r AS (SELECT 1 AS x, 2 AS y UNION ALL SELECT y, x + y FROM r WHERE y < 1000) SELECT x FROM r ORDER BY x

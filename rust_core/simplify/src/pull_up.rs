@@ -2,8 +2,13 @@
 //!
 //! On the nullable side of an outer join, unmatched rows need NULL in every column, so only plain
 //! columns are pulled up there, and the conditions of the subquery become those of the join.
+//!
+//! A costly column normally keeps its subquery in place, where a shard can compute it. Beside the rows of a WITH
+//! query, it is computed after the join if nothing needs it earlier. Otherwise each round of a recursion would
+//! compute it for the whole subquery.
 
-use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
+use phantom_base::{Map, Set};
+use phantom_query::bound::{Command, Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
 
 use super::parts::{Values, handed, replace, replace_in};
 
@@ -13,9 +18,10 @@ pub(super) const VALUE_MAX: usize = 16;
 /// Pulls up every eligible subquery.
 pub(super) fn pull_up(query: &mut Query) {
     let (mut found, mut conditions) = (Values::new(), Vec::new());
+    let late = late_columns(query);
     let mut from = std::mem::take(&mut query.from);
     for tree in &mut from {
-        pull(tree, false, &mut found, &mut conditions);
+        pull(tree, false, &late, &mut found, &mut conditions);
     }
     query.from = from;
     conditions.extend(Expr::split_all(query.filter.take()));
@@ -29,20 +35,62 @@ pub(super) fn pull_up(query: &mut Query) {
     replace_in(query, &values);
 }
 
+/// The columns of subqueries in FROM that may be computed after the joins, whatever they cost. Each is only a column of
+/// the result, or is not read.
+fn late_columns(query: &mut Query) -> Set<(u16, u16)> {
+    let joins_common = query.derived().any(|it| matches!(it.rows, Rows::Common(_)));
+    if !joins_common || query.command != Command::Select || !query.locks.is_empty() {
+        return Set::new();
+    }
+    let mut reads = Map::new();
+    count_reads(query, &mut reads);
+
+    let is_late = |&(relation, attnum): &(u16, u16)| match reads.get(&(relation, attnum)) {
+        None => true,
+        Some(1) => {
+            query.targets.iter().any(|it| it.expr.kind == ExprKind::Column { relation, attnum })
+        }
+        Some(_) => false,
+    };
+    let columns = query
+        .derived()
+        .flat_map(|it| (1..).zip(&it.types).map(|(attnum, _)| (it.relation, attnum)));
+    columns.filter(is_late).collect()
+}
+
+/// Counts the places in which `replace_in` would find each column.
+fn count_reads(query: &mut Query, reads: &mut Map<(u16, u16), usize>) {
+    query.for_each_expr_mut(&mut |expr| {
+        expr.any(&mut |it| {
+            if let ExprKind::Column { relation, attnum } = it.kind {
+                *reads.entry((relation, attnum)).or_default() += 1;
+            }
+            false
+        });
+    });
+    query.for_each_part_mut(&mut |part| count_reads(part, reads));
+}
+
 /// Pulls up the subqueries of a join tree. Their conditions go to `conditions`, for the enclosing
 /// join.
-fn pull(tree: &mut JoinTree, may_lack: bool, values: &mut Values, conditions: &mut Vec<Expr>) {
+fn pull(
+    tree: &mut JoinTree,
+    may_lack: bool,
+    late: &Set<(u16, u16)>,
+    values: &mut Values,
+    conditions: &mut Vec<Expr>,
+) {
     match tree {
         JoinTree::Relation(_) => {}
         JoinTree::Join { kind, left, right, on } => match kind {
             JoinKind::Inner => {
-                pull(left, may_lack, values, conditions);
-                pull(right, may_lack, values, conditions);
+                pull(left, may_lack, late, values, conditions);
+                pull(right, may_lack, late, values, conditions);
             }
             JoinKind::Left | JoinKind::Semi | JoinKind::Anti => {
-                pull(left, may_lack, values, conditions);
+                pull(left, may_lack, late, values, conditions);
                 let mut own = Expr::split_all(on.take());
-                pull(right, *kind == JoinKind::Left, values, &mut own);
+                pull(right, *kind == JoinKind::Left, late, values, &mut own);
                 *on = Expr::all(own);
             }
             // A full join has no place for a condition on one side.
@@ -51,7 +99,7 @@ fn pull(tree: &mut JoinTree, may_lack: bool, values: &mut Values, conditions: &m
         JoinTree::Derived(derived) => {
             let relation = derived.relation;
             let Rows::Query(nested) = &mut derived.rows else { return };
-            if !is_simple(nested, may_lack) {
+            if !is_simple(nested, may_lack, |attnum| late.contains(&(relation, attnum))) {
                 return;
             }
             let handed = handed(nested);
@@ -87,11 +135,13 @@ fn has_correlated_rows(query: &Query) -> bool {
 }
 
 /// Whether a query only joins, filters and computes.
-fn is_simple(nested: &Nested, may_lack: bool) -> bool {
+fn is_simple(nested: &Nested, may_lack: bool, is_late: impl Fn(u16) -> bool) -> bool {
     let query = &nested.query;
     let is_plain = |expr: &Expr| matches!(expr.kind, ExprKind::Column { .. });
-    let fits = |expr: &Expr| {
-        is_plain(expr) || (!may_lack && expr.size() <= VALUE_MAX && !expr.has_subquery())
+    let is_cheap = |expr: &Expr| expr.size() <= VALUE_MAX && !expr.has_subquery();
+    let can_wait = |expr: &Expr| !expr.has_call() && !expr.has_locking_subquery();
+    let fits = |attnum, expr: &Expr| {
+        is_plain(expr) || !may_lack && (is_cheap(expr) || is_late(attnum) && can_wait(expr))
     };
     // Outer references stay valid after the pull-up, except on the nullable side of an outer join.
     !query.from.is_empty()
@@ -107,5 +157,5 @@ fn is_simple(nested: &Nested, may_lack: bool) -> bool {
         && !query.is_security_barrier()
         && (nested.outer.is_empty()
             || !may_lack && query.from.iter().all(is_inner) && !has_correlated_rows(query))
-        && query.targets.iter().all(|target| !target.hidden && fits(&target.expr))
+        && (1..).zip(&query.targets).all(|(attnum, it)| !it.hidden && fits(attnum, &it.expr))
 }
