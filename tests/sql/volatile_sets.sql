@@ -147,6 +147,19 @@ SELECT vs_stable(), vs_stable()
 
 DROP TABLE vs_stored; DROP FUNCTION vs_stable
 
+# EXISTS and LIMIT draw only for the rows that they read.
+SELECT EXISTS (SELECT nextval('vs_ids'), generate_series(1, 2) FROM vs_rows)
+
+SELECT currval('vs_ids')
+
+SELECT EXISTS (SELECT FROM (SELECT nextval('vs_ids') id FROM vs_rows) ids WHERE id > 0)
+
+SELECT currval('vs_ids')
+
+SELECT id FROM (SELECT nextval('vs_ids') id FROM vs_rows) ids WHERE id > 0 LIMIT 1
+
+SELECT currval('vs_ids')
+
 # In FROM it runs once.
 SELECT id FROM vs_rows, vs_pair() id
 
