@@ -14,6 +14,7 @@ use crate::host::{Action, Finished, Host, Input};
 use crate::locking_cursor::CursorFrame;
 use crate::routine::{Loop, RoutineFrame};
 use crate::rows::{Continuation, Rows};
+use crate::settings_guard::TextSettings;
 use crate::statement::{FrameView, StatementFrame, StatementShare, has_effects};
 
 /// The limit on routines that run inside each other.
@@ -64,6 +65,7 @@ pub struct Machine {
     pending_end: Option<PendingEnd>,
     /// Whether all locking cursors lock their rows when they start.
     pub locks_at_start: bool,
+    text_settings: TextSettings,
 }
 
 impl Machine {
@@ -96,7 +98,17 @@ impl Machine {
             wanted: None,
             pending_end: None,
             locks_at_start: false,
+            text_settings: TextSettings::default(),
         }
+    }
+
+    /// Makes a new machine fail if a call changes a setting that the text of other rows depends on.
+    pub fn guard_settings(&mut self, texts: TextSettings) {
+        let [Frame::Statement(frame)] = self.frames.as_mut_slice() else {
+            unreachable!("the machine has not begun")
+        };
+        frame.settings_guard.texts = texts.clone();
+        self.text_settings = texts;
     }
 
     /// Lets a new machine end after `wanted` rows, and return the others as `Rows::rest`. With `rest`, it continues
@@ -453,6 +465,9 @@ impl Machine {
 
         let mut frame =
             StatementFrame::new(statement, parameters, (course, Vec::new()), self.effects, view);
+        if self.frames.is_empty() {
+            frame.settings_guard.texts = self.text_settings.clone();
+        }
         match wanted {
             Some(wanted) => frame.fetch(wanted),
             None => frame.rows_max = rows_max,

@@ -10,8 +10,7 @@ use phantom_query::catalog::Referential;
 use phantom_statements::routine::staged::{Callable, Event, Input, Staged, Verb};
 use phantom_statements::routine::view::{OpenView, Suspension};
 use phantom_statements::schema::SchemaChange;
-use phantom_statements::settings::Settings;
-use phantom_statements::statement::{Body, Footprint, Prepared, check_unchanged};
+use phantom_statements::statement::{Body, Footprint, Prepared};
 use phantom_types::{Datum, RowEvent};
 
 use crate::actions::ActionQueue;
@@ -20,6 +19,7 @@ use crate::context::{Context, Reply, Step, Stop};
 use crate::early_effects::EarlyCalls;
 use crate::host::PausedQuery;
 use crate::rows::Rows;
+use crate::settings_guard::SettingsGuard;
 use crate::triggers::Queue;
 
 /// The share of a client's statement that one run of a staged plan does. COPY runs an INSERT for each batch,
@@ -93,8 +93,7 @@ pub(crate) struct StatementFrame {
     can_undo_triggers: bool,
     /// Whether one precedes its inputs.
     can_undo_calls: bool,
-    /// The settings before its first call, or the first of this fetch, if it has `Staged::fixed_settings`.
-    start_settings: Option<Box<Settings>>,
+    pub settings_guard: SettingsGuard,
 }
 
 impl StatementFrame {
@@ -133,7 +132,7 @@ impl StatementFrame {
             view: if reads_view { view } else { FrameView::Unused },
             can_undo_triggers: false,
             can_undo_calls: false,
-            start_settings: None,
+            settings_guard: SettingsGuard::default(),
         }
     }
 
@@ -175,7 +174,7 @@ impl StatementFrame {
             cx.host.end_savepoint(true);
         }
         self.is_continued = true;
-        self.start_settings = None;
+        self.settings_guard.end_fetch();
         self.note_fetch(Some(lease), cx)?;
         Err(Stop::Suspend(std::mem::take(&mut self.rows)))
     }
@@ -241,6 +240,7 @@ impl StatementFrame {
         self.call = None;
         self.early = self.early.as_ref().map(|_| Box::default());
         self.rows.clear();
+        self.settings_guard.forget_rows();
         // The effects of BEFORE STATEMENT triggers stay.
         self.effects + u64::from(self.can_undo_triggers)
     }
@@ -523,16 +523,15 @@ impl StatementFrame {
     }
 
     fn begin_call(&mut self, call: RunningCall, cx: &Context<'_>) {
-        if !self.staged.fixed_settings.is_empty() {
-            self.start_settings.get_or_insert_with(|| Box::new(cx.host.settings().clone()));
-        }
+        // PostgreSQL also prints the rows of RETURNING only at the end.
+        let has_rows = self.is_select() && !self.rows.is_empty();
+        self.settings_guard.begin_call(&self.staged.fixed_settings, has_rows, cx.host.settings());
         self.call = Some(call);
     }
 
     fn end_call(&mut self, cx: &Context<'_>) -> Result<()> {
         self.call = None;
-        let Some(start) = &self.start_settings else { return Ok(()) };
-        check_unchanged(&self.staged.fixed_settings, start, cx.host.settings())
+        self.settings_guard.end_call(&self.staged.fixed_settings, cx.host.settings())
     }
 
     fn run_main(&mut self, staged: &Staged, reply: Reply, cx: &mut Context<'_>) -> Step {

@@ -5,6 +5,7 @@
 
 use std::fmt::Write as _;
 
+use phantom_base::Set;
 use phantom_types::{TypeId, always_quoted};
 
 use crate::needs::Need;
@@ -32,6 +33,8 @@ pub enum CopyWith {
         need: Need,
         /// The text of WHERE.
         filter: Option<String>,
+        /// The settings that are read once for many rows, so that their triggers must not change them.
+        fixed_settings: Set<String>,
     },
     /// TO STDOUT: the text of a query.
     Query(String),
@@ -119,6 +122,14 @@ pub enum CopyFormat {
 }
 
 impl Copy {
+    /// The settings that triggers must not change; `None` for COPY TO.
+    pub fn fixed_settings(&self) -> Option<&Set<String>> {
+        match &self.with {
+            CopyWith::Table { fixed_settings, .. } => Some(fixed_settings),
+            CopyWith::Query(_) => None,
+        }
+    }
+
     /// The text of an INSERT of `rows` rows, with a parameter for each value.
     ///
     /// # Panics
@@ -173,8 +184,13 @@ mod tests {
             is_named: true,
             extent: crate::needs::Extent::Whole,
         };
-        let with =
-            CopyWith::Table { name: ("public".into(), "t".into()), columns, need, filter: None };
+        let with = CopyWith::Table {
+            name: ("public".into(), "t".into()),
+            columns,
+            need,
+            filter: None,
+            fixed_settings: Set::new(),
+        };
         let text = Copy { form, with }.insert_text(2);
         let values = "OVERRIDING SYSTEM VALUE VALUES ($1,$2),($3,$4)";
         assert_eq!(text, format!("INSERT INTO \"public\".\"t\" (\"a\",\"b\"\"c\") {values}"));

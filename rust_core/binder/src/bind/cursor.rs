@@ -4,15 +4,17 @@ use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, FetchDirection};
 use phantom_base::{Error, Result, SqlState, sqlstate};
-use phantom_query::bound::{CursorLocks, Query};
+use phantom_query::bound::{CursorLocks, Expr, Query};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{DateOutput, Datum, EvalContext, NO_TYPMOD, SessionFormat, TypeId, format};
 
+use super::execute::{as_parameter, wrong_parameter_type};
+use super::expr::coerce::assignment_cast;
 use super::expr::location_of;
-use super::{Binder, Bound, BoundStatement, inner, words};
+use super::{Binder, Bound, BoundStatement, inner, unsupported, words};
 use crate::parse;
 use crate::statement::internal_requests::RowReader;
-use crate::statement::{Declared, Direction, FetchRows, Utility};
+use crate::statement::{Declared, Direction, ExecutedValue, FetchRows, Utility};
 
 /// Bits of DECLARE's options, as the grammar sets them.
 const BINARY: i32 = 0x01;
@@ -116,25 +118,55 @@ pub(super) fn prepare_statement(
     Ok(Utility::Prepare { name: prepare.name.clone(), text, types })
 }
 
-/// Binds EXECUTE. Its values are evaluated now, and get their types from the prepared
-/// statement.
+/// Binds EXECUTE. Its values are evaluated now.
 pub(super) fn execute_statement(
     binder: &mut Binder<'_>,
     execute: &protobuf::ExecuteStmt,
 ) -> Result<Utility> {
-    let values = executed_values(binder, execute, &[])?;
-    // The text of a plain literal is read again at each run, so it can be cached.
+    // Plain literals are converted at each run, so sessions can share the result, whatever they have prepared.
     let is_literal = |it| matches!(inner(Some(it)), Some(Node::AConst(_)));
-    binder.dependencies.is_single_use |= !execute.params.iter().all(is_literal);
+    let is_shared = execute.params.iter().all(is_literal);
+    binder.dependencies.is_single_use |= !is_shared;
+
+    let target = binder.context.session.and_then(|it| it.prepared.get(&execute.name));
+    let target = target.filter(|it| !is_shared && it.parameters.len() == execute.params.len());
+    let types = target.map(|it| it.parameters.as_slice()).unwrap_or_default();
+    let values = executed_values(binder, execute, types)?;
     Ok(Utility::Execute { name: execute.name.clone(), values })
 }
 
-/// The values of an EXECUTE as texts, with their positions. `types` are those of the parameters, if they are known.
+/// Converts a value of an EXECUTE to the type of the parameter with index `at`.
+///
+/// # Errors
+/// `42804` if there is no assignment cast, and the errors of that cast or of the type's input.
+pub fn parameter_value(
+    value: &ExecutedValue,
+    at: usize,
+    ty: TypeId,
+    eval: &EvalContext,
+) -> Result<Datum> {
+    let read_as = |ty| match &value.text {
+        Some(text) => format::read_text(ty, NO_TYPMOD, text, eval)
+            .map_err(|error| error.with_position(value.position)),
+        None => Ok(Datum::Null),
+    };
+    if [ty, TypeId::UNKNOWN].contains(&value.ty) {
+        return read_as(ty);
+    }
+
+    let Some(cast) = assignment_cast(Expr::constant(read_as(value.ty)?, value.ty), ty) else {
+        let error = wrong_parameter_type(at, unsupported::shown(value.ty), unsupported::shown(ty));
+        return Err(error.with_position(value.position));
+    };
+    Scope::new(&[], eval).value(&cast, &NoColumns)
+}
+
+/// The values of an EXECUTE. `types` are those of the parameters, if they are known.
 pub(super) fn executed_values(
     binder: &mut Binder<'_>,
     execute: &protobuf::ExecuteStmt,
     types: &[TypeId],
-) -> Result<Vec<(Option<String>, u32)>> {
+) -> Result<Vec<ExecutedValue>> {
     let mut values = Vec::with_capacity(execute.params.len());
     for param in &execute.params {
         let param = inner(Some(param)).ok_or_else(|| Error::internal("a value is missing"))?;
@@ -142,8 +174,7 @@ pub(super) fn executed_values(
         let sets = binder.level.no_sets_in.replace("EXECUTE parameters");
         let mut value = binder.expr(param)?;
         if let Some(ty) = types.get(values.len()) {
-            value =
-                super::execute::as_parameter(binder, value, *ty, values.len(), location_of(param))?;
+            value = as_parameter(binder, value, *ty, values.len(), location_of(param))?;
         }
         (binder.level.no_aggregates_in, binder.level.no_sets_in) = (clause, sets);
         if value.has_subquery() {
@@ -165,7 +196,8 @@ pub(super) fn executed_values(
             if is_refused { binder.located(location_of(param), absent) } else { error }
         })?;
         let text = (!value.is_null()).then(|| exact_text(&value, ty, binder.context.eval));
-        values.push((text, parse::position_of(binder.text, location_of(param))));
+        let position = parse::position_of(binder.text, location_of(param));
+        values.push(ExecutedValue { text, ty, position });
     }
     Ok(values)
 }

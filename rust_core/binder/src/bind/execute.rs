@@ -98,7 +98,7 @@ fn target_of<'a>(execute: &ExecuteStmt, context: Context<'a>) -> Result<&'a Prep
         ));
     };
     let wanted = target.parameters.len();
-    if wanted != execute.params.len() {
+    if wanted != 0 && wanted != execute.params.len() {
         let message = format!("wrong number of parameters for prepared statement \"{name}\"");
         return Err(Error::new(sqlstate::SYNTAX_ERROR, message).with_detail(format!(
             "Expected {wanted} parameters but got {}.",
@@ -149,7 +149,7 @@ fn with_values(
             Some(_) => binder.type_name(ty),
             None => always_quoted(ty.name()),
         };
-        let literal = match &values[number - 1].0 {
+        let literal = match &values[number - 1].text {
             Some(text) => format!("'{}'", text.replace('\'', "''")),
             None => "NULL".to_owned(),
         };
@@ -177,15 +177,18 @@ pub(super) fn as_parameter(
         return Err(binder.unsupported(location, "a parameter in EXECUTE"));
     }
     if !can_coerce(value.ty, ty, how) {
-        let message = format!(
-            "parameter ${} of type {} cannot be coerced to the expected type {}",
-            at + 1,
-            binder.type_name(value.ty),
-            binder.type_name(ty)
-        );
-        return Err(binder
-            .error(sqlstate::DATATYPE_MISMATCH, location, message)
-            .with_hint("You will need to rewrite or cast the expression."));
+        let error = wrong_parameter_type(at, &binder.type_name(value.ty), &binder.type_name(ty));
+        return Err(binder.located(location, error));
     }
     binder.coerce(value, ty, NO_TYPMOD, how, location)
+}
+
+/// The error for a value without an assignment cast to the type of the parameter with index `at`.
+pub(super) fn wrong_parameter_type(at: usize, given: &str, wanted: &str) -> Error {
+    let number = at + 1;
+    let message = format!(
+        "parameter ${number} of type {given} cannot be coerced to the expected type {wanted}"
+    );
+    Error::new(sqlstate::DATATYPE_MISMATCH, message)
+        .with_hint("You will need to rewrite or cast the expression.")
 }

@@ -14,6 +14,7 @@ mod session_calls;
 mod settings_read;
 mod shared_plan;
 mod table_locks;
+mod text_settings;
 mod utility;
 
 use std::borrow::Cow;
@@ -50,7 +51,10 @@ pub use session_calls::{RAW, SessionUse, is_asked};
 pub use settings_read::{LoopSettings, SettingsRead, check_unchanged, settings_read_by};
 pub use shared_plan::SharedPlan;
 pub use table_locks::{LockTables, TableLockMode};
-pub use utility::{Direction, Discard, FetchRows, TransactionVerb, TwoPhaseVerb, Utility};
+pub use text_settings::{input_settings, output_settings};
+pub use utility::{
+    Direction, Discard, ExecutedValue, FetchRows, TransactionVerb, TwoPhaseVerb, Utility,
+};
 
 /// The OID of `pg_blocking_pids`, which needs the holders of locks.
 const BLOCKING: u32 = 2561;

@@ -1,8 +1,20 @@
 //! The statements that affect only the session.
 
 use phantom_base::Error;
+use phantom_types::TypeId;
 
 use crate::schema::Step;
+
+/// A value of an EXECUTE. Its parameter may have another type at each run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExecutedValue {
+    /// `None` for NULL.
+    pub text: Option<String>,
+    /// `unknown` for a quoted literal.
+    pub ty: TypeId,
+    /// Its position in the statement.
+    pub position: u32,
+}
 
 /// A statement that affects only the session.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,8 +59,8 @@ pub enum Utility {
     Execute {
         /// Its name.
         name: String,
-        /// The text of each value, and its position in the statement.
-        values: Vec<(Option<String>, u32)>,
+        /// The values for its parameters.
+        values: Vec<ExecutedValue>,
     },
     /// FETCH and MOVE.
     Fetch(FetchRows),

@@ -8,13 +8,13 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_routines::{
-    Action, Cache, Finished, Input, Machine, Rows, SeededRandom, StatementShare,
+    Action, Cache, Finished, Input, Machine, Rows, SeededRandom, StatementShare, TextSettings,
 };
 use phantom_sql::needs;
 use phantom_sql::routine::Bound;
 use phantom_sql::routine::view::{CursorStep, OpenView, ViewUse};
 use phantom_sql::settings::Settings;
-use phantom_sql::statement::{Body, Discard, Prepared, Utility};
+use phantom_sql::statement::{Body, Discard, Prepared, Utility, output_settings};
 use phantom_types::{Datum, RowEvent, TypeId};
 
 use super::activity::{Activity, After};
@@ -221,11 +221,13 @@ impl PgSession {
         let is_alone =
             is_outermost && self.transaction.block == Block::None && self.steps.is_none();
         let course = self.calls.copy.take().filter(|_| matches!(caller, Activity::CopyingIn));
+        let mut texts = TextSettings::default();
         if let Some(incoming) = self
             .incoming
             .as_mut()
             .filter(|_| matches!(course, Some((StatementShare::Batch { .. }, _))))
         {
+            texts.of_input.clone_from(incoming.fixed_settings());
             // The INSERT may have been bound again, with triggers that are new.
             incoming.last_insert = Some(Arc::clone(&statement));
         }
@@ -236,6 +238,11 @@ impl PgSession {
         let view = self.calls.views.view_for(course);
         let mut machine = Machine::new(statement, parameters, (course, events), is_alone, view);
         machine.locks_at_start = self.calls.locks_at_start;
+        if is_outermost {
+            let names = types.iter().flat_map(|it| output_settings(*it));
+            texts.of_result = names.map(|it| (*it).to_owned()).collect();
+        }
+        machine.guard_settings(texts);
         if let Some((rest, wanted)) = self.portals.fetched_by(&caller) {
             machine.fetch(wanted, rest.continuation.take());
         } else if self.calls.declaring().is_some() {

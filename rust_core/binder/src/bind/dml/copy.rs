@@ -3,9 +3,8 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::Event;
-use phantom_query::bound::ExprKind;
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_query::bound::{Event, Expr, ExprKind};
 use phantom_query::catalog::Table;
 use phantom_types::{Right, TypeId, always_quoted};
 
@@ -19,7 +18,7 @@ use crate::copy::{Copy, CopyForm, CopyFormat, CopyWith, Forced, Header};
 use crate::needs::Extent;
 use crate::needs::Need;
 use crate::settings::Encoding;
-use crate::statement::Body;
+use crate::statement::{Body, input_settings, settings_read_by};
 
 fn invalid(message: &str) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
@@ -128,9 +127,17 @@ pub(in crate::bind) fn copy_statement(
             check_forced(&form.forced, &table, &columns)?;
             let name = (table.schema.clone(), table.name.clone());
             if copy.is_from {
+                let texts = columns.iter().filter(|_| form.format != CopyFormat::Binary);
+                let mut fixed_settings: Set<String> = texts
+                    .flat_map(|(_, ty)| input_settings(*ty))
+                    .map(|it| (*it).to_owned())
+                    .collect();
                 let filter = inner(copy.where_clause.as_deref());
-                let filter =
-                    filter.map(|it| copy_filter(binder, it, &table, &columns)).transpose()?;
+                if let Some(filter) = filter {
+                    fixed_settings
+                        .extend(gate_settings(&copy_filter(binder, filter, &table, &columns)?));
+                }
+                let filter = filter.map(text_of).transpose()?;
                 let need = Need {
                     of: table.oid,
                     rights: Right::Insert as u16,
@@ -140,7 +147,7 @@ pub(in crate::bind) fn copy_statement(
                     // The statements that insert the rows check their columns.
                     extent: Extent::AnyColumn,
                 };
-                CopyWith::Table { name, columns, need, filter }
+                CopyWith::Table { name, columns, need, filter, fixed_settings }
             } else {
                 let columns: Vec<_> = columns.iter().map(|(name, _)| always_quoted(name)).collect();
                 let (columns, from) =
@@ -205,13 +212,13 @@ fn check_copied(binder: &mut Binder<'_>, table: &Table, is_from: bool) -> Result
     })
 }
 
-/// The text of the WHERE of COPY FROM, which filters the rows before they get their defaults.
+/// Binds the WHERE of COPY FROM, which filters the rows before they get their defaults.
 fn copy_filter(
     binder: &mut Binder<'_>,
     node: &Node,
     table: &Arc<Table>,
     copied: &[(String, TypeId)],
-) -> Result<String> {
+) -> Result<Expr> {
     let bound = row_scope::over_table(binder, table, |binder| {
         binder.condition(node, "WHERE", "COPY FROM WHERE conditions")
     })?;
@@ -226,7 +233,22 @@ fn copy_filter(
             binder.unsupported(location_of(node), "COPY .. WHERE on a column that is not copied")
         );
     }
-    text_of(node)
+    Ok(bound)
+}
+
+/// The settings of the conditions without columns. Each batch evaluates those once, and PostgreSQL for each row.
+fn gate_settings(condition: &Expr) -> Vec<String> {
+    if let ExprKind::And(conditions) = &condition.kind {
+        return conditions.iter().flat_map(gate_settings).collect();
+    }
+    let mut names = Vec::new();
+    if !condition.reads_columns() {
+        condition.any(&mut |it| {
+            names.extend(settings_read_by(it));
+            false
+        });
+    }
+    names
 }
 
 fn copy_form(binder: &Binder<'_>, options: &[protobuf::Node]) -> Result<CopyForm> {

@@ -77,6 +77,26 @@ fn method(from: TypeId, to: TypeId, context: Context) -> Option<Method> {
     (needs <= context).then_some(Method::ByText)
 }
 
+/// The assignment cast of a value that is no row; `None` if there is none.
+pub(in crate::bind) fn assignment_cast(value: Expr, ty: TypeId) -> Option<Expr> {
+    let method = method(value.ty, ty, Context::Assignment)?;
+    Some(cast_by(&method, value, ty, NO_TYPMOD))
+}
+
+fn cast_by(method: &Method, value: Expr, ty: TypeId, typmod: i32) -> Expr {
+    let kind = match *method {
+        // The length of a bit string decides which bits of an integer it takes.
+        Method::Call(oid) if ty == TypeId::BIT && value.ty.is_integer() => {
+            let length = Expr::constant(Datum::Int4(typmod), TypeId::INT4);
+            ExprKind::Call(oid, vec![value, length])
+        }
+        Method::Call(oid) => ExprKind::Call(oid, vec![value]),
+        Method::Relabel => ExprKind::Relabel(Box::new(value)),
+        Method::ByText => ExprKind::CastByText(Box::new(value)),
+    };
+    Expr { kind, ty, typmod: NO_TYPMOD }
+}
+
 /// Applies a modifier by the type's cast to itself; a type without one has no modifiers.
 fn limited(value: Expr, ty: TypeId, typmod: i32, explicit: bool) -> Expr {
     let cast = if ty.is_array() && ty.has_modifiers() {
@@ -161,17 +181,7 @@ impl Binder<'_> {
                     let message = format!("cannot cast type {from} to {to}");
                     return Err(self.error(sqlstate::CANNOT_COERCE, location, message));
                 };
-                let kind = match method {
-                    // The length of a bit string decides which bits of an integer it takes.
-                    Method::Call(oid) if ty == TypeId::BIT && from.is_integer() => {
-                        let length = Expr::constant(Datum::Int4(typmod), TypeId::INT4);
-                        ExprKind::Call(oid, vec![value, length])
-                    }
-                    Method::Call(oid) => ExprKind::Call(oid, vec![value]),
-                    Method::Relabel => ExprKind::Relabel(Box::new(value)),
-                    Method::ByText => ExprKind::CastByText(Box::new(value)),
-                };
-                Expr { kind, ty, typmod: NO_TYPMOD }
+                cast_by(&method, value, ty, typmod)
             }
         };
         if makes_rows {

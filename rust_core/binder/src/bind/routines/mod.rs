@@ -138,6 +138,8 @@ pub struct Routines {
     pub is_printed: bool,
     /// Whether stored calls take the session's zone, formats and overloads, instead of those of their definition.
     pub follows_writer: bool,
+    /// Whether a stored value is compared with the one for the session's zone and formats, as they were at binding.
+    compares_formats: bool,
     /// Whether it is only explained, so that triggers which the session would fire are left out.
     pub is_explained: bool,
     /// Whether it calls `setseed`.

@@ -29,6 +29,8 @@ pub(super) struct SettingChanges {
     pub all: ChangedSettings,
     /// Whether one of them, or a BEFORE STATEMENT trigger, may outdate a constant such as `current_user`.
     pub outdates_identity: bool,
+    /// The same for the zone and the formats.
+    outdates_formats: bool,
 }
 
 impl SettingChanges {
@@ -58,9 +60,25 @@ impl SettingChanges {
         };
         let mut all = by_triggers(true);
         all.extend(by_calls.clone());
-        let outdates_identity =
-            bound_identity(binder).any(|it| all.contains(it) || by_triggers(false).contains(it));
-        Self { by_calls, all, outdates_identity }
+        let by_statement_triggers = by_triggers(false);
+        let is_outdated = |name: &str| all.contains(name) || by_statement_triggers.contains(name);
+        let outdates_identity = bound_identity(binder).any(is_outdated);
+        let outdates_formats = FORMATS.into_iter().any(is_outdated);
+        Self { by_calls, all, outdates_identity, outdates_formats }
+    }
+
+    /// Refuses a change of the formats with which a generated column or the key of ON CONFLICT is checked.
+    ///
+    /// # Errors
+    /// `0A000`.
+    pub fn check_stored_values(&self, binder: &Binder<'_>) -> Result<()> {
+        if self.outdates_formats && binder.routines.compares_formats {
+            let error = Error::unsupported(
+                "changing a setting that a generated column or the key of ON CONFLICT may depend on",
+            );
+            return Err(error.with_hint("Change it in an earlier statement."));
+        }
+        Ok(())
     }
 
     /// Whether a query without routines must be staged, so that it reads and changes its settings in the right order.
@@ -124,6 +142,9 @@ impl SettingChanges {
             has_constant |= matches!(it.kind, ExprKind::Const(_));
         });
         fixed.retain(|it| !self.all.contains(it));
+        if binder.routines.compares_formats {
+            fixed.extend(FORMATS.map(str::to_ascii_lowercase));
+        }
         fixed.extend(bound_identity(binder).filter(|_| has_constant).map(str::to_owned));
 
         // A table's own constraints cannot pause for `current_setting`.

@@ -49,6 +49,7 @@ pub(super) fn immutable_call(
     let differs = in_utc.is_some_and(|it| it.as_ref() != Some(&call));
     let ExprKind::Pure(pure, _) = &mut call.kind else { return Some(call) };
     let pure = Arc::make_mut(pure);
+    binder.routines.compares_formats |= follows_writer && pure.ignores_session;
     binder.dependencies.follows_formats |=
         follows_writer || pure.ignores_session && !binder.is_kept() && !binder.is_default();
 

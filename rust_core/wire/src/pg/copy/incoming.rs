@@ -5,12 +5,12 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
 use phantom_exec::Chunk;
 use phantom_routines::StatementShare;
-use phantom_sql::copy::{Copy, CopyFormat, CopyWith};
+use phantom_sql::copy::{Copy, CopyWith};
 use phantom_sql::schema::{Step, foreign_keys};
 use phantom_sql::settings::{Constraints, Settings};
 use phantom_sql::statement::{Body, Prepared, check_unchanged};
 use phantom_system::progress::Progress as CopyProgress;
-use phantom_types::{Category, Datum, EvalContext, RowEvent, TypeId};
+use phantom_types::{Datum, EvalContext, RowEvent};
 
 use super::chunk::Input;
 use super::load::{Load, Next};
@@ -333,15 +333,17 @@ impl Incoming {
         self.advance(settings, times)
     }
 
-    /// Checks that the BEFORE triggers of a batch have changed no format that its text could depend on.
+    /// The settings that the BEFORE triggers must not change.
+    pub fn fixed_settings(&self) -> &Set<String> {
+        self.input.copy.fixed_settings().expect("the COPY reads from the client")
+    }
+
+    /// Checks them after a batch. Each row's trigger is checked by its INSERT, but a statement's trigger is not.
     fn check_formats(&self, settings: &Settings) -> Result<()> {
-        if matches!(self.stage, Stage::Firing { .. })
-            || self.input.copy.form.format == CopyFormat::Binary
-        {
+        if matches!(self.stage, Stage::Firing { .. }) {
             return Ok(());
         }
-        let names = self.input.columns().iter().flat_map(|(_, ty)| input_settings(*ty));
-        check_unchanged(&names.map(|it| (*it).to_owned()).collect(), &self.start_settings, settings)
+        check_unchanged(self.fixed_settings(), &self.start_settings, settings)
     }
 
     /// The error to report for a failed action.
@@ -398,16 +400,6 @@ impl Incoming {
         let keys = self_references(insert, settings.constraints());
         self.unchecked_keys.extend(&keys);
         settings.leave_untouched(keys);
-    }
-}
-
-/// The settings that may decide the value of a type's text.
-fn input_settings(ty: TypeId) -> &'static [&'static str] {
-    match ty.element().unwrap_or(ty).category() {
-        _ if ty.is_zoned() || ty.has_rows() => &["datestyle", "intervalstyle", "timezone"],
-        Category::DateTime | Category::Range => &["datestyle"],
-        Category::TimeSpan => &["intervalstyle"],
-        _ => &[],
     }
 }
 

@@ -259,7 +259,13 @@ mod tests {
         let columns = vec![("a".into(), TypeId::INT4)];
         // With a WHERE, all rows are inserted in batches.
         let filter = Some("true".into());
-        let with = CopyWith::Table { name: ("public".into(), "t".into()), columns, need, filter };
+        let with = CopyWith::Table {
+            name: ("public".into(), "t".into()),
+            columns,
+            need,
+            filter,
+            fixed_settings: phantom_base::Set::new(),
+        };
         let mut session = started();
         session.begin_copy(Arc::new(Copy { form, with }), After::Message);
         let mut data = Vec::new();

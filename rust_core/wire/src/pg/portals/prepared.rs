@@ -3,9 +3,10 @@
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_sql::bind::cursor::parameter_value;
 use phantom_sql::settings::Settings;
-use phantom_sql::statement::{Body, Prepared, Utility};
-use phantom_types::{Datum, EvalContext, NO_TYPMOD, format};
+use phantom_sql::statement::{Body, ExecutedValue, Prepared, Utility};
+use phantom_types::{Datum, EvalContext};
 
 use super::{ByName, Origin, Portals, Statement, SuspendedWork};
 use crate::pg::activity::{Activity, After};
@@ -14,24 +15,17 @@ use crate::pg::conversion::LARGE_BYTES;
 use crate::pg::message::{Outcome, Request};
 use crate::pg::session::{PgSession, Times};
 
-/// A literal of an EXECUTE, with its position.
-type Literal = (Option<String>, u32);
-
-fn are_large(literals: &[Literal]) -> bool {
-    literals.iter().flat_map(|(text, _)| text).map(String::len).sum::<usize>() >= LARGE_BYTES
+fn are_large(values: &[ExecutedValue]) -> bool {
+    values.iter().flat_map(|it| &it.text).map(String::len).sum::<usize>() >= LARGE_BYTES
 }
 
 fn read_literals(
-    literals: &[Literal],
+    values: &[ExecutedValue],
     target: &Prepared,
     eval: &EvalContext,
 ) -> Result<Vec<Datum>> {
-    let values =
-        target.parameters.iter().zip(literals).map(|(ty, (value, position))| match value {
-            None => Ok(Datum::Null),
-            Some(text) => format::read_text(*ty, NO_TYPMOD, text, eval)
-                .map_err(|error| error.with_position(*position)),
-        });
+    let typed = target.parameters.iter().zip(values).enumerate();
+    let values = typed.map(|(at, (ty, value))| parameter_value(value, at, *ty, eval));
     contain("input of values", || values.collect())
 }
 
@@ -122,8 +116,8 @@ impl Statements {
     /// they are.
     ///
     /// # Errors
-    /// `26000` for an unknown statement, `42601` for a wrong number of values, and the input errors
-    /// of the values' types.
+    /// `26000` for an unknown statement, `42601` for a wrong number of values, and the errors of
+    /// `parameter_value`.
     pub(in crate::pg) fn executed(
         &self,
         settings: &Settings,
@@ -138,6 +132,10 @@ impl Statements {
             return Err(Error::unsupported("EXECUTE of an EXECUTE"));
         }
         let (wanted, given) = (statement.parameters.len(), values.len());
+        if wanted == 0 {
+            // PostgreSQL ignores any values then.
+            return Ok((statement, Some(Vec::new())));
+        }
         if wanted != given {
             let message = format!("wrong number of parameters for prepared statement \"{name}\"");
             return Err(Error::new(sqlstate::SYNTAX_ERROR, message)
