@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import pytest
-from kit.offline import NotIsolated, isolate
+from kit.offline import NotIsolated, isolate, separate
 
 SUITE = tomllib.loads((Path(__file__).parents[1] / "acceptance" / "acceptance.toml").read_text())
 _LEFT_OUT = pytest.StashKey[Counter[str]]()
@@ -61,6 +61,8 @@ def pytest_configure(config: pytest.Config) -> None:
         from kit.named_scratch import check_named  # noqa: PLC0415
 
         check_named(target)
+    elif hasattr(config, "workerinput"):
+        separate()
     if path := config.getoption("report"):
         from kit.report import Reporter  # noqa: PLC0415
 

@@ -89,6 +89,16 @@ def isolate() -> None:
     require_isolation()
 
 
+def separate() -> None:
+    """Leave the namespace that `isolate` has made for a parent process, for another like it.
+
+    A port that was found free then stays free: no sibling can take it before a server binds it.
+    Only root may do this, because other users lose their capabilities with each new program.
+    """
+    if os.geteuid() == 0 and not os.environ.get(HOST_NETWORK):
+        _unshare()
+
+
 def _unshare() -> None:
     user, group = os.geteuid(), os.getegid()
     if ctypes.CDLL(None, use_errno=True).unshare(_CLONE_NEWNET | (_CLONE_NEWUSER if user else 0)):

@@ -16,6 +16,14 @@ ip link add {0} type veth peer name ph_end
 for it in {0} ph_end; do ip link set $it addrgenmode none arp off; ip link set $it up; done
 """
 MACHINE = DEVICE.format("eth0") + "ip route add default dev eth0"
+#: The port stays bound until the worker ends, which is after all workers have run their tests.
+BINDS_A_PORT = """
+import socket
+listener = socket.socket()
+
+def test_it():
+    listener.bind(("127.0.0.1", 20000))
+"""
 
 
 def python_after(setup, *arguments, **variables):
@@ -97,3 +105,11 @@ def test_a_bare_pytest_leaves_the_machines_network(workers):
     test = f"{__file__}::{test_this_run_has_no_route_out.__name__}"
     done = python_after(MACHINE, "-m", "pytest", f"-n{workers}", "--no-skips", test)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.slow
+def test_parallel_workers_can_bind_the_same_port(tmp_path):
+    (tmp_path / "test_binding.py").write_text(BINDS_A_PORT)
+    options = "-p", "kit.acceptance", "--numprocesses=2", "--dist=each", f"--rootdir={tmp_path}"
+    done = python_after("", "-m", "pytest", *options, tmp_path)
+    assert "2 passed" in done.stdout, done.stdout + done.stderr
