@@ -204,6 +204,16 @@ def test_a_policy_function_of_one_query_runs_no_statements(quiet_node, db, rows,
     assert metric(quiet_node, "phantomdb_statements_total") - before < PAGE_ROWS
 
 
+@pytest.mark.parametrize(
+    "query", ["SELECT id FROM {} LIMIT 1000", "SELECT max(id) FROM {} WHERE id > 0 LIMIT 1"]
+)
+def test_values_under_a_limit_are_drawn_in_batches_if_none_is_left_over(quiet_node, db, query):
+    db.execute("CREATE SEQUENCE ids")
+    before = metric(quiet_node, "phantomdb_statements_total")
+    db.execute(query.format("(SELECT nextval('ids') id FROM generate_series(1, 1000)) drawn"))
+    assert metric(quiet_node, "phantomdb_statements_total") - before < 100
+
+
 def switches(node, thread=""):
     """Count how often the threads with this start of a name have waited."""
     statuses = (it.read_text() for it in Path(f"/proc/{node.pid}/task").glob("*/status"))

@@ -7,6 +7,7 @@ from psycopg.errors import FeatureNotSupported
 SCHEMA = """
 CREATE TABLE zones (k int PRIMARY KEY, at timestamptz, zone text);
 INSERT INTO zones VALUES (1, '2020-01-01 20:00Z', 'Japan'), (2, '2020-01-01 20:00Z', 'UTC');
+CREATE TYPE pair AS (n int, word text);
 CREATE FUNCTION day_of(timestamptz) RETURNS date IMMUTABLE LANGUAGE plpgsql
     AS 'BEGIN RETURN $1::date; END';
 CREATE FUNCTION twice(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 2 * $1; END';
@@ -56,7 +57,7 @@ def test_a_stored_value_that_follows_the_changed_zone(db, table, insert):
             db.execute(f"{table.format(value=value)}; {insert} ON CONFLICT DO NOTHING")
             return db.execute("SELECT count(*) FROM t").fetchone()[0]
 
-    with pytest.raises(FeatureNotSupported, match="changing a setting that a generated column"):
+    with pytest.raises(FeatureNotSupported, match=r'changing ("timezone"|a setting)'):
         run("(day_of(at) - date '2020-01-01')")
     assert run("twice(k)") == 1
 
@@ -78,12 +79,29 @@ def copy_rows(db, column, setting, lines, where=""):
         ("timestamptz", "timezone", ["Japan,2020-01-01", "UTC,2020-01-01"]),
         ("date", "timezone", ["Etc/GMT-14,today"] * 2),
         ("timestamp[]", "timezone", ["Japan,{now}"] * 2),
+        ("date[]", "timezone", ["Japan,{TOMORROW}"] * 2),
         ("regclass", "search_path", ["information_schema,pg_class"] * 2),
     ],
 )
 def test_a_copy_whose_trigger_changes_the_meaning_of_later_lines(db, column, setting, lines):
     with pytest.raises(FeatureNotSupported, match=f'changing "{setting}" during'):
         copy_rows(db, column, setting, lines)
+
+
+@pytest.mark.parametrize(
+    ("column", "setting", "line"),
+    [("date", "timezone", "Japan,2020-01-01"), ("pair", "search_path", 'public,"(1,a)"')],
+)
+def test_a_copy_whose_lines_do_not_depend_on_the_changed_setting(db, column, setting, line):
+    assert copy_rows(db, column, setting, [line] * 2) == 2
+
+
+def test_a_trigger_that_leaves_the_zone_of_a_generated_column_as_it_is(db):
+    db.execute(f"""
+        SET TimeZone = Japan;
+        CREATE TABLE t (k int, at timestamptz, v date GENERATED ALWAYS AS (day_of(at)) STORED);
+        {ZONED_INSERTS["a row's trigger"]}""")
+    assert db.execute("SELECT v::text FROM t").fetchall() == [("2020-01-02",)]
 
 
 def test_a_copy_follows_a_changed_zone_only_in_conditions_on_its_columns(db):

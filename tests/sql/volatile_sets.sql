@@ -160,6 +160,13 @@ SELECT id FROM (SELECT nextval('vs_ids') id FROM vs_rows) ids WHERE id > 0 LIMIT
 
 SELECT currval('vs_ids')
 
+# A sort or an aggregate reads all rows first.
+SELECT * FROM (SELECT nextval('vs_ids'), n FROM generate_series(1, 9) n) ids ORDER BY n DESC LIMIT 2
+
+SELECT max(id) FROM (SELECT nextval('vs_ids') id FROM vs_rows) ids WHERE id > 0 LIMIT 1
+
+SELECT currval('vs_ids')
+
 # In FROM it runs once.
 SELECT id FROM vs_rows, vs_pair() id
 

@@ -10,6 +10,7 @@ use phantom_query::bound::{
     Derived, Expr, ExprKind, JoinKind, JoinTree, Nested, Outer, Query, Rows, SetOperation, SortKey,
     SubqueryKind,
 };
+use phantom_query::catalog::NEXTVAL;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::parts::{Values, replace};
@@ -185,11 +186,18 @@ fn copy_limit(query: &mut Query) {
     };
     for arm in arms {
         let keeps_rows = arm.limit.is_none() && arm.offset.is_none() && !arm.has_locks();
-        if keeps_rows && (sort.is_empty() || arm.sort.is_empty() && arm.distinct_on.is_empty()) {
+        let can_sort = arm.sort.is_empty() && arm.distinct_on.is_empty() && !has_effects(arm);
+        if keeps_rows && (sort.is_empty() || can_sort) {
             arm.sort.extend(&sort);
             arm.limit = Some(limit.clone());
         }
     }
+}
+
+/// Whether a query's select list has effects, which all its rows must have before an outer query sorts them.
+fn has_effects(query: &Query) -> bool {
+    let mut is_draw = |it: &Expr| matches!(it.kind, ExprKind::Call(NEXTVAL, _));
+    query.targets.iter().any(|it| it.expr.has_volatile_call() || it.expr.any(&mut is_draw))
 }
 
 /// LIMIT plus OFFSET, if both are constants or parameters.

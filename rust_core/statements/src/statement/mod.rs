@@ -51,7 +51,7 @@ pub use session_calls::{RAW, SessionUse, is_asked};
 pub use settings_read::{LoopSettings, SettingsRead, check_unchanged, settings_read_by};
 pub use shared_plan::SharedPlan;
 pub use table_locks::{LockTables, TableLockMode};
-pub use text_settings::{input_settings, output_settings};
+pub use text_settings::{input_settings, is_relative_time, output_settings};
 pub use utility::{
     Direction, Discard, ExecutedValue, FetchRows, TransactionVerb, TwoPhaseVerb, Utility,
 };

@@ -4,7 +4,7 @@ use phantom_types::{Category, TypeId};
 
 use super::name_reads::has_qualified_text;
 
-/// The settings that may decide which value a text stands for.
+/// The settings that may decide which value a text stands for, unless it has a word such as `today` (`is_relative_time`).
 pub fn input_settings(ty: TypeId) -> &'static [&'static str] {
     let element = ty.element().unwrap_or(ty);
     match element.category() {
@@ -13,11 +13,19 @@ pub fn input_settings(ty: TypeId) -> &'static [&'static str] {
         }
         _ if has_qualified_text(ty) => &["search_path"],
         _ if element == TypeId::MONEY => &["lc_monetary"],
-        // Without a zone of its own, `today` or `now` is still in the session's.
-        Category::DateTime | Category::Range => &["datestyle", "timezone"],
+        _ if ty.is_zoned() => &["datestyle", "timezone"],
+        Category::DateTime | Category::Range => &["datestyle"],
         Category::TimeSpan => &["intervalstyle"],
         _ => &[],
     }
+}
+
+/// Whether a text may be relative to the current time, and so depends on the time zone even if its type has none.
+pub fn is_relative_time(ty: TypeId, text: &[u8]) -> bool {
+    let has_word =
+        |word: &&str| text.windows(word.len()).any(|it| it.eq_ignore_ascii_case(word.as_bytes()));
+    input_settings(ty).contains(&"datestyle")
+        && ["now", "today", "tomorrow", "yesterday"].iter().any(has_word)
 }
 
 /// The settings that may decide how a value is printed.
@@ -35,11 +43,6 @@ pub fn output_settings(ty: TypeId) -> &'static [&'static str] {
         ],
         TypeId::BYTEA => &["bytea_output"],
         TypeId::FLOAT4 | TypeId::FLOAT8 => &["extra_float_digits"],
-        _ if !ty.is_zoned()
-            && matches!(element.category(), Category::DateTime | Category::Range) =>
-        {
-            &["datestyle"]
-        }
         _ => input_settings(ty),
     }
 }

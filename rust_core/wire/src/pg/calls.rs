@@ -227,7 +227,7 @@ impl PgSession {
             .as_mut()
             .filter(|_| matches!(course, Some((StatementShare::Batch { .. }, _))))
         {
-            texts.of_input.clone_from(incoming.fixed_settings());
+            texts.of_input.clone_from(&incoming.fixed_settings);
             // The INSERT may have been bound again, with triggers that are new.
             incoming.last_insert = Some(Arc::clone(&statement));
         }

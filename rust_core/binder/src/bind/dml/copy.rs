@@ -128,10 +128,8 @@ pub(in crate::bind) fn copy_statement(
             let name = (table.schema.clone(), table.name.clone());
             if copy.is_from {
                 let texts = columns.iter().filter(|_| form.format != CopyFormat::Binary);
-                let mut fixed_settings: Set<String> = texts
-                    .flat_map(|(_, ty)| input_settings(*ty))
-                    .map(|it| (*it).to_owned())
-                    .collect();
+                let mut fixed_settings = Set::new();
+                texts.for_each(|(_, ty)| add_input_settings(binder, *ty, &mut fixed_settings));
                 let filter = inner(copy.where_clause.as_deref());
                 if let Some(filter) = filter {
                     fixed_settings
@@ -234,6 +232,17 @@ fn copy_filter(
         );
     }
     Ok(bound)
+}
+
+/// Adds the settings that may decide the value of a type's text. Those of a composite type are those of its fields.
+fn add_input_settings(binder: &Binder<'_>, ty: TypeId, names: &mut Set<String>) {
+    let element = ty.element().unwrap_or(ty);
+    match binder.context.catalog.user_type_by_oid(element.0).filter(|_| element.is_composite()) {
+        Some(composite) => {
+            composite.columns.iter().for_each(|it| add_input_settings(binder, it.ty, names));
+        }
+        None => names.extend(input_settings(ty).iter().map(|it| (*it).to_owned())),
+    }
 }
 
 /// The settings of the conditions without columns. Each batch evaluates those once, and PostgreSQL for each row.

@@ -29,8 +29,10 @@ pub(super) struct SettingChanges {
     pub all: ChangedSettings,
     /// Whether one of them, or a BEFORE STATEMENT trigger, may outdate a constant such as `current_user`.
     pub outdates_identity: bool,
-    /// The same for the zone and the formats.
+    /// Whether one of them may outdate the formats with which stored values are checked (`Routines::compares_formats`).
     outdates_formats: bool,
+    /// Whether a BEFORE STATEMENT trigger may do so.
+    starts_with_other_formats: bool,
 }
 
 impl SettingChanges {
@@ -63,16 +65,25 @@ impl SettingChanges {
         let by_statement_triggers = by_triggers(false);
         let is_outdated = |name: &str| all.contains(name) || by_statement_triggers.contains(name);
         let outdates_identity = bound_identity(binder).any(is_outdated);
-        let outdates_formats = FORMATS.into_iter().any(is_outdated);
-        Self { by_calls, all, outdates_identity, outdates_formats }
+        let outdates = |changed: &ChangedSettings| {
+            binder.routines.compares_formats && FORMATS.iter().any(|it| changed.contains(it))
+        };
+        Self {
+            outdates_formats: outdates(&all),
+            starts_with_other_formats: outdates(&by_statement_triggers),
+            by_calls,
+            all,
+            outdates_identity,
+        }
     }
 
-    /// Refuses a change of the formats with which a generated column or the key of ON CONFLICT is checked.
+    /// Refuses a statement trigger that may change the formats with which a generated column or the key of ON CONFLICT is
+    /// checked. Other changes fail only once they happen (`fixed_in`).
     ///
     /// # Errors
     /// `0A000`.
-    pub fn check_stored_values(&self, binder: &Binder<'_>) -> Result<()> {
-        if self.outdates_formats && binder.routines.compares_formats {
+    pub fn check_stored_values(&self) -> Result<()> {
+        if self.starts_with_other_formats {
             let error = Error::unsupported(
                 "changing a setting that a generated column or the key of ON CONFLICT may depend on",
             );
@@ -92,6 +103,7 @@ impl SettingChanges {
             && query.with.is_empty()
             && !query.is_nested();
         self.outdates_identity
+            || self.outdates_formats
             || has_expr(query, &|it| {
                 depends_on(it, &self.all) && !(is_flat && SessionUse::of(it).is_some())
             })

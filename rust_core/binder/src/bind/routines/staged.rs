@@ -214,7 +214,7 @@ impl Binder<'_> {
             _ => (query.has_locks() && !query.is_write()).then_some(CursorLocks::InSubqueries),
         });
         let changes = SettingChanges::of(self, &mut query, &triggers);
-        changes.check_stored_values(self)?;
+        changes.check_stored_values()?;
         let has_calls = self.routines.cursor.is_some()
             || changes.needs_stages(&query)
             || !self.routines.callees.is_empty() && query.has_call()

@@ -8,7 +8,7 @@ use phantom_routines::StatementShare;
 use phantom_sql::copy::{Copy, CopyWith};
 use phantom_sql::schema::{Step, foreign_keys};
 use phantom_sql::settings::{Constraints, Settings};
-use phantom_sql::statement::{Body, Prepared, check_unchanged};
+use phantom_sql::statement::{Body, Prepared, check_unchanged, is_relative_time};
 use phantom_system::progress::Progress as CopyProgress;
 use phantom_types::{Datum, EvalContext, RowEvent};
 
@@ -97,6 +97,8 @@ pub(in crate::pg) struct Incoming {
     input: Input,
     /// The settings with which it reads values. Rows are read ahead of their triggers, so those must not change them.
     start_settings: Box<Settings>,
+    /// The names of those that the rows so far depend on.
+    pub fixed_settings: Set<String>,
     pub after: After,
     reader: Reader,
     load: Load,
@@ -131,6 +133,7 @@ impl Incoming {
             progress: progress::begin(&input.copy).into(),
             reader: input.reader(),
             load: Load::new(input.clone()),
+            fixed_settings: input.copy.fixed_settings().cloned().unwrap_or_default(),
             input,
             start_settings: Box::new(settings.clone()),
             after,
@@ -186,6 +189,14 @@ impl Incoming {
         let Some(fields) = self.reader.next(self.stage.has_all_data())? else { return Ok(false) };
         self.bytes += fields.iter().flatten().map(|field| field.len()).sum::<usize>();
         self.input.convert(&fields, eval, &mut self.values)?;
+
+        let mut typed = self.input.columns().iter().zip(fields.iter());
+        if !self.fixed_settings.contains("timezone")
+            && typed
+                .any(|((_, ty), text)| text.as_ref().is_some_and(|it| is_relative_time(*ty, it)))
+        {
+            self.fixed_settings.insert("timezone".to_owned());
+        }
         Ok(true)
     }
 
@@ -333,17 +344,12 @@ impl Incoming {
         self.advance(settings, times)
     }
 
-    /// The settings that the BEFORE triggers must not change.
-    pub fn fixed_settings(&self) -> &Set<String> {
-        self.input.copy.fixed_settings().expect("the COPY reads from the client")
-    }
-
-    /// Checks them after a batch. Each row's trigger is checked by its INSERT, but a statement's trigger is not.
+    /// Checks the fixed settings after a batch. Each row's trigger is checked by its INSERT, but a statement's trigger is not.
     fn check_formats(&self, settings: &Settings) -> Result<()> {
         if matches!(self.stage, Stage::Firing { .. }) {
             return Ok(());
         }
-        check_unchanged(self.fixed_settings(), &self.start_settings, settings)
+        check_unchanged(&self.fixed_settings, &self.start_settings, settings)
     }
 
     /// The error to report for a failed action.
