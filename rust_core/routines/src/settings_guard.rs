@@ -8,9 +8,9 @@ use phantom_statements::statement::check_unchanged;
 /// while PostgreSQL converts each row between its calls.
 #[derive(Clone, Debug, Default)]
 pub struct TextSettings {
-    /// Those with which a COPY has read its rows.
+    /// The settings with which a COPY has read its rows.
     pub of_input: Set<String>,
-    /// Those with which the result will be printed.
+    /// The settings with which the result will be printed.
     pub of_result: Set<String>,
 }
 
