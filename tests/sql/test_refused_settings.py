@@ -80,6 +80,8 @@ def copy_rows(db, column, setting, lines, where=""):
         ("date", "timezone", ["Etc/GMT-14,today"] * 2),
         ("timestamp[]", "timezone", ["Japan,{now}"] * 2),
         ("date[]", "timezone", ["Japan,{TOMORROW}"] * 2),
+        ("date[]", "timezone", [r"Japan,{to\day}"] * 2),
+        ("daterange", "timezone", ['Japan,"[to""day"",)"'] * 2),
         ("regclass", "search_path", ["information_schema,pg_class"] * 2),
     ],
 )
@@ -90,7 +92,11 @@ def test_a_copy_whose_trigger_changes_the_meaning_of_later_lines(db, column, set
 
 @pytest.mark.parametrize(
     ("column", "setting", "line"),
-    [("date", "timezone", "Japan,2020-01-01"), ("pair", "search_path", 'public,"(1,a)"')],
+    [
+        ("date", "timezone", "Japan,2020-01-01"),
+        ("pair", "search_path", 'public,"(1,a)"'),
+        ("pair", "timezone", 'Japan,"(1,Snow)"'),
+    ],
 )
 def test_a_copy_whose_lines_do_not_depend_on_the_changed_setting(db, column, setting, line):
     assert copy_rows(db, column, setting, [line] * 2) == 2

@@ -160,8 +160,55 @@ SELECT id FROM (SELECT nextval('vs_ids') id FROM vs_rows) ids WHERE id > 0 LIMIT
 
 SELECT currval('vs_ids')
 
+# So does a limit that cannot move into the query that draws.
+SELECT id FROM vs_rows o, LATERAL (SELECT id FROM (SELECT nextval('vs_ids') id FROM vs_rows) ids LIMIT o.k) l
+
+SELECT currval('vs_ids')
+
+SELECT id FROM (SELECT nextval('vs_ids') id, k FROM vs_rows) ids LEFT JOIN vs_rows USING (k) LIMIT 1
+
+SELECT currval('vs_ids')
+
+SELECT id FROM (SELECT * FROM (SELECT nextval('vs_ids') id, k FROM vs_rows) ids WHERE id > 0) positive LIMIT 1
+
+SELECT currval('vs_ids')
+
+SELECT id FROM (SELECT nextval('vs_ids') id, k FROM vs_rows) ids LIMIT (SELECT 1)
+
+SELECT currval('vs_ids')
+
+SELECT id FROM (SELECT nextval('vs_ids') id, k FROM vs_rows) ids, unnest(ARRAY[k, k]) LIMIT 3
+
+SELECT currval('vs_ids')
+
+SELECT id FROM (SELECT nextval('vs_ids') id FROM vs_rows OFFSET 1) ids LIMIT 1
+
+SELECT currval('vs_ids')
+
+SELECT id FROM (SELECT nextval('vs_ids') id FROM vs_rows LIMIT 2) ids LIMIT 1
+
+SELECT currval('vs_ids')
+
+SELECT id FROM (SELECT nextval('vs_ids') id FROM vs_rows FOR UPDATE) ids LIMIT 1
+
+SELECT currval('vs_ids')
+
+SELECT nextval('vs_ids') FROM vs_rows UNION ALL SELECT nextval('vs_ids') FROM vs_rows LIMIT 1
+
+SELECT currval('vs_ids')
+
+SELECT 1 FROM vs_rows WHERE nextval('vs_ids') > 0 LIMIT 1
+
+SELECT currval('vs_ids')
+
+SELECT id FROM (SELECT * FROM (SELECT nextval('vs_ids') id, k FROM vs_rows) ids) again LIMIT 1 OFFSET 1
+
+SELECT currval('vs_ids')
+
 # A sort or an aggregate reads all rows first.
 SELECT * FROM (SELECT nextval('vs_ids'), n FROM generate_series(1, 9) n) ids ORDER BY n DESC LIMIT 2
+
+SELECT * FROM (SELECT (SELECT nextval('vs_ids') + 0 * n), n FROM generate_series(1, 9) n) ids ORDER BY n DESC LIMIT 2
 
 SELECT max(id) FROM (SELECT nextval('vs_ids') id FROM vs_rows) ids WHERE id > 0 LIMIT 1
 

@@ -17,6 +17,7 @@
 
 mod factor;
 pub mod fold;
+mod limits;
 mod merged;
 mod narrow;
 mod parts;
@@ -29,7 +30,8 @@ mod unread;
 
 use phantom_query::bound::{JoinTree, Nested, Query, Rows};
 
-pub use narrow::{narrow, rows_needed};
+pub use limits::{draws_ahead_of_a_limit, rows_needed};
+pub use narrow::narrow;
 pub use parts::{Values, handed, replace, replace_in};
 
 /// Simplifies a query and its subqueries.

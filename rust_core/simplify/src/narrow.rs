@@ -3,16 +3,14 @@
 //!
 //! A condition moves below a grouping if it reads only grouping keys, below windows if it reads only
 //! columns of every PARTITION BY, and into each arm of a set operation. It never crosses LIMIT, and
-//! volatile calls stay where they are. ORDER BY with LIMIT is copied into each arm of UNION ALL.
+//! volatile calls stay where they are. `limits` moves the limits.
 
 use phantom_base::Set;
 use phantom_query::bound::{
-    Derived, Expr, ExprKind, JoinKind, JoinTree, Nested, Outer, Query, Rows, SetOperation, SortKey,
-    SubqueryKind,
+    Derived, Expr, ExprKind, JoinKind, JoinTree, Nested, Outer, Query, Rows, SubqueryKind,
 };
-use phantom_query::catalog::NEXTVAL;
-use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
+use super::limits::copy_limit;
 use super::parts::{Values, replace};
 use super::spread::spread_constants;
 
@@ -20,8 +18,6 @@ use super::spread::spread_constants;
 const GROWN_MAX: usize = 256;
 /// The most nodes that the copies of one condition may have together.
 const COPIES_MAX: usize = 100_000;
-/// The function of `+` over `bigint`.
-const INT8_PLUS: u32 = 463;
 
 /// Narrows the subqueries of a query, and then theirs.
 pub fn narrow(query: &mut Query) {
@@ -160,56 +156,4 @@ fn put_keys(expr: &mut Expr, keys: &[Expr]) {
         }
         _ => expr.for_each_operand_mut(&mut |operand| put_keys(operand, keys)),
     }
-}
-
-/// If a query only returns the first rows of a subquery or of UNION ALL, gives each arm the same
-/// ORDER BY and limit.
-fn copy_limit(query: &mut Query) {
-    let is_plain = query.filter.is_none()
-        && query.grouping.is_none()
-        && query.windows.is_empty()
-        && query.locks.is_empty()
-        && !(query.distinct || query.with_ties);
-    let Some(limit) = rows_needed(query).filter(|_| is_plain) else { return };
-    let [JoinTree::Derived(derived)] = query.from.as_mut_slice() else { return };
-    let inside = |key: &SortKey| match query.targets.get(usize::from(key.target))?.expr.kind {
-        ExprKind::Column { relation, attnum } if relation == derived.relation => {
-            Some(SortKey { target: attnum.checked_sub(1)?, ..*key })
-        }
-        _ => None,
-    };
-    let Some(sort) = query.sort.iter().map(inside).collect::<Option<Vec<_>>>() else { return };
-    let arms = match &mut derived.rows {
-        Rows::Query(nested) => std::slice::from_mut(&mut nested.query),
-        Rows::Set { operation: SetOperation::Union, all: true, of } => of.as_mut_slice(),
-        _ => return,
-    };
-    for arm in arms {
-        let keeps_rows = arm.limit.is_none() && arm.offset.is_none() && !arm.has_locks();
-        let can_sort = arm.sort.is_empty() && arm.distinct_on.is_empty() && !has_effects(arm);
-        if keeps_rows && (sort.is_empty() || can_sort) {
-            arm.sort.extend(&sort);
-            arm.limit = Some(limit.clone());
-        }
-    }
-}
-
-/// Whether a query's select list has effects, which all its rows must have before an outer query sorts them.
-fn has_effects(query: &Query) -> bool {
-    let mut is_draw = |it: &Expr| matches!(it.kind, ExprKind::Call(NEXTVAL, _));
-    query.targets.iter().any(|it| it.expr.has_volatile_call() || it.expr.any(&mut is_draw))
-}
-
-/// LIMIT plus OFFSET, if both are constants or parameters.
-pub fn rows_needed(query: &Query) -> Option<Expr> {
-    let is_plain =
-        |it: &Expr| !it.draws() && !it.reads_columns() && !it.has_subquery() && it.size() < 8;
-    let limit = query.limit.as_ref().filter(|it| is_plain(it))?;
-    let Some(offset) = &query.offset else { return Some(limit.clone()) };
-    let int8 = |kind| Expr { kind, ty: TypeId::INT8, typmod: NO_TYPMOD };
-    // LEAST keeps the sum in range, and reads NULL as a large number.
-    let most = Expr::constant(Datum::Int8(i64::MAX / 2), TypeId::INT8);
-    let bounded =
-        |it: &Expr| int8(ExprKind::Extreme { greatest: false, of: vec![it.clone(), most.clone()] });
-    is_plain(offset).then(|| int8(ExprKind::Call(INT8_PLUS, vec![bounded(limit), bounded(offset)])))
 }

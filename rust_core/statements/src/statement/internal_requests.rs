@@ -340,37 +340,7 @@ pub fn needs_pauses(query: &mut Query, reader: RowReader) -> bool {
         || draws_repeatedly
             && (reads_drawn
                 || reader == RowReader::Cursor && !reads_all_rows
-                || draws_twice_for_a_row(query)
-                || draws_ahead_of_a_limit(query))
-}
-
-/// Whether a limit or EXISTS may leave rows of a subquery in FROM unread, for which a batch would have drawn values.
-fn draws_ahead_of_a_limit(query: &Query) -> bool {
-    let draws_in_from = |query: &Query| {
-        let reads_all_rows = query.grouping.is_some() || !query.sort.is_empty();
-        !reads_all_rows
-            && query.derived().any(|it| matches!(&it.rows, Rows::Query(it) if has_draw(&it.query)))
-    };
-    let mut is_drawing_exists = |expr: &Expr| {
-        let ExprKind::Subquery(it) = &expr.kind else { return false };
-        it.kind == SubqueryKind::Exists && draws_in_from(&it.nested.query)
-    };
-
-    // Without a condition, the limit moves into the subquery.
-    let mut found = query.limit.is_some() && query.filter.is_some() && draws_in_from(query);
-    query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_drawing_exists));
-    query.for_each_query(&mut |inside| found = found || draws_ahead_of_a_limit(inside));
-    found
-}
-
-/// Whether a query calls `nextval`, at any depth.
-fn has_draw(query: &Query) -> bool {
-    let mut found = false;
-    query.for_each_expr(&mut |expr| {
-        found |= expr.any(&mut |it| matches!(it.kind, ExprKind::Call(NEXTVAL, _)));
-    });
-    query.for_each_query(&mut |inside| found = found || has_draw(inside));
-    found
+                || draws_twice_for_a_row(query))
 }
 
 /// Visits again, as uncertain, the calls that a condition without columns may prevent. Returns whether the query has such a

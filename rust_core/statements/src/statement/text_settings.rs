@@ -22,10 +22,15 @@ pub fn input_settings(ty: TypeId) -> &'static [&'static str] {
 
 /// Whether a text may be relative to the current time, and so depends on the time zone even if its type has none.
 pub fn is_relative_time(ty: TypeId, text: &[u8]) -> bool {
-    let has_word =
-        |word: &&str| text.windows(word.len()).any(|it| it.eq_ignore_ascii_case(word.as_bytes()));
-    input_settings(ty).contains(&"datestyle")
-        && ["now", "today", "tomorrow", "yesterday"].iter().any(has_word)
+    if !input_settings(ty).contains(&"datestyle") {
+        return false;
+    }
+
+    // Arrays, ranges and rows may quote or escape any letter.
+    let letters = text.iter().filter(|it| !matches!(it, b'"' | b'\\'));
+    let unquoted: Vec<u8> = letters.map(u8::to_ascii_lowercase).collect();
+    let mut words = unquoted.split(|it| !it.is_ascii_alphabetic());
+    words.any(|word| matches!(word, b"now" | b"today" | b"tomorrow" | b"yesterday"))
 }
 
 /// The settings that may decide how a value is printed.

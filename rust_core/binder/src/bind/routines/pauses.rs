@@ -23,12 +23,17 @@ use crate::bind::query::rows::column;
 use crate::bind::rewrite::shared::all_columns;
 use crate::bind::rewrite::{items, substituted, try_inside};
 use crate::routine::staged::Callable;
-use crate::simplify::handed;
+use crate::simplify::{draws_ahead_of_a_limit, handed};
 use crate::statement::SessionUse;
 use crate::statement::internal_requests::{RowReader, has_unknown_argument, needs_pauses};
 
 fn reader_of(binder: &Binder<'_>) -> RowReader {
     if is_step(binder) { RowReader::Step } else { binder.routines.reader }
+}
+
+/// Whether a built-in call has effects that neither the session nor a batch may have ahead of their turn.
+fn has_late_effects(binder: &Binder<'_>, query: &mut Query) -> bool {
+    needs_pauses(query, reader_of(binder)) || draws_ahead_of_a_limit(query)
 }
 
 /// The OID of `clock_timestamp()`.
@@ -57,7 +62,7 @@ pub(super) fn has_built_ins(binder: &Binder<'_>, query: &mut Query) -> bool {
     });
     has_computed_setting
         || returns_fetch_time(binder, query)
-        || uses_session && needs_pauses(query, reader_of(binder))
+        || uses_session && has_late_effects(binder, query)
 }
 
 /// The freedom that stable calls have, given the settings that their statement may change.
@@ -86,7 +91,7 @@ pub(super) fn convert_built_ins(
     let has_effects = has_triggers
         || has_volatile_call
         || has_set_config
-        || needs_pauses(query, reader_of(binder))
+        || has_late_effects(binder, query)
         || has_routed_effect(binder, query);
     let stable_calls = if has_set_config || has_stable_reader(binder, &changes.by_calls) {
         StableCalls::InOrder
