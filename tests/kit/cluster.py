@@ -74,12 +74,20 @@ def running_cluster(
             codes = cluster.end()
             names = [node.name for node in cluster.nodes]
             panics.check(cluster.nodes)
+            _check_planner(cluster.nodes)
             # None: the test had ended it already.
             assert set(codes) <= {0, None}, f"exit codes of {names} after SIGTERM: {codes}"
     except BaseException as error:
         for node in cluster.nodes:
             error.add_note(f"--- end of {node.log}\n{node.log_tail()}")
         raise
+
+
+def _check_planner(nodes: Sequence[NodeProcess]) -> None:
+    """Fail if the planner has raised an exception. Its statement still succeeds, without a plan."""
+    logs = (node.log.read_text(errors="replace") for node in nodes if node.log.exists())
+    found = [line for log in logs for line in log.splitlines() if "could not be planned" in line]
+    assert not found, "\n".join(found)
 
 
 def session(node: NodeProcess, *, statement_timeout_s: int = STATEMENT_S) -> Connection:

@@ -46,6 +46,7 @@ QUICK_WHEN_DISTRIBUTED = QUICK_IN_DISGUISE | {
     "alter.sql",
     "cursors.sql",
     "foreign_keys.sql",
+    "frames.sql",
     "indexes.sql",
     "insert.sql",
     "joins.sql",

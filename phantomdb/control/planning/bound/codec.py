@@ -274,15 +274,16 @@ def _raw_aggregate(call: Call) -> Raw:
 
 
 def _window(raw: Raw) -> Window:
-    relation, partition, order, sort, (is_by_rows, *ends), calls = raw
+    relation, partition, order, sort, (is_by_rows, start, end, *frame_options), calls = raw
     return Window(
         relation,
         _exprs(partition),
         _exprs(order),
         _sort(sort),
         is_by_rows,
-        tuple((kind, _expr(offset[0]) if offset else None) for kind, *offset in ends),
+        tuple((kind, _expr(offset[0]) if offset else None) for kind, *offset in (start, end)),
         tuple(Call(it[0], _exprs(it[1]), it[3], _maybe(it[2])) for it in calls),
+        tuple(frame_options),
     )
 
 
@@ -293,4 +294,4 @@ def _raw_window(window: Window) -> Raw:
         for call in window.calls
     ]
     start = [window.relation, _raws(window.partition), _raws(window.order), window.sort]
-    return [*start, [window.is_by_rows, *ends], calls]
+    return [*start, [window.is_by_rows, *ends, *window.frame_options], calls]

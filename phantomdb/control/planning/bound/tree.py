@@ -196,6 +196,8 @@ class Window:
     #: The kind of each end of the frame, with its offset if it has one.
     ends: tuple[tuple[int, Expr | None], ...]
     calls: tuple[Call, ...]
+    #: The core's fields for GROUPS and EXCLUDE, if the frame has either.
+    frame_options: tuple[object, ...] = ()
 
     def exprs(self) -> tuple[Expr, ...]:
         """Return all its expressions."""
