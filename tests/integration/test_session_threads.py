@@ -67,6 +67,26 @@ def test_reads_by_key_stay_on_their_thread_and_see_every_acknowledged_write(thre
         assert result(reader, "SELECT v FROM t WHERE k = 1") == rows
 
 
+def test_the_leader_does_not_repeat_an_attempt_that_a_thread_has_given_up(threaded, pair):
+    db = pair[0]
+    db.execute("""
+        CREATE TABLE job (id int PRIMARY KEY, state int, queue int);
+        INSERT INTO job SELECT k, k % 2 * k, (1 - k % 2) * k FROM generate_series(1, 1000) k;
+        CREATE INDEX ON job (state); CREATE INDEX ON job (queue); ANALYZE job""")
+    sql = "SELECT id FROM job WHERE state = $1 AND queue = $2"
+
+    def keys_read_for(common):
+        for _ in range(20):
+            db.execute(sql, (1, 2))
+        before = metric(threaded, "phantomdb_keys_read_total")
+        db.execute(sql, common)
+        return metric(threaded, "phantomdb_keys_read_total") - before
+
+    # One of the two values exhausts the kept plan. The least count has no background work.
+    counts = [min(keys_read_for(common) for _ in range(3)) for common in [(0, 2), (3, 0)]]
+    assert 50 < max(counts) <= 100
+
+
 def test_short_joins_stay_on_their_thread_and_see_every_acknowledged_write(threaded, pair):
     writer, reader = pair
     writer.execute("""

@@ -214,7 +214,8 @@ impl LeaseReads {
         eval.draws =
             VolatileState::of(&mut self.random).at(now.ms()).with_clock(self.clock.clone());
         if !query.is_point {
-            let answer = self.run_short(fragment.group, (hlc, now), planned, parameters, eval);
+            let at = (fragment.group, (hlc, now));
+            let answer = self.run_short(at, planned, parameters, eval, &mut query.needs_worker);
             return answer.filter(|_| self.is_unmarked(fragment.group, &query.repeated_reads));
         }
         let meter = std::mem::replace(&mut eval.meter, Meter::brief());
@@ -266,13 +267,14 @@ impl LeaseReads {
     }
 
     /// Runs a query that is not by key, if it is short and no commit in flight touches its keys or scanned relations.
+    /// Sets `needs_worker` if an attempt of the leader would end in the same way.
     fn run_short(
         &mut self,
-        group: GroupId,
-        time: (&dyn ReadClock, Timestamp),
+        (group, time): (GroupId, (&dyn ReadClock, Timestamp)),
         planned: &Planned,
         parameters: &Arc<[Datum]>,
         eval: &EvalContext,
+        needs_worker: &mut bool,
     ) -> Option<LeaseResult> {
         let set = set_of_group(group);
         let is_here = |it: &Arc<Table>| it.sets().contains(&set) && !it.has_global_index();
@@ -300,6 +302,10 @@ impl LeaseReads {
             known: Vec::new(),
         };
         let result = short::attempt(planned, input, &storage, &self.catalog, &self.unwritten);
+        if result.is_none() && !storage.has_refused() {
+            planned.short_runs.note_attempt(false);
+            *needs_worker = true;
+        }
         let result = result.filter(|it| it.finished.side_effects.is_empty())?;
         mark!("a_front_runs_a_short_query");
         planned.short_runs.note_attempt(true);

@@ -1,7 +1,7 @@
 //! The rows that a session thread's query reads under a lease (`lease_reads`).
 
 use phantom_base::read_gate::{KeyTable, Version};
-use phantom_base::sync::Arc;
+use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Result};
 use phantom_exec::{Fetch, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch};
 use phantom_lsm::brief;
@@ -17,6 +17,7 @@ pub(super) struct LeasedStorage<'a> {
     rows: GroupStorage,
     keys: &'a KeyTable,
     version: Version,
+    has_refused: AtomicBool,
 }
 
 impl<'a> LeasedStorage<'a> {
@@ -24,7 +25,12 @@ impl<'a> LeasedStorage<'a> {
     pub fn new(set: u32, view: View, keys: &'a KeyTable, version: Version) -> Self {
         let rows =
             GroupStorage::over(set, (view, None), TakenRows::new(), Arc::default(), (false, None));
-        Self { set, rows, keys, version }
+        Self { set, rows, keys, version, has_refused: AtomicBool::new(false) }
+    }
+
+    /// Whether a read has met a commit in flight, which would not stop the leader.
+    pub fn has_refused(&self) -> bool {
+        self.has_refused.load(Ordering::Relaxed)
     }
 
     /// The rows, if they are current under a key. The empty key stands for the whole relation.
@@ -32,6 +38,7 @@ impl<'a> LeasedStorage<'a> {
         if self.keys.is_current(&relation_in(self.set, table).inline_key(key), self.version) {
             return Ok(&self.rows);
         }
+        self.has_refused.store(true, Ordering::Relaxed);
         Err(Error::new(brief::refuse().sqlstate(), "a commit is in flight"))
     }
 }

@@ -337,7 +337,7 @@ pub(super) fn query_job(
     own: &Overlay,
     locks: SchemaLocks<'_>,
 ) -> Result<Option<Job>> {
-    let Query { mut is_point, call, eval, defers, values, built, .. } = query;
+    let Query { mut is_point, call, eval, defers, values, built, needs_worker, .. } = query;
     is_point &= call.size_bytes() <= POINT_BYTES_MAX;
 
     // Give the statement this node's randomness, clock and names.
@@ -397,7 +397,8 @@ pub(super) fn query_job(
         Call::Remote { parameters, .. } => (read_parameters(&planned, &parameters)?.into(), false),
     };
     if !is_point {
-        let job = StepsJob::new(planned, parameters, eval, hidden_keys, (is_local, defers));
+        let mut job = StepsJob::new(planned, parameters, eval, hidden_keys, (is_local, defers));
+        job.needs_worker = needs_worker;
         return Ok(Some(Job::Steps(Box::new(job.in_set(locks.set())))));
     }
     if planned.point.is_none() {

@@ -65,6 +65,8 @@ pub struct StepsJob {
     is_local: bool,
     /// See `Query::defers`.
     defers: bool,
+    /// See `Query::needs_worker`.
+    pub(in crate::leader) needs_worker: bool,
     /// The execution state, between two steps.
     parked: Option<Box<Running>>,
     /// The storage that the running query reads.
@@ -118,6 +120,7 @@ impl StepsJob {
             hidden_keys,
             is_local,
             defers,
+            needs_worker: false,
             parked: None,
             storage: None,
             held: Vec::new(),
@@ -324,7 +327,7 @@ impl Active {
         storage: &dyn Storage,
     ) -> Option<Finished> {
         let Job::Steps(job) = &mut self.job else { return None };
-        if !short::is_promising(&job.planned, &job.parameters) {
+        if job.needs_worker || !short::is_promising(&job.planned, &job.parameters) {
             return None;
         }
         let shared = &mut *context.shared;

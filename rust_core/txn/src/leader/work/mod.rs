@@ -286,6 +286,8 @@ pub struct Query {
     pub built: Option<Arc<Table>>,
     /// The tables that its transaction has read before. Exclusive locks of others must not have followed.
     pub repeated_reads: super::RepeatedReads,
+    /// Whether a session thread of this node has found that it is not short.
+    pub needs_worker: bool,
 }
 
 impl Query {
@@ -299,6 +301,7 @@ impl Query {
             values: Vec::new(),
             built: None,
             repeated_reads: super::RepeatedReads::default(),
+            needs_worker: false,
         }
     }
 }
