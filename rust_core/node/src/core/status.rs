@@ -5,7 +5,7 @@
 //! whether a member is heard, so all groups are compared twice a second.
 
 use phantom_base::sync::{Arc, Mutex};
-use phantom_base::{GroupId, Map, Nanos, Set};
+use phantom_base::{GroupId, Map, Nanos, Set, Timestamp};
 use phantom_raft::Event;
 use phantom_replication::Status;
 use phantom_txn::cbor::WRITES;
@@ -104,6 +104,12 @@ impl StatusWriter {
     }
 }
 
+/// Readers do not get the lease, which every heartbeat extends. It would make each idle group count as changed.
+fn without_lease(mut status: Status) -> Status {
+    status.group.lease_expiry = Timestamp::MIN;
+    status
+}
+
 impl NodeCore {
     /// Brings the status of all groups up to date.
     pub fn status(&mut self) -> StatusBoard {
@@ -115,7 +121,7 @@ impl NodeCore {
             groups.extend(self.replication.groups());
         }
         for group in groups {
-            let status = self.replication.status(group);
+            let status = self.replication.status(group).map(without_lease);
             writer.board.0.lock().set(group, status);
         }
         writer.board.clone()

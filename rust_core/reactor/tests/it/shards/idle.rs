@@ -85,3 +85,20 @@ fn a_status_call_visits_no_idle_shard() {
     });
     assert!(0 < many && many <= few, "{few} visits beside {FEW} shards, {many} beside {MANY}");
 }
+
+#[test]
+fn a_reader_of_the_status_gets_no_idle_shard() {
+    let mut cluster = settled(MANY);
+    let mut changed_since = |version: u64| {
+        visits(&mut cluster, |_| {});
+        let changes = cluster.core(0).status().since(version);
+        let mut input = minicbor::Decoder::new(&changes);
+        input.array().unwrap();
+        (input.u64().unwrap(), input.array().unwrap().unwrap())
+    };
+
+    let (version, all) = changed_since(0);
+    let (_, changed) = changed_since(version);
+    // The system group and the group of local tables may log entries of their own.
+    assert!(all > u64::from(MANY) && changed <= 2, "{changed} of {all} groups have changed");
+}
