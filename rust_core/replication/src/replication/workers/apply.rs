@@ -38,6 +38,9 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// How much the node applies itself in one go, in bytes of entries: a tenth of a millisecond of work.
 const AT_ONCE_BYTES: usize = 32 << 10;
 
+/// The most small ranges that pass before the first group in line has its turn.
+const PASSES_MAX: usize = 64;
+
 /// The interval between checks while the engine holds large entries back.
 const HELD_BACK_FOR: Duration = Duration::from_millis(2);
 
@@ -195,6 +198,8 @@ struct State {
     values: Map<GroupId, Values>,
     /// Groups with pending ranges, served round-robin so that none starves.
     turns: VecDeque<GroupId>,
+    /// The small ranges that have passed since the last regular turn.
+    passes: usize,
     observer: Box<dyn Observer>,
     failed: bool,
 }
@@ -216,6 +221,12 @@ impl State {
                 }
             }
         }
+    }
+
+    /// The next range of each group, with its place in line.
+    fn waiting(&self) -> impl Iterator<Item = (usize, Committed)> {
+        let next_of = |gid| self.queues.get(gid)?.ranges.front().copied();
+        self.turns.iter().enumerate().filter_map(move |(at, gid)| Some((at, next_of(gid)?)))
     }
 
     /// Decodes the next entries of a group, which begin at `first`.
@@ -302,7 +313,8 @@ impl Applier {
             .collect::<Result<_>>()?;
         let queue = |(gid, mark)| (gid, Queue { mark, ranges: VecDeque::new() });
         let queues = marks.into_iter().map(queue).collect();
-        let state = State { queues, values, turns: VecDeque::new(), observer, failed: false };
+        let state =
+            State { queues, values, turns: VecDeque::new(), passes: 0, observer, failed: false };
         let (state, commands) = (Mutex::new(state), Mutex::default());
         Ok(Self {
             engine,
@@ -374,23 +386,38 @@ impl Applier {
         self.worker_waker.close();
     }
 
-    /// The next range. A wait inside the engine would delay all groups, so small ranges pass those that
-    /// the engine holds back.
+    /// The next range. Small ones go first, so that a commit waits for one bulk entry, and not for one of each group.
     fn begin_turn(&self, state: &mut State) -> Option<Committed> {
-        let only_small = self.engine.holds_back_large_entries();
-        let small_bytes = self.engine.large_write_bytes() as usize;
-        let (at, range) = state.turns.iter().enumerate().find_map(|(at, gid)| {
-            let range = *state.queues.get(gid)?.ranges.front()?;
-            let is_small = |it: &Committed| {
-                self.engine.log().fits(Stream(gid.0), it.first.0, it.last.0, small_bytes)
-            };
-            let may_pass = |it: &Committed| !only_small || *gid == GroupId::SYSTEM || is_small(it);
-            let first_entry = Committed { last: range.first, ..range };
-            Some((at, [range, first_entry].into_iter().find(may_pass)?))
-        })?;
+        let small = (state.passes < PASSES_MAX).then(|| self.first_small(state)).flatten();
+        let (at, range) = small.or_else(|| self.first_allowed(state))?;
+        state.passes = if small.is_some() && at > 0 { state.passes + 1 } else { 0 };
         state.turns.remove(at);
         state.turns.push_front(range.gid);
         Some(range)
+    }
+
+    /// The first range that the node could have applied itself, with its place in line.
+    fn first_small(&self, state: &State) -> Option<(usize, Committed)> {
+        let bytes_max = AT_ONCE_BYTES.min(self.engine.large_write_bytes() as usize);
+        state.waiting().find(|(_, range)| self.fits(*range, bytes_max))
+    }
+
+    /// The first range that the engine does not hold back, with its place in line. A wait inside the engine would
+    /// delay all groups.
+    fn first_allowed(&self, state: &State) -> Option<(usize, Committed)> {
+        let only_small = self.engine.holds_back_large_entries();
+        let small_bytes = self.engine.large_write_bytes() as usize;
+        let may_pass = |it: &Committed| {
+            !only_small || it.gid == GroupId::SYSTEM || self.fits(*it, small_bytes)
+        };
+        state.waiting().find_map(|(at, range)| {
+            let first_entry = Committed { last: range.first, ..range };
+            Some((at, [range, first_entry].into_iter().find(may_pass)?))
+        })
+    }
+
+    fn fits(&self, range: Committed, bytes_max: usize) -> bool {
+        self.engine.log().fits(Stream(range.gid.0), range.first.0, range.last.0, bytes_max)
     }
 
     fn apply_chunk(&self, state: &mut State, range: Committed) -> Result<LogIndex> {
@@ -452,14 +479,18 @@ mod tests {
 
     const LARGE_BYTES: usize = 64 << 10;
 
-    /// An engine whose compactions have fallen so far behind that large entries must wait.
-    fn overloaded() -> Arc<Engine> {
+    fn empty_engine() -> Engine {
         let options = EngineOptions {
             writers_work: false,
             stall_max: Duration::ZERO,
             ..EngineOptions::new([1; 16], Arc::new(RealClock::new()))
         };
-        let engine = Engine::open(Arc::new(SimFs::new(1)), "/db".as_ref(), options).unwrap();
+        Engine::open(Arc::new(SimFs::new(1)), "/db".as_ref(), options).unwrap()
+    }
+
+    /// An engine whose compactions have fallen so far behind that large entries must wait.
+    fn overloaded() -> Arc<Engine> {
+        let engine = empty_engine();
         for at in 1..=25 {
             let mut batch = Batch::new();
             batch.put_at(Keyspace::DATA, b"a long key", at, &vec![0; LARGE_BYTES]);
@@ -473,9 +504,8 @@ mod tests {
         Arc::new(engine)
     }
 
-    #[test]
-    fn small_entries_pass_the_large_ones_that_a_slow_replica_holds_back() {
-        let engine = overloaded();
+    /// An applier that has one group for each size, with a waiting entry of that size.
+    fn applier_of(engine: &Arc<Engine>, sizes: &[usize]) -> Applier {
         let applier = Applier::new(
             engine.clone(),
             Runtime::inline(Arc::new(RealSpawner), phantom_base::SeededRandom::new(1)).mailbox(),
@@ -483,9 +513,9 @@ mod tests {
             Box::new(NoObserver),
         )
         .unwrap();
-        for (gid, bytes) in [(GroupId(2), LARGE_BYTES), (GroupId(3), 1)] {
+        for (gid, bytes) in (2..).map(GroupId).zip(sizes) {
             let entry = NewEntry::batch([0; 16], &[], |ops| {
-                ops.put_at(Keyspace::DATA, &gid.0.to_be_bytes(), 99, &vec![0; bytes]);
+                ops.put_at(Keyspace::DATA, &gid.0.to_be_bytes(), 99, &vec![0; *bytes]);
             });
             let entries = &[Entry::shared(1, &entry.bytes)];
             engine
@@ -495,14 +525,39 @@ mod tests {
             applier.add(gid, Mark::default());
             applier.submit(Committed { gid, first: LogIndex(1), last: LogIndex(1) });
         }
-        let positions = || -> Vec<u64> {
-            while applier.step() {}
-            applier.state.lock().queues.values().map(|queue| queue.mark.index.0).collect()
-        };
+        applier
+    }
+
+    /// The position of each group after at most so many steps.
+    fn positions_after(applier: &Applier, steps: usize) -> Vec<u64> {
+        (0..steps).take_while(|_| applier.step()).for_each(drop);
+        applier.state.lock().queues.values().map(|queue| queue.mark.index.0).collect()
+    }
+
+    #[test]
+    fn small_entries_pass_the_large_ones_that_a_slow_replica_holds_back() {
+        let engine = overloaded();
+        let applier = applier_of(&engine, &[LARGE_BYTES, 1]);
 
         let throttled_ns = engine.stats().throttled_ns;
-        assert_eq!((positions(), engine.stats().throttled_ns), (vec![0, 1], throttled_ns));
+        assert_eq!(positions_after(&applier, 9), [0, 1]);
+        assert_eq!(engine.stats().throttled_ns, throttled_ns);
         engine.run_jobs().unwrap();
-        assert_eq!(positions(), [1, 1]);
+        assert_eq!(positions_after(&applier, 9), [1, 1]);
+    }
+
+    #[test]
+    fn a_small_entry_does_not_wait_for_the_large_ones_of_other_groups() {
+        let applier = applier_of(&Arc::new(empty_engine()), &[LARGE_BYTES, LARGE_BYTES, 1]);
+        assert_eq!(positions_after(&applier, 1), [0, 0, 1]);
+        assert_eq!(positions_after(&applier, 1), [1, 0, 1]);
+    }
+
+    #[test]
+    fn small_entries_do_not_starve_a_large_one() {
+        let sizes = [vec![LARGE_BYTES], vec![1; 2 * PASSES_MAX]].concat();
+        let applier = applier_of(&Arc::new(empty_engine()), &sizes);
+        assert_eq!(positions_after(&applier, PASSES_MAX)[0], 0);
+        assert_eq!(positions_after(&applier, 1)[0], 1);
     }
 }
