@@ -3,11 +3,12 @@
 import json
 from collections.abc import Iterator
 from pathlib import Path
+from threading import Timer
 from typing import Any
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session, wait_until
+from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 from kit.gauges import metric
 
 from phantomdb.tools.processes import COMMAND, NodeProcess
@@ -67,6 +68,24 @@ def test_a_slow_statement_is_in_the_log_once(node: NodeProcess) -> None:
     assert line["waited_ms"]["leader"] >= 900
     assert line["message"].startswith(f"a statement took {line['duration_ms']} ms, failed with ")
     assert "654321" not in json.dumps(line)
+
+
+def test_a_slow_commit_has_waited_for_the_leader(tmp_path: Path) -> None:
+    with running_cluster(tmp_path, command=(*COMMAND, "--slow-statement-ms", "300")) as cluster:
+        leader = leader_of(cluster, ROWS_GROUP)
+        gateway = next(node for node in cluster.nodes if node is not leader)
+        with session(gateway) as db:
+            db.execute("CREATE TABLE slow (k int4 PRIMARY KEY)")
+            with db.transaction():
+                db.execute("INSERT INTO slow VALUES (1)")
+                leader.pause()
+                Timer(0.4, leader.resume).start()
+
+        def commits():
+            return [line for line in slow_lines(gateway.log) if line["statement"] == "COMMIT"]
+
+        wait_until(gateway, "it is logged", commits)
+        assert commits()[0]["waited_ms"].get("leader", 0) >= 300
 
 
 def test_nothing_is_logged_if_the_log_is_turned_off(tmp_path: Path) -> None:

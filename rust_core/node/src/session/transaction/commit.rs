@@ -17,6 +17,7 @@ use crate::session::catalogs::SessionCatalogs;
 use crate::session::decisions::WRITES;
 use crate::session::decisions::change::Change;
 use crate::session::internal_requests::messages;
+use crate::session::slow::Wait;
 use crate::session::state::{AfterFlush, Procedure, Running, Session, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
@@ -211,6 +212,7 @@ impl Sessions {
         }
         let memory = std::mem::take(&mut transaction.memory);
         let session = &mut self.live[id];
+        session.timing.wait(services.now, Some(Wait::Leader));
 
         // A single participant commits in one phase.
         if let [group] = participants[..] {
