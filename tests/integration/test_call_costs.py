@@ -205,10 +205,15 @@ def test_a_policy_function_of_one_query_runs_no_statements(quiet_node, db, rows,
 
 
 @pytest.mark.parametrize(
-    "query", ["SELECT id FROM {} LIMIT 1000", "SELECT max(id) FROM {} WHERE id > 0 LIMIT 1"]
+    "query",
+    [
+        "SELECT id FROM {} LIMIT 1000",
+        "SELECT max(id) FROM {} WHERE id > 0 LIMIT 1",
+        "SELECT nextval('ids') FROM (SELECT nextval('jobs')) j, generate_series(1, 999) LIMIT 999",
+    ],
 )
 def test_values_under_a_limit_are_drawn_in_batches_if_none_is_left_over(quiet_node, db, query):
-    db.execute("CREATE SEQUENCE ids")
+    db.execute("CREATE SEQUENCE ids; CREATE SEQUENCE jobs")
     before = metric(quiet_node, "phantomdb_statements_total")
     db.execute(query.format("(SELECT nextval('ids') id FROM generate_series(1, 1000)) drawn"))
     assert metric(quiet_node, "phantomdb_statements_total") - before < 100

@@ -88,6 +88,8 @@ pub fn draws_ahead_of_a_limit(query: &Query) -> bool {
 /// Whether a query draws values before it computes its select list, and may stop before its last row.
 fn draws_while_reading(query: &Query) -> bool {
     let draws = |rows: &Rows| match rows {
+        // Its single row is read first.
+        Rows::Query(nested) if nested.query.from.is_empty() && nested.outer.is_empty() => false,
         Rows::Query(nested) => has_draw(&nested.query),
         Rows::Set { of, .. } => of.iter().any(has_draw),
         _ => false,
