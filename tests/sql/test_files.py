@@ -56,6 +56,7 @@ QUICK_WHEN_DISTRIBUTED = QUICK_IN_DISGUISE | {
     "row_security.sql",
     "select.sql",
     "subqueries.sql",
+    "subquery_errors.sql",
     "transactions.sql",
     "triggers_after.sql",
     "triggers_before.sql",

@@ -211,7 +211,15 @@ impl Program {
 
     /// Whether it only returns the column at this position.
     pub fn is_column(&self, at: usize) -> bool {
-        self.instructions.is_empty() && matches!(self.result, Operand::Column(it) if it == at)
+        self.only_column() == Some(at)
+    }
+
+    /// The column that it returns, if it does nothing else. Reading a subquery's column also raises its error.
+    fn only_column(&self) -> Option<usize> {
+        match self.result {
+            Operand::Column(at) if self.instructions.is_empty() => Some(at),
+            _ => None,
+        }
     }
 
     /// The type of its value.
@@ -278,7 +286,7 @@ impl Program {
             let keeps = value.as_bool() == Some(true);
             return Ok(if keeps { rows_of(selection) } else { Vec::new() });
         }
-        if let Operand::Column(at) = self.result {
+        if let Some(at) = self.only_column() {
             return Ok(column_at(columns, at).true_rows(selection));
         }
         let held = eval.meter.held();

@@ -3,8 +3,8 @@
 //! Readers can be created and dropped repeatedly, for example in a subquery. The rows therefore
 //! belong to no operator, and have their own memory account.
 
-use phantom_base::Result;
 use phantom_base::sync::{Arc, JobMutex};
+use phantom_base::{Error, Result};
 use phantom_types::{BATCH_ROWS, Batch, QueryMemory, TypeId};
 
 use crate::memory::Memory;
@@ -17,6 +17,8 @@ pub(crate) struct CommonRows(JobMutex<State>);
 struct State {
     /// The producer of the remaining rows.
     input: Option<Box<dyn Operator>>,
+    /// The error that ended the producer. A subquery may discard it, so each reader gets it after the last row.
+    failure: Option<Error>,
     rows: Spool,
     memory: Memory,
 }
@@ -32,7 +34,8 @@ impl CommonRows {
     /// The rows of a write or of a round of a recursion, which appends all of them before any is read.
     pub fn empty(types: &[TypeId], memory: &QueryMemory) -> Arc<Self> {
         let rows = Spool::new(types, "WITH");
-        Arc::new(Self(JobMutex::new(State { input: None, rows, memory: Memory::new(memory) })))
+        let memory = Memory::new(memory);
+        Arc::new(Self(JobMutex::new(State { input: None, failure: None, rows, memory })))
     }
 
     /// Appends such rows.
@@ -73,14 +76,17 @@ impl Operator for CommonReader {
         // The lock is uncontended: a statement runs on one thread at a time, and no query reads
         // itself.
         let mut state = self.common.0.lock();
-        let State { input, rows, memory } = &mut *state;
+        let State { input, failure, rows, memory } = &mut *state;
         while self.next == rows.len() {
             cx.eval.meter.settle(held);
-            let Some(source) = input else { return Ok(Progress::Done) };
-            match cx.within(memory, |cx| source.step(cx))? {
-                Progress::Batch(batch) => rows.push(&batch, memory)?,
-                Progress::Yield => return Ok(Progress::Yield),
-                Progress::Done => *input = None,
+            let Some(source) = input else {
+                return failure.clone().map_or(Ok(Progress::Done), Err);
+            };
+            match cx.within(memory, |cx| source.step(cx)) {
+                Ok(Progress::Batch(batch)) => rows.push(&batch, memory)?,
+                Ok(Progress::Yield) => return Ok(Progress::Yield),
+                Ok(Progress::Done) => *input = None,
+                Err(error) => (*input, *failure) = (None, Some(error)),
             }
         }
         let wanted = cx.take((rows.len() - self.next).min(BATCH_ROWS));
