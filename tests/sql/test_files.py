@@ -47,6 +47,7 @@ QUICK_WHEN_DISTRIBUTED = QUICK_IN_DISGUISE | {
     "cursors.sql",
     "foreign_keys.sql",
     "frames.sql",
+    "guarded_subqueries.sql",
     "indexes.sql",
     "insert.sql",
     "joins.sql",

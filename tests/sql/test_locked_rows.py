@@ -40,6 +40,8 @@ QUERIES = [
     "SELECT p.id FROM plain p JOIN team ON team.id = p.team WHERE name = 'red' FOR UPDATE OF p",
     "SELECT c.id FROM team JOIN computed c USING (name) WHERE team.id = 2 FOR UPDATE",
     "SELECT id FROM (SELECT * FROM task) s WHERE id > 4 FOR UPDATE",
+    "SELECT coalesce(rank, (SELECT id FROM team WHERE id = 1 FOR UPDATE)) FROM task WHERE id = 2",
+    "SELECT id = 3 AND (SELECT true FROM team WHERE id = team FOR UPDATE) FROM task",
     "SELECT id FROM (SELECT * FROM task ORDER BY id LIMIT 2) s FOR UPDATE SKIP LOCKED",
     (
         "SELECT id FROM (SELECT * FROM task WHERE team IN (SELECT id FROM team)) s"

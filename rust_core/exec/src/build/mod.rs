@@ -360,7 +360,7 @@ impl Builder<'_> {
                 let targets = self.query.targets.iter().map(|target| &target.expr);
                 Source::of_all(targets.chain(windows))
             }
-            Some(grouping) => Source::of_all(grouped(grouping)),
+            Some(grouping) => Source::of_all(grouped(grouping).map(|(it, _)| it)),
         }
     }
 
@@ -490,7 +490,7 @@ impl Builder<'_> {
     }
 
     fn group(&self, grouping: &Grouping, built: Built) -> Result<Built> {
-        let (input, shape) = self.with_subqueries(grouped(grouping), built)?;
+        let (input, shape) = self.with_filtered_subqueries(grouped(grouping), built)?;
         let shape = &shape;
         let keys = self.compiler().compile_all(&grouping.keys, shape)?;
         let mut groups = Shape::default();
@@ -597,13 +597,22 @@ fn taken_order(aggregate: &Aggregate, shows_order: bool) -> Vec<SortKey> {
     sort
 }
 
-/// The expressions that a grouping evaluates for each input row.
-fn grouped(grouping: &Grouping) -> impl Iterator<Item = &Expr> {
+/// The expressions that a grouping evaluates, each with the filter that its rows have passed.
+fn grouped(grouping: &Grouping) -> impl Iterator<Item = (&Expr, Option<&Expr>)> {
     let of_aggregates = grouping
         .aggregates
         .iter()
-        .flat_map(|of| of.arguments.iter().chain(&of.keys).chain(&of.filter));
-    grouping.keys.iter().chain(of_aggregates)
+        .flat_map(|of| behind_filter(of.filter.as_ref(), of.arguments.iter().chain(&of.keys)));
+    behind_filter(None, &grouping.keys).chain(of_aggregates)
+}
+
+/// Lists a FILTER, and then each operand with it.
+fn behind_filter<'e>(
+    filter: Option<&'e Expr>,
+    operands: impl IntoIterator<Item = &'e Expr>,
+) -> impl Iterator<Item = (&'e Expr, Option<&'e Expr>)> {
+    let operands = operands.into_iter().map(move |it| (it, filter));
+    filter.map(|it| (it, None)).into_iter().chain(operands)
 }
 
 #[derive(Clone, Copy)]

@@ -1,7 +1,7 @@
 //! Builds the operators that add the values of expression subqueries as columns.
 
 use phantom_base::{Error, Result};
-use phantom_query::bound::{Expr, ExprKind, Query, Subquery, SubqueryKind};
+use phantom_query::bound::{Branching, Expr, ExprKind, Nested, Query, Subquery, SubqueryKind};
 use phantom_query::membership::membership;
 use phantom_types::{Datum, TypeId};
 
@@ -17,11 +17,20 @@ impl Builder<'_> {
     pub(super) fn with_subqueries<'e>(
         &self,
         exprs: impl IntoIterator<Item = &'e Expr>,
+        built: Built,
+    ) -> Result<Built> {
+        self.with_filtered_subqueries(exprs.into_iter().map(|it| (it, None)), built)
+    }
+
+    /// Like `with_subqueries`, for expressions that may each have the FILTER of an aggregate. That comes earlier in the list.
+    pub(super) fn with_filtered_subqueries<'e>(
+        &self,
+        exprs: impl IntoIterator<Item = (&'e Expr, Option<&'e Expr>)>,
         mut built: Built,
     ) -> Result<Built> {
-        let exprs: Vec<&Expr> = exprs.into_iter().filter(|it| it.has_subquery()).collect();
+        let exprs: Vec<_> = exprs.into_iter().filter(|(it, _)| it.has_subquery()).collect();
         if let Some(session) = &self.inputs.session
-            && exprs.iter().any(|it| {
+            && exprs.iter().any(|(it, _)| {
                 // A cursor must know which of its rows depend on each locked row.
                 session.calls.cursor.is_some() && it.has_locking_subquery()
                     || if session.may_stop_early || session.calls.follows_settings {
@@ -33,9 +42,11 @@ impl Builder<'_> {
         {
             built.0 = Box::new(RowByRow::new(built.0));
         }
-        exprs
-            .into_iter()
-            .try_fold(built, |built, expr| self.with_subqueries_of(expr, &mut Vec::new(), built))
+        exprs.into_iter().try_fold(built, |built, (expr, filter)| {
+            // `lowering` has already put the filter around an expression with calls.
+            let mut guards = filter.filter(|_| !expr.has_call()).into_iter().cloned().collect();
+            self.with_subqueries_of(expr, &mut guards, built)
+        })
     }
 
     /// Appends the subqueries of an expression that is evaluated if all `guards` are true, each after those in its
@@ -50,28 +61,45 @@ impl Builder<'_> {
             return Ok(built);
         }
 
-        // Other subqueries defer their errors, but the effects of a call cannot be deferred.
+        // A subquery defers its own errors, but neither its effects nor the errors of its outer values.
         let has_call = self.inputs.session.is_some() && expr.has_call();
+        let tracks_guards =
+            expr.branching() != Branching::None && (has_call || expr.any(&mut must_wait));
         let outer_guards = guards.len();
         for (position, operand) in expr.operands().into_iter().enumerate() {
             built = self.with_subqueries_of(operand, guards, built)?;
-            if has_call {
+            if tracks_guards {
                 expr.branching().advance(guards, position, operand);
             }
         }
         guards.truncate(outer_guards);
 
         let ExprKind::Subquery(subquery) = &expr.kind else { return Ok(built) };
-        let needs_guard = match subquery.kind {
-            SubqueryKind::Call(_) => !guards.is_empty(),
-            // Even without guards, this keeps a set from being built for no row.
-            _ => has_call && subquery.nested.query.has_call(),
-        };
-        if needs_guard {
-            self.with_guarded(subquery, expr.ty, guards, built)
+        let is_call = matches!(subquery.kind, SubqueryKind::Call(_));
+        let guards = if is_call || has_call && subquery.nested.query.has_call() {
+            guards.as_slice()
+        } else if !guards.is_empty() && must_wait(expr) && self.is_read_once(subquery) {
+            repeatable(guards, &built.1)
         } else {
+            &[]
+        };
+        if guards.is_empty() {
             self.with_subquery(subquery, expr.ty, built)
+        } else {
+            self.with_guarded(subquery, expr.ty, guards, built)
         }
+    }
+
+    /// Whether one place in the query reads a subquery's column. Another place could need it for other rows.
+    fn is_read_once(&self, subquery: &Subquery) -> bool {
+        let (wanted, mut count) = (Some(Source::Subquery(subquery.number)), 0);
+        self.query.for_each_expr(&mut |expr| {
+            expr.any(&mut |it| {
+                count += usize::from(Source::of(it) == wanted);
+                false
+            });
+        });
+        count == 1
     }
 
     fn with_guarded(
@@ -124,7 +152,9 @@ impl Builder<'_> {
             let types: Vec<TypeId> = set.targets.iter().map(|target| target.expr.ty).collect();
             let set = self.visible_rows(&set, self.inputs, &types)?;
             shape.push(Source::Subquery(subquery.number), TypeId::BOOL);
-            return Ok((Box::new(MemberColumn::new(input, needle, set)), shape));
+            shape.push(Source::Failure(subquery.number), TypeId::INT4);
+            let failures = self.inputs.failures.clone();
+            return Ok((Box::new(MemberColumn::new(input, needle, set, failures)), shape));
         }
 
         // Validate the result type.
@@ -162,6 +192,27 @@ impl Builder<'_> {
         };
         Ok((Box::new(SubqueryColumn::new(parts)), shape))
     }
+}
+
+/// Whether an expression is a subquery that has effects, or whose outer values may fail to compute.
+fn must_wait(expr: &Expr) -> bool {
+    let ExprKind::Subquery(subquery) = &expr.kind else { return false };
+    let Nested { query, outer } = &subquery.nested;
+    outer.iter().any(|it| Source::of(&it.value).is_none())
+        || query.is_volatile()
+        || query.has_locks()
+}
+
+/// The first guards, as far as they can be evaluated over `shape`, and give the values that their expression will see.
+fn repeatable<'g>(guards: &'g [Expr], shape: &Shape) -> &'g [Expr] {
+    let is_repeatable = |guard: &Expr| {
+        !guard.is_volatile()
+            && !guard.any(&mut |it| {
+                it.kind == ExprKind::Previous
+                    || Source::of(it).is_some_and(|source| shape.find(source).is_err())
+            })
+    };
+    guards.split(|guard| !is_repeatable(guard)).next().unwrap_or_default()
 }
 
 /// The query that runs for a subquery, whose outer references are the parameters from `first` on.

@@ -8,7 +8,7 @@ use phantom_query::equality::same_form;
 use phantom_query::window_functions::WINDOW_FUNCTIONS;
 use phantom_types::{Batch, TypeId};
 
-use super::{Builder, Built, aggregate_row};
+use super::{Builder, Built, aggregate_row, behind_filter};
 use crate::op::{Edge, INVALID_OFFSET};
 use crate::op::{Over, RowFrame, WindowComputation, WindowParts, WindowRows};
 use crate::program::{Program, Shape, Source};
@@ -16,7 +16,10 @@ use crate::program::{Program, Shape, Source};
 impl Builder<'_> {
     /// Appends the values of a window's calls to its input.
     pub(super) fn window(&self, window: &Window, built: Built) -> Result<Built> {
-        let (input, mut shape) = self.with_subqueries(window.operands(), built)?;
+        let keys = behind_filter(None, window.partition.iter().chain(&window.order));
+        let of_calls =
+            window.calls.iter().flat_map(|it| behind_filter(it.filter.as_ref(), &it.arguments));
+        let (input, mut shape) = self.with_filtered_subqueries(keys.chain(of_calls), built)?;
         let width = shape.types().len();
 
         // The partition and sort keys become extra columns after the input's own.

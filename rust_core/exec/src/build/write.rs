@@ -259,8 +259,9 @@ impl Builder<'_> {
         let exprs: Vec<&Expr> =
             update.assignments.iter().map(|(_, value)| value).chain(&update.filter).collect();
 
+        // Subqueries and calls run only for a row that the policies and WHERE accept.
         let pipeline = Pipeline { builder: self, table };
-        if pipeline.is_needed(Event::Update) || exprs.iter().any(|it| it.has_call()) {
+        if pipeline.is_needed(Event::Update) || exprs.iter().any(|it| it.has_subquery()) {
             let slot = SubqueryValues::slot();
             let mut assignments = update.assignments.clone();
             let accepted = self.filtered((Box::new(slot.clone()), shape), &filter)?;
@@ -275,9 +276,8 @@ impl Builder<'_> {
         if filter.iter().any(|it| !same_form(it.ty, TypeId::BOOL)) {
             return Err(Error::internal("the condition of DO UPDATE is not boolean"));
         }
-        let (subqueries, shape) = self.subquery_values(&exprs, shape)?;
         Ok(ConflictAction::Update {
-            subqueries,
+            subqueries: None,
             assignments: self.assignments(table, &update.assignments, &shape)?,
             filter: self.writer_programs(filter, &shape)?,
         })

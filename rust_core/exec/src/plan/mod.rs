@@ -194,16 +194,24 @@ fn found<'q>(query: &'q Query, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_
     filtered(joined(items, conditions, wanted, with), &gates)
 }
 
-/// Whether a condition has the same value for all rows, and either has a subquery or may have to prevent calls.
+/// Whether a condition has the same value for all rows, and either has a subquery or may have to prevent calls or other gates.
 pub(crate) fn is_gate(condition: &Expr, query: &Query) -> bool {
     let is_own = |it: &Source| matches!(it, Source::Subquery(_) | Source::Failure(_));
-    Source::of_all([condition]).iter().all(is_own)
-        && !condition.is_volatile()
-        && (condition.has_subquery() || query.may_call())
+    let is_fixed = |it: &Expr| Source::of_all([it]).iter().all(is_own) && !it.is_volatile();
+    let has_other_gate = || {
+        let conditions = conditions_of(query);
+        conditions.iter().any(|it| it.expr.has_subquery() && is_fixed(it.expr))
+    };
+    is_fixed(condition) && (condition.has_subquery() || query.may_call() || has_other_gate())
 }
 
 /// The columns that WHERE or an ON equates with one value.
 fn fixed_columns(query: &Query) -> Vec<(u16, u16)> {
+    conditions_of(query).iter().filter_map(|it| plain_column(equated_column(it.expr)?)).collect()
+}
+
+/// The conjuncts of WHERE and of each ON.
+fn conditions_of(query: &Query) -> Vec<Condition<'_>> {
     let (mut conditions, mut pending) = (Vec::new(), query.from.iter().collect::<Vec<_>>());
     split(query.filter.as_ref(), &mut conditions);
     while let Some(tree) = pending.pop() {
@@ -212,7 +220,7 @@ fn fixed_columns(query: &Query) -> Vec<(u16, u16)> {
             pending.extend([left.as_ref(), right]);
         }
     }
-    conditions.iter().filter_map(|it| plain_column(equated_column(it.expr)?)).collect()
+    conditions
 }
 
 /// The scan of a table, below a filter for the conditions that read more than its columns.
@@ -223,8 +231,14 @@ fn scanned<'q>(
     with: &Estimator<'_>,
 ) -> Plan<'q> {
     let reads_ctid = |it: &Expr| it.any(&mut |it| matches!(it.kind, ExprKind::Call(TID_OF_KEY, _)));
+    // A gate with a subquery runs before the scan, and so must the conditions that can prevent it.
+    let is_fixed = |it: &Condition<'_>| it.relations.is_empty() && !it.expr.is_volatile();
+    let has_gate = conditions.iter().any(|it| is_fixed(it) && it.expr.has_subquery());
     let is_above = |it: &Condition<'_>| {
-        it.expr.has_subquery() || it.expr.is_sample_by_row_key() || reads_ctid(it.expr)
+        it.expr.has_subquery()
+            || it.expr.is_sample_by_row_key()
+            || reads_ctid(it.expr)
+            || has_gate && is_fixed(it)
     };
     let (above, simple): (Vec<_>, Vec<_>) = conditions.into_iter().partition(is_above);
     let conditions = in_order(&above);

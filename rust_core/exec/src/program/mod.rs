@@ -348,3 +348,16 @@ fn column_at(columns: &[Column], at: usize) -> &Column {
 
 /// The errors of a statement's subqueries, indexed by the numbers in their error columns.
 pub(crate) type Failures = Arc<JobMutex<Vec<Error>>>;
+
+/// Keeps a subquery's error until an expression reads its value, and returns its number.
+///
+/// # Errors
+/// The error itself if it concerns the whole statement: memory, cancellation, I/O or an internal error.
+pub(crate) fn defer(failures: &Failures, error: Error) -> Result<i32> {
+    if ["53", "57", "58", "XX"].iter().any(|class| error.sqlstate.as_str().starts_with(class)) {
+        return Err(error);
+    }
+    let mut failures = failures.lock();
+    failures.push(error);
+    Ok(i32::try_from(failures.len() - 1).expect("the memory limit bounds the count"))
+}

@@ -47,6 +47,7 @@ use phantom_types::{Datum, TypeId};
 
 use crate::catalog::Collation;
 pub use crate::catalog::Event;
+use crate::membership::membership;
 
 /// The most parameters that a statement can have: the protocol counts them in 16 bits.
 pub const PARAMETERS_MAX: usize = 65_535;
@@ -559,11 +560,11 @@ impl Expr {
             ExprKind::Call(number @ FIRST_SESSION_CALL.., _) => calls::call_cost(*number),
             ExprKind::Subquery(it) => match it.kind {
                 SubqueryKind::Call(number) if number != EVALUATE_ONCE => calls::call_cost(number),
+                _ if it.nested.outer.is_empty() => 0,
                 // It locks only for the rows that cheaper routines pass.
-                _ if !it.nested.outer.is_empty() && it.nested.query.has_locks() => {
-                    LOOKUP_COST.into()
-                }
-                _ => 0,
+                _ if it.nested.query.has_locks() => LOOKUP_COST.into(),
+                _ if it.nested.query.from.is_empty() || membership(it).is_some() => 1,
+                _ => LOOKUP_COST.into(),
             },
             ExprKind::Call(..)
             | ExprKind::Distinct(..)

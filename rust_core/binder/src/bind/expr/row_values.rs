@@ -42,6 +42,13 @@ impl Binder<'_> {
     /// Binds a comparison of two rows; `None` if the operands are not rows.
     pub(super) fn row_comparison(&mut self, name: &str, expr: &AExpr) -> Result<Option<Expr>> {
         let sides = [expr.lexpr.as_deref(), expr.rexpr.as_deref()].map(inner);
+        if let [left, Some(Node::SubLink(link))] = sides
+            && link.sub_link_type() == protobuf::SubLinkType::ExprSublink
+            && expr.kind() == protobuf::AExprKind::AexprOp
+            && let Some(row) = self.row_value(left)?
+        {
+            return self.compare_with_query(name, (row, link), expr.location).map(Some);
+        }
         if sides.iter().any(|side| fields_of(*side).is_none()) {
             return self.compare_whole_rows(name, expr);
         }

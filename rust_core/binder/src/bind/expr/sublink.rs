@@ -88,12 +88,50 @@ impl Binder<'_> {
         width: i32,
     ) -> Result<Vec<(Expr, i32)>> {
         let node = inner(link.subselect.as_deref()).expect("the grammar gives a query");
-        let Selected { query, columns } = self.inner_select(node, true)?;
-        if usize::try_from(width) != Ok(columns.len()) {
+        let selected = self.inner_select(node, true)?;
+        if usize::try_from(width) != Ok(selected.columns.len()) {
             let message = "number of columns does not match number of values";
             return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
         }
+        let values = self.fields_of_query(selected)?;
+        let places = match node {
+            Node::SelectStmt(it) if it.target_list.len() == values.len() => places(&it.target_list),
+            _ => vec![link.location; values.len()],
+        };
+        Ok(values.into_iter().zip(places).collect())
+    }
 
+    /// `(a, b) operator (SELECT ..)`.
+    pub(super) fn compare_with_query(
+        &mut self,
+        operator: &str,
+        (row, link): (Vec<Expr>, &protobuf::SubLink),
+        location: i32,
+    ) -> Result<Expr> {
+        let node = inner(link.subselect.as_deref()).expect("the grammar gives a query");
+        let selected = self.inner_select(node, true)?;
+        self.check_query_width(selected.columns.len(), row.len(), location)?;
+        let collations: Vec<_> = selected.columns.iter().map(|it| it.collation).collect();
+        let fields = self.fields_of_query(selected)?.into_iter().zip(collations);
+        let collated = |(field, of)| match of {
+            Collation::Default => field,
+            _ => super::collation::implicit(field, of),
+        };
+        let fields = fields.map(collated).collect();
+        self.compare_rows(operator, row, fields, location)
+    }
+
+    fn check_query_width(&self, columns: usize, wanted: usize, location: i32) -> Result<()> {
+        if columns == wanted {
+            return Ok(());
+        }
+        let what = if columns < wanted { "few" } else { "many" };
+        let message = format!("subquery has too {what} columns");
+        Err(self.error(sqlstate::SYNTAX_ERROR, location, message))
+    }
+
+    /// The columns of a query's single row.
+    fn fields_of_query(&mut self, Selected { query, columns }: Selected) -> Result<Vec<Expr>> {
         // Wrap the query in a scalar subquery that packs its columns into one value.
         let derived = self.derived("", Rows::Query(Box::new(Nested::of(query))), columns);
         let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
@@ -110,17 +148,12 @@ impl Binder<'_> {
             Nested::of(Query::select(vec![JoinTree::Derived(Box::new(derived))], vec![target]));
         let row = self.subquery(SubqueryKind::Scalar, nested, (TypeId::BYTEA, NO_TYPMOD));
 
-        // Each assigned column unpacks its own field.
+        // Each column unpacks its own field.
         let value = |(at, ty)| {
             let arguments = vec![self.copy(&row)?, Expr::constant(Datum::Int4(at), TypeId::INT4)];
             Ok(Expr { kind: ExprKind::Call(catalog::UNPACK_ROW, arguments), ty, typmod: NO_TYPMOD })
         };
-        let values: Vec<Expr> = (0..).zip(types).map(value).collect::<Result<_>>()?;
-        let places = match node {
-            Node::SelectStmt(it) if it.target_list.len() == values.len() => places(&it.target_list),
-            _ => vec![link.location; values.len()],
-        };
-        Ok(values.into_iter().zip(places).collect())
+        (0..).zip(types).map(value).collect()
     }
 
     fn subquery(
@@ -150,11 +183,7 @@ impl Binder<'_> {
         let row = self.row_value(Some(test))?;
         let is_row = row.is_some();
         let values = row.map_or_else(|| Ok(vec![self.expr(test)?]), Ok)?;
-        if columns.len() != values.len() {
-            let what = if columns.len() < values.len() { "few" } else { "many" };
-            let message = format!("subquery has too {what} columns");
-            return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
-        }
+        self.check_query_width(columns.len(), values.len(), link.location)?;
 
         // Compare the left values with the columns of the query.
         let rows = Rows::Query(Box::new(Nested::of(query)));

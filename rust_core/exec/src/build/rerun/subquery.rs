@@ -16,7 +16,7 @@ use crate::build::{Builder, Inputs};
 use crate::key_table::{KeyTable, row_key};
 use crate::memory::{Memory, Reservation};
 use crate::operator::{Operator, Progress, StepContext};
-use crate::program::Program;
+use crate::program::{Program, defer};
 
 /// The size at which the memoised results are all dropped.
 const MEMO_BYTES: usize = 1 << 20;
@@ -174,14 +174,11 @@ impl SubqueryColumn {
         cx.eval.meter.settle(held);
         Ok(Some(match answer {
             Ok(answer) => Ok(answer.expect("the answer is known")),
-            // These errors end the statement, whether or not the value is read.
-            Err(error) if is_of_statement(&error) => return Err(error),
             Err(error) => {
                 self.failure_bytes += size_of::<Error>() + error.message.len();
+                let number = defer(&self.parts.inputs.failures, error)?;
                 self.reserve(cx)?;
-                let mut failures = self.parts.inputs.failures.lock();
-                failures.push(error);
-                Err(i32::try_from(failures.len() - 1).expect("the memory limit bounds the count"))
+                Err(number)
             }
         }))
     }
@@ -246,11 +243,6 @@ impl Run {
         };
         self.found.take().unwrap_or(otherwise)
     }
-}
-
-/// Whether an error concerns the whole statement: memory, cancellation, I/O or an internal error.
-fn is_of_statement(error: &Error) -> bool {
-    ["53", "57", "58", "XX"].iter().any(|class| error.sqlstate.as_str().starts_with(class))
 }
 
 impl Operator for SubqueryColumn {

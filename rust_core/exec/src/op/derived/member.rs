@@ -6,9 +6,9 @@ use phantom_types::{Batch, Column, Datum, TypeId};
 use crate::key_table::{KeyTable, row_key};
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
-use crate::program::Program;
+use crate::program::{Failures, Program, defer};
 
-/// Appends to its input a column that says whether a value is in the set.
+/// Appends two columns to its input: whether a value is in the set, and the number of the query's error.
 pub(crate) struct MemberColumn {
     input: Box<dyn Operator>,
     /// The value to look for.
@@ -17,14 +17,32 @@ pub(crate) struct MemberColumn {
     set: Option<Box<dyn Operator>>,
     keys: KeyTable,
     has_null: bool,
+    failures: Failures,
+    failure: Option<i32>,
+    /// The first input batch, while the set is built. Without input, the query does not run.
+    first: Option<Batch>,
     held: Reservation,
 }
 
 impl MemberColumn {
     /// Creates the operator.
-    pub fn new(input: Box<dyn Operator>, needle: Program, set: Box<dyn Operator>) -> Self {
-        let (keys, held) = (KeyTable::default(), Reservation::new("Subquery"));
-        Self { input, needle, set: Some(set), keys, has_null: false, held }
+    pub fn new(
+        input: Box<dyn Operator>,
+        needle: Program,
+        set: Box<dyn Operator>,
+        failures: Failures,
+    ) -> Self {
+        Self {
+            input,
+            needle,
+            set: Some(set),
+            keys: KeyTable::default(),
+            has_null: false,
+            failures,
+            failure: None,
+            first: None,
+            held: Reservation::new("Subquery"),
+        }
     }
 
     /// Adds the rows of a batch to the set.
@@ -37,28 +55,53 @@ impl MemberColumn {
                 self.keys.insert(&key);
             }
         }
-        cx.memory.resize(&mut self.held, self.keys.size_bytes())
+        self.reserve(cx)
+    }
+
+    fn reserve(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
+        let first = self.first.as_ref().map_or(0, Batch::size_bytes);
+        cx.memory.resize(&mut self.held, self.keys.size_bytes() + first)
+    }
+
+    /// Continues building the set, and returns whether that has ended.
+    fn build(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
+        let held = cx.eval.meter.held();
+        while let Some(set) = &mut self.set {
+            match set.step(cx) {
+                Ok(Progress::Batch(batch)) => self.add(&batch, cx)?,
+                Ok(Progress::Yield) => return Ok(false),
+                Ok(Progress::Done) => self.set = None,
+                Err(error) => {
+                    self.failure = Some(defer(&self.failures, error)?);
+                    self.set = None;
+                }
+            }
+            cx.eval.meter.settle(held);
+        }
+        Ok(true)
     }
 }
 
 impl Operator for MemberColumn {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let held = cx.eval.meter.held();
+        let mut batch = match self.first.take() {
+            Some(batch) => batch,
+            None => match self.input.step(cx)? {
+                Progress::Batch(batch) => batch,
+                other => return Ok(other),
+            },
+        };
 
         // Build the whole set before the first probe.
-        while let Some(set) = &mut self.set {
-            cx.eval.meter.settle(held);
-            match set.step(cx)? {
-                Progress::Batch(batch) => self.add(&batch, cx)?,
-                Progress::Yield => return Ok(Progress::Yield),
-                Progress::Done => self.set = None,
+        if self.set.is_some() {
+            self.first = Some(batch);
+            self.reserve(cx)?;
+            if !self.build(cx)? {
+                return Ok(Progress::Yield);
             }
+            batch = self.first.take().expect("the batch waits for the set");
+            self.reserve(cx)?;
         }
-
-        let batch = match self.input.step(cx)? {
-            Progress::Batch(batch) => batch,
-            other => return Ok(other),
-        };
 
         // Probe with the three-valued logic of IN: a miss is NULL if the set has a NULL.
         let needles = self.needle.run(batch.columns(), batch.selection(), cx.eval)?;
@@ -78,7 +121,8 @@ impl Operator for MemberColumn {
 
         let rows = batch.rows();
         let mut columns = batch.into_columns();
-        columns.push(found);
+        let failure = self.failure.map_or(Datum::Null, Datum::Int4);
+        columns.extend([found, Column::constant(TypeId::INT4, &failure, rows)]);
         Ok(Progress::Batch(Batch::new(columns, rows)))
     }
 }
