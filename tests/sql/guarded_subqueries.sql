@@ -24,6 +24,8 @@ SELECT k, CASE WHEN kind = 'int' THEN x END, x FROM (SELECT k, kind, k + 2 IN (S
 
 SELECT count(*) FROM generate_series(1, 200) g WHERE CASE WHEN random() < 0.5 THEN g + 0 IN (SELECT generate_series(1, 200)) ELSE true END
 
+SELECT k, CASE WHEN kind = 'int' THEN (s::int IN (SELECT k FROM skipped)) BETWEEN true AND k > 0 END FROM skipping ORDER BY k
+
 # The set of IN.
 SELECT k, CASE WHEN k < 0 THEN k IN (SELECT 1 / n FROM skipping) END FROM skipping ORDER BY k
 
@@ -70,6 +72,14 @@ INSERT INTO skipping AS o VALUES (1) ON CONFLICT (k) DO UPDATE SET n = (SELECT n
 
 SELECT k, CASE WHEN k = 3 THEN (SELECT nextval('skipping_draws') + o.k) END FROM skipping o ORDER BY k
 
+SELECT k, CASE WHEN k = 3 THEN CASE (SELECT nextval('skipping_draws') + o.k) WHEN 1 THEN 1 WHEN 5 THEN 2 END END FROM skipping o ORDER BY k
+
+SELECT k, CASE WHEN k = 3 THEN (k, n) = (SELECT nextval('skipping_draws'), o.n) END FROM skipping o ORDER BY k
+
+SELECT (4, 5) = (SELECT nextval('skipping_draws'), nextval('skipping_draws'))
+
+SELECT count(*) FROM skipped WHERE (6, 6, 1) <= (SELECT nextval('skipping_draws'), currval('skipping_draws'), 1)
+
 SELECT nextval('skipping_draws')
 
 DROP SEQUENCE skipping_draws
@@ -84,6 +94,8 @@ SELECT (1, 'a') <> (SELECT k, kind FROM skipping WHERE k = 9), (1, 'int') <= (SE
 SELECT ('B', 1) < (SELECT s, k FROM skipping WHERE k = 2), ('B', 1) < (SELECT s COLLATE "en-x-icu", k FROM skipping WHERE k = 2)
 
 SELECT (1, 1) = (SELECT k, n FROM skipping)
+
+SELECT ROW() = (SELECT)
 
 SELECT (1, 1) = (SELECT k FROM skipping)
 

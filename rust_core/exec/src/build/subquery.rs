@@ -45,16 +45,16 @@ impl Builder<'_> {
         exprs.into_iter().try_fold(built, |built, (expr, filter)| {
             // `lowering` has already put the filter around an expression with calls.
             let mut guards = filter.filter(|_| !expr.has_call()).into_iter().cloned().collect();
-            self.with_subqueries_of(expr, &mut guards, built)
+            self.with_subqueries_of(expr, (&mut guards, &mut Vec::new()), built)
         })
     }
 
     /// Appends the subqueries of an expression that is evaluated if all `guards` are true, each after those in its
-    /// outer references.
-    fn with_subqueries_of(
+    /// outer references. `around` has the enclosing expressions, each with the number of its own guards.
+    fn with_subqueries_of<'e>(
         &self,
-        expr: &Expr,
-        guards: &mut Vec<Expr>,
+        expr: &'e Expr,
+        (guards, around): (&mut Vec<Expr>, &mut Vec<(&'e Expr, usize)>),
         mut built: Built,
     ) -> Result<Built> {
         if Source::of(expr).is_some_and(|source| built.1.find(source).is_ok()) {
@@ -66,20 +66,26 @@ impl Builder<'_> {
         let tracks_guards =
             expr.branching() != Branching::None && (has_call || expr.any(&mut must_wait));
         let outer_guards = guards.len();
+        around.push((expr, outer_guards));
         for (position, operand) in expr.operands().into_iter().enumerate() {
-            built = self.with_subqueries_of(operand, guards, built)?;
+            built = self.with_subqueries_of(operand, (guards, around), built)?;
             if tracks_guards {
                 expr.branching().advance(guards, position, operand);
             }
         }
         guards.truncate(outer_guards);
+        around.pop();
 
         let ExprKind::Subquery(subquery) = &expr.kind else { return Ok(built) };
         let is_call = matches!(subquery.kind, SubqueryKind::Call(_));
         let guards = if is_call || has_call && subquery.nested.query.has_call() {
             guards.as_slice()
-        } else if !guards.is_empty() && must_wait(expr) && self.is_read_once(subquery) {
-            repeatable(guards, &built.1)
+        } else if !guards.is_empty() && must_wait(expr) {
+            let mut places = around.iter().copied().chain([(expr, outer_guards)]);
+            let reads = self.reads_of(subquery);
+            // Its copies share one column, so only the guards of an expression with all of them apply.
+            let shared = places.rfind(|(it, _)| reads_in(it, subquery) == reads);
+            repeatable(guards.split_at(shared.map_or(0, |it| it.1)).0, &built.1)
         } else {
             &[]
         };
@@ -90,16 +96,11 @@ impl Builder<'_> {
         }
     }
 
-    /// Whether one place in the query reads a subquery's column. Another place could need it for other rows.
-    fn is_read_once(&self, subquery: &Subquery) -> bool {
-        let (wanted, mut count) = (Some(Source::Subquery(subquery.number)), 0);
-        self.query.for_each_expr(&mut |expr| {
-            expr.any(&mut |it| {
-                count += usize::from(Source::of(it) == wanted);
-                false
-            });
-        });
-        count == 1
+    /// The number of places in the query that read a subquery's column.
+    fn reads_of(&self, subquery: &Subquery) -> usize {
+        let mut count = 0;
+        self.query.for_each_expr(&mut |expr| count += reads_in(expr, subquery));
+        count
     }
 
     fn with_guarded(
@@ -201,6 +202,12 @@ fn must_wait(expr: &Expr) -> bool {
     outer.iter().any(|it| Source::of(&it.value).is_none())
         || query.is_volatile()
         || query.has_locks()
+}
+
+fn reads_in(expr: &Expr, subquery: &Subquery) -> usize {
+    let mut count = usize::from(Source::of(expr) == Some(Source::Subquery(subquery.number)));
+    expr.for_each_operand(&mut |operand| count += reads_in(operand, subquery));
+    count
 }
 
 /// The first guards, as far as they can be evaluated over `shape`, and give the values that their expression will see.

@@ -563,7 +563,8 @@ impl Expr {
                 _ if it.nested.outer.is_empty() => 0,
                 // It locks only for the rows that cheaper routines pass.
                 _ if it.nested.query.has_locks() => LOOKUP_COST.into(),
-                _ if it.nested.query.from.is_empty() || membership(it).is_some() => 1,
+                _ if it.nested.query.from.is_empty() => 0,
+                _ if membership(it).is_some() => 1,
                 _ => LOOKUP_COST.into(),
             },
             ExprKind::Call(..)

@@ -8,7 +8,7 @@ use pg_query::protobuf::{self, SubLinkType};
 use phantom_base::sync::Arc;
 use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{
-    DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows, Subquery, SubqueryKind, Target,
+    DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows, Subquery, SubqueryKind, Target, Test,
 };
 use phantom_query::catalog::Collation;
 use phantom_types::{Array, Datum, NO_TYPMOD, TypeId, catalog};
@@ -93,7 +93,7 @@ impl Binder<'_> {
             let message = "number of columns does not match number of values";
             return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
         }
-        let values = self.fields_of_query(selected)?;
+        let (_, values) = self.fields_of_query(selected)?;
         let places = match node {
             Node::SelectStmt(it) if it.target_list.len() == values.len() => places(&it.target_list),
             _ => vec![link.location; values.len()],
@@ -111,14 +111,22 @@ impl Binder<'_> {
         let node = inner(link.subselect.as_deref()).expect("the grammar gives a query");
         let selected = self.inner_select(node, true)?;
         self.check_query_width(selected.columns.len(), row.len(), location)?;
+        if row.is_empty() {
+            let message = "cannot compare rows of zero length";
+            return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
+        }
+
+        let draws = selected.query.draws();
         let collations: Vec<_> = selected.columns.iter().map(|it| it.collation).collect();
-        let fields = self.fields_of_query(selected)?.into_iter().zip(collations);
+        let (packed, fields) = self.fields_of_query(selected)?;
         let collated = |(field, of)| match of {
             Collation::Default => field,
             _ => super::collation::implicit(field, of),
         };
-        let fields = fields.map(collated).collect();
-        self.compare_rows(operator, row, fields, location)
+        let fields = fields.into_iter().zip(collations).map(collated).collect();
+        let comparison = self.compare_rows(operator, row, fields, location)?;
+        // The operands of AND would each run their copy of the query, unless it has run before them.
+        Ok(if draws { comparison.only_if(super::not(packed.is(Test::Null))) } else { comparison })
     }
 
     fn check_query_width(&self, columns: usize, wanted: usize, location: i32) -> Result<()> {
@@ -130,8 +138,11 @@ impl Binder<'_> {
         Err(self.error(sqlstate::SYNTAX_ERROR, location, message))
     }
 
-    /// The columns of a query's single row.
-    fn fields_of_query(&mut self, Selected { query, columns }: Selected) -> Result<Vec<Expr>> {
+    /// A query's single row as one value, and its columns.
+    fn fields_of_query(
+        &mut self,
+        Selected { query, columns }: Selected,
+    ) -> Result<(Expr, Vec<Expr>)> {
         // Wrap the query in a scalar subquery that packs its columns into one value.
         let derived = self.derived("", Rows::Query(Box::new(Nested::of(query))), columns);
         let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
@@ -153,7 +164,8 @@ impl Binder<'_> {
             let arguments = vec![self.copy(&row)?, Expr::constant(Datum::Int4(at), TypeId::INT4)];
             Ok(Expr { kind: ExprKind::Call(catalog::UNPACK_ROW, arguments), ty, typmod: NO_TYPMOD })
         };
-        (0..).zip(types).map(value).collect()
+        let fields = (0..).zip(types).map(value).collect::<Result<_>>()?;
+        Ok((row, fields))
     }
 
     fn subquery(
