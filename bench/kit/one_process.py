@@ -48,11 +48,14 @@ async def _serve_here(supervisor: Any) -> None:
         if topic == "ready":
             supervisor._has_started.set()
 
+    async def call(topic: str, *arguments: object) -> Any:
+        return await supervisor.on_call[topic](*arguments)
+
     await supervisor._is_open.wait()
     connection = SimpleNamespace(subscribe=lambda _tags: None)
     child.RemoteReactor = lambda *_: SimpleNamespace(connection=connection, run=trio.sleep_forever)
     child.RemoteNode = lambda *_: supervisor._node
-    calls = SimpleNamespace(on_note={}, on_call={}, note=note)
+    calls = SimpleNamespace(on_note={}, on_call={}, note=note, call=call)
     timer = SimpleNamespace(interrupts=0)
     async with trio.open_nursery() as nursery:
         services = child.Child(
