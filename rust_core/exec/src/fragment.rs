@@ -2,9 +2,8 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Error, Map, Result};
-use phantom_query::bound::{Expr, ExprKind, IndexFormulas, Query, SubqueryKind};
+use phantom_query::bound::{Expr, ExprKind, IndexFormulas, Query, SubqueryKind, membership};
 use phantom_query::catalog::{NO_COLOCATION, Table};
-use phantom_query::membership::membership;
 use phantom_query::statistics::Known;
 use phantom_types::{
     BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, SequenceValues, SessionFormat, SideEffects,

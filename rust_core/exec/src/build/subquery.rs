@@ -1,8 +1,9 @@
 //! Builds the operators that add the values of expression subqueries as columns.
 
 use phantom_base::{Error, Result};
-use phantom_query::bound::{Branching, Expr, ExprKind, Nested, Query, Subquery, SubqueryKind};
-use phantom_query::membership::membership;
+use phantom_query::bound::{
+    Branching, Expr, ExprKind, Nested, Query, Subquery, SubqueryKind, membership,
+};
 use phantom_types::{Datum, TypeId};
 
 use super::derived::parameterized;

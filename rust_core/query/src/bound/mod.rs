@@ -14,6 +14,7 @@ mod calls;
 pub mod codec;
 pub mod depth;
 mod lock;
+mod membership;
 mod nested;
 mod policy;
 mod pure;
@@ -32,6 +33,7 @@ pub use calls::{
     LOOKUP_COST, NEXT_FETCH, SessionCalls, TRY_LOCKS, call_number, call_position, is_volatile_call,
 };
 pub use lock::{LockStrength, RowLock, WaitPolicy};
+pub use membership::membership;
 pub use nested::{
     Common, DERIVED, Derived, Nested, Outer, Recursion, Rows, SetCall, SetOperation, Subquery,
     SubqueryKind,
@@ -47,7 +49,6 @@ use phantom_types::{Datum, TypeId};
 
 use crate::catalog::Collation;
 pub use crate::catalog::Event;
-use crate::membership::membership;
 
 /// The most parameters that a statement can have: the protocol counts them in 16 bits.
 pub const PARAMETERS_MAX: usize = 65_535;

@@ -1,7 +1,7 @@
 //! IN subqueries that run once, as a set.
 
 use phantom_query::bound::ExprKind;
-use phantom_query::membership::membership;
+use phantom_query::bound::membership;
 
 use crate::shop;
 

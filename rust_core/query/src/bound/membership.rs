@@ -1,6 +1,6 @@
 //! Recognizes the subqueries that can run once, as a set in which each row looks up its value.
 
-use crate::bound::{Expr, ExprKind, Nested, Query, Subquery, SubqueryKind, Target};
+use super::{Expr, ExprKind, Nested, Query, Subquery, SubqueryKind, Target};
 use crate::equality::{is_equality, same_keys};
 
 /// Returns the value and the query of `value = ANY (query)` if it can run as a set lookup: the
