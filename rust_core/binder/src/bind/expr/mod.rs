@@ -18,6 +18,7 @@ pub(super) mod operator;
 pub(in crate::bind) mod parts;
 pub(super) mod percentile;
 pub mod polymorphic;
+mod query_row;
 mod records;
 mod row_values;
 pub(super) mod sql_json;

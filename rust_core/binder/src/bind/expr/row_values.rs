@@ -7,7 +7,7 @@ use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
 
 use super::whole_rows::use_columns;
-use super::{is_null_test, not};
+use super::{is_null_test, not, query_row};
 use crate::bind::routines::once::with_subjects_once;
 use crate::bind::{Binder, inner, words};
 
@@ -47,7 +47,7 @@ impl Binder<'_> {
             && expr.kind() == protobuf::AExprKind::AexprOp
             && let Some(row) = self.row_value(left)?
         {
-            return self.compare_with_query(name, (row, link), expr.location).map(Some);
+            return query_row::compare(self, name, (row, link), expr.location).map(Some);
         }
         if sides.iter().any(|side| fields_of(*side).is_none()) {
             return self.compare_whole_rows(name, expr);

@@ -8,11 +8,12 @@ use pg_query::protobuf::{self, SubLinkType};
 use phantom_base::sync::Arc;
 use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{
-    DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows, Subquery, SubqueryKind, Target, Test,
+    DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows, Subquery, SubqueryKind, Target,
 };
 use phantom_query::catalog::Collation;
-use phantom_types::{Array, Datum, NO_TYPMOD, TypeId, catalog};
+use phantom_types::{Array, Datum, NO_TYPMOD, TypeId};
 
+use super::query_row;
 use crate::bind::query::nested::Selected;
 use crate::bind::query::set::places;
 use crate::bind::scope::{Range, RangeColumn};
@@ -93,7 +94,7 @@ impl Binder<'_> {
             let message = "number of columns does not match number of values";
             return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
         }
-        let (_, values) = self.fields_of_query(selected)?;
+        let (_, values) = query_row::fields_of(self, selected)?;
         let places = match node {
             Node::SelectStmt(it) if it.target_list.len() == values.len() => places(&it.target_list),
             _ => vec![link.location; values.len()],
@@ -101,74 +102,7 @@ impl Binder<'_> {
         Ok(values.into_iter().zip(places).collect())
     }
 
-    /// `(a, b) operator (SELECT ..)`.
-    pub(super) fn compare_with_query(
-        &mut self,
-        operator: &str,
-        (row, link): (Vec<Expr>, &protobuf::SubLink),
-        location: i32,
-    ) -> Result<Expr> {
-        let node = inner(link.subselect.as_deref()).expect("the grammar gives a query");
-        let selected = self.inner_select(node, true)?;
-        self.check_query_width(selected.columns.len(), row.len(), location)?;
-        if row.is_empty() {
-            let message = "cannot compare rows of zero length";
-            return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
-        }
-
-        let draws = selected.query.draws();
-        let collations: Vec<_> = selected.columns.iter().map(|it| it.collation).collect();
-        let (packed, fields) = self.fields_of_query(selected)?;
-        let collated = |(field, of)| match of {
-            Collation::Default => field,
-            _ => super::collation::implicit(field, of),
-        };
-        let fields = fields.into_iter().zip(collations).map(collated).collect();
-        let comparison = self.compare_rows(operator, row, fields, location)?;
-        // The operands of AND would each run their copy of the query, unless it has run before them.
-        Ok(if draws { comparison.only_if(super::not(packed.is(Test::Null))) } else { comparison })
-    }
-
-    fn check_query_width(&self, columns: usize, wanted: usize, location: i32) -> Result<()> {
-        if columns == wanted {
-            return Ok(());
-        }
-        let what = if columns < wanted { "few" } else { "many" };
-        let message = format!("subquery has too {what} columns");
-        Err(self.error(sqlstate::SYNTAX_ERROR, location, message))
-    }
-
-    /// A query's single row as one value, and its columns.
-    fn fields_of_query(
-        &mut self,
-        Selected { query, columns }: Selected,
-    ) -> Result<(Expr, Vec<Expr>)> {
-        // Wrap the query in a scalar subquery that packs its columns into one value.
-        let derived = self.derived("", Rows::Query(Box::new(Nested::of(query))), columns);
-        let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
-        let values: Vec<Expr> =
-            (1..).zip(&derived.types).map(|(at, _)| range.column(derived.relation, at)).collect();
-        let types = derived.types.clone();
-        let expr = Expr {
-            kind: ExprKind::Call(catalog::PACK_ROW, values),
-            ty: TypeId::BYTEA,
-            typmod: NO_TYPMOD,
-        };
-        let target = Target { expr, name: String::new(), hidden: false, origin: (0, 0) };
-        let nested =
-            Nested::of(Query::select(vec![JoinTree::Derived(Box::new(derived))], vec![target]));
-        let row = self.subquery(SubqueryKind::Scalar, nested, (TypeId::BYTEA, NO_TYPMOD));
-
-        // Each column unpacks its own field.
-        let value = |(at, ty)| {
-            let arguments = vec![self.copy(&row)?, Expr::constant(Datum::Int4(at), TypeId::INT4)];
-            Ok(Expr { kind: ExprKind::Call(catalog::UNPACK_ROW, arguments), ty, typmod: NO_TYPMOD })
-        };
-        let fields = (0..).zip(types).map(value).collect::<Result<_>>()?;
-        Ok((row, fields))
-    }
-
-    fn subquery(
+    pub(super) fn subquery(
         &mut self,
         kind: SubqueryKind,
         nested: Nested,
@@ -195,7 +129,7 @@ impl Binder<'_> {
         let row = self.row_value(Some(test))?;
         let is_row = row.is_some();
         let values = row.map_or_else(|| Ok(vec![self.expr(test)?]), Ok)?;
-        self.check_query_width(columns.len(), values.len(), link.location)?;
+        query_row::check_width(self, columns.len(), values.len(), link.location)?;
 
         // Compare the left values with the columns of the query.
         let rows = Rows::Query(Box::new(Nested::of(query)));
