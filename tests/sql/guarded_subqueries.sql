@@ -26,6 +26,19 @@ SELECT count(*) FROM generate_series(1, 200) g WHERE CASE WHEN random() < 0.5 TH
 
 SELECT k, CASE WHEN kind = 'int' THEN (s::int IN (SELECT k FROM skipped)) BETWEEN true AND k > 0 END FROM skipping ORDER BY k
 
+SELECT k FROM skipping WHERE kind <> 'int' OR (s::int IN (SELECT k FROM skipped)) NOT BETWEEN true AND true ORDER BY k
+
+SELECT k FROM skipping WHERE kind <> 'int' OR (s::int IN (SELECT k FROM skipped), k) IN ((true, 1), (false, 5)) ORDER BY k
+
+SELECT k, kind = 'int' AND (s::int IN (SELECT k FROM skipped), k) < (true, 2) FROM skipping ORDER BY k
+
+# A correlated subquery without FROM costs more than a comparison.
+SELECT k FROM skipping WHERE n <> (SELECT 0) AND (SELECT 6 / n > 1) ORDER BY k
+
+SELECT k FROM skipping WHERE lower(kind) = (SELECT 'int') AND (SELECT s::int > 0) ORDER BY k
+
+SELECT k FROM skipping WHERE k NOT IN (SELECT 2 FROM skipped) AND (SELECT s::int > 0) ORDER BY k
+
 # The set of IN.
 SELECT k, CASE WHEN k < 0 THEN k IN (SELECT 1 / n FROM skipping) END FROM skipping ORDER BY k
 
@@ -82,6 +95,30 @@ SELECT count(*) FROM skipped WHERE (6, 6, 1) <= (SELECT nextval('skipping_draws'
 
 SELECT nextval('skipping_draws')
 
+# Without a row to compare with, only an uncorrelated query lets the left side be evaluated.
+SELECT (nextval('skipping_draws'), 1) = (SELECT 1, 1 WHERE random() > 2)
+
+SELECT (nextval('skipping_draws'), 1) = (SELECT k, 1 WHERE false) FROM skipping
+
+SELECT k FROM skipping WHERE kind = (SELECT 'int') AND (SELECT nextval('skipping_draws') + k > 0) ORDER BY k
+
+SELECT nextval('skipping_draws')
+
+# A view's check runs the query once, too.
+CREATE VIEW skipping_next AS SELECT * FROM skipping WHERE (k, 0) = (SELECT nextval('skipping_draws'), 0) WITH CHECK OPTION
+
+SELECT setval('skipping_draws', 100)
+
+INSERT INTO skipping_next VALUES (102)
+
+SELECT setval('skipping_draws', 101)
+
+INSERT INTO skipping_next VALUES (102)
+
+DELETE FROM skipping WHERE k = 102
+
+DROP VIEW skipping_next
+
 DROP SEQUENCE skipping_draws
 
 # A row that is compared with a subquery.
@@ -96,6 +133,10 @@ SELECT ('B', 1) < (SELECT s, k FROM skipping WHERE k = 2), ('B', 1) < (SELECT s 
 SELECT (1, 1) = (SELECT k, n FROM skipping)
 
 SELECT ROW() = (SELECT)
+
+SELECT (1, 2) = (SELECT ROW(1, 2)), (1, 2) < (SELECT ROW(1, 1)), ROW(1) = (SELECT ROW(1)), (1, 2) = (SELECT r FROM (SELECT 1, 2) r)
+
+SELECT ROW(ROW(1, 2)) = (SELECT ROW(1, 2))
 
 SELECT (1, 1) = (SELECT k FROM skipping)
 

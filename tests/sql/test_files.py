@@ -50,6 +50,7 @@ QUICK_WHEN_DISTRIBUTED = QUICK_IN_DISGUISE | {
     "guarded_subqueries.sql",
     "indexes.sql",
     "insert.sql",
+    "invariant_subqueries.sql",
     "joins.sql",
     "partition_choice.sql",
     "pauses.sql",

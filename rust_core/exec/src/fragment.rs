@@ -586,6 +586,7 @@ fn inputs_of(
         first_outer: None,
         upcoming: None,
         transient: Arc::default(),
+        invariants: std::sync::Weak::new(),
         locks_first,
         locks_row_by_row: !locks_first && query.has_locks() && query.may_leave_subquery_unread(),
         chunk: None,

@@ -1,5 +1,6 @@
 //! Builds the operators for subqueries and for FROM items other than tables.
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{Common, Derived, Expr, ExprKind, Nested, Query, Rows, SetOperation};
 use phantom_query::equality::same_form;
@@ -9,7 +10,7 @@ use super::each::push_columns;
 use super::lock::exported_by;
 use super::partitions::PartitionScans;
 use super::{Builder, Built, Inputs};
-use crate::build::rerun::{Recursive, RecursiveParts};
+use crate::build::rerun::{Place, Recursive, RecursiveParts};
 use crate::op::{Append, Combine, CommonReader, CommonRows, Distinct, GatheredRows, ValueRows};
 use crate::operator::Operator;
 use crate::plan::partition_arms;
@@ -27,23 +28,60 @@ impl Builder<'_> {
                 continue;
             }
             let builder = Builder { query: &common.query, inputs: &inputs, eval: self.eval };
-            let mut input: Box<dyn Operator> =
-                Box::new(Append::new(vec![builder.select()?], types.clone()));
-            if let Some(recursion) = &common.recursion {
-                check_types(&visible_types(&recursion.query), &types)?;
-                input = Box::new(Recursive::new(RecursiveParts {
-                    first: input,
-                    number: common.number,
-                    all: recursion.all,
-                    query: recursion.query.clone(),
-                    inputs: inputs.clone(),
-                    types: types.clone(),
-                }));
-            }
-            let rows = CommonRows::new(input, &types, &inputs.memory);
+            let make = || builder.common_rows(common, &types);
+            let rows = if let Some(invariants) = inputs.invariants.upgrade() {
+                let recursion = common.recursion.iter().map(|it| &it.query);
+                let queries: Vec<_> = recursion.chain([&common.query]).collect();
+                let place = Place::Common(common.number);
+                invariants.rows.get_or_make(place, &queries, &inputs, make)?
+            } else {
+                make()?
+            };
             inputs.common.insert(common.number, (rows, types));
         }
         Ok(inputs)
+    }
+
+    /// The rows of the WITH query that this builder is for.
+    fn common_rows(&self, common: &Common, types: &[TypeId]) -> Result<Arc<CommonRows>> {
+        let mut input: Box<dyn Operator> =
+            Box::new(Append::new(vec![self.select()?], types.to_vec()));
+        if let Some(recursion) = &common.recursion {
+            check_types(&visible_types(&recursion.query), types)?;
+            input = Box::new(Recursive::new(RecursiveParts {
+                first: input,
+                number: common.number,
+                all: recursion.all,
+                query: recursion.query.clone(),
+                inputs: self.inputs.clone(),
+                types: types.to_vec(),
+            }));
+        }
+        Ok(CommonRows::new(input, types, &self.inputs.memory))
+    }
+
+    /// The visible columns of this uncorrelated query. All runs of an enclosing query read the same rows.
+    pub(super) fn shared(&self, place: Place) -> Result<Box<dyn Operator>> {
+        let Some(invariants) = self.inputs.invariants.upgrade() else { return self.select() };
+        let make = || {
+            let types = visible_types(self.query);
+            let input = self.visible_rows(self.query, self.inputs, &types)?;
+            Ok(CommonRows::new(input, &types, &self.inputs.memory))
+        };
+        let rows = invariants.rows.get_or_make(place, &[self.query], self.inputs, make)?;
+        Ok(Box::new(CommonReader::new(rows)))
+    }
+
+    /// Whether a subquery in FROM should keep its rows for later runs. A single run gains nothing from that.
+    /// Unlike a subquery in an expression, one that has effects runs each time.
+    fn is_worth_sharing(&self, relation: u16, nested: &Nested) -> bool {
+        let Inputs { invariants, partition_feeds, merged_partition, .. } = self.inputs;
+        nested.outer.is_empty()
+            && partition_feeds.is_empty()
+            && merged_partition.is_none()
+            && invariants.upgrade().is_some_and(|it| it.is_repeated(Place::Derived(relation)))
+            && !nested.query.draws()
+            && !nested.query.has_locks()
     }
 
     /// The rows of a derived relation.
@@ -58,7 +96,13 @@ impl Builder<'_> {
             }
             Rows::Query(nested) => {
                 check_types(&visible_types(&nested.query), types)?;
-                let rows = self.nested(nested, &exported)?;
+                let rows = if exported.is_empty() && self.is_worth_sharing(derived.relation, nested)
+                {
+                    let builder = Builder { query: &nested.query, ..*self };
+                    builder.shared(Place::Derived(derived.relation))?
+                } else {
+                    self.nested(nested, &exported)?
+                };
                 Box::new(Append::new(vec![rows], shape.types().to_vec()))
             }
             Rows::Values(rows) => {

@@ -19,6 +19,8 @@ mod subquery;
 mod window;
 mod write;
 
+use std::sync::Weak;
+
 pub(crate) use derived::parameterized;
 use phantom_agg::{Phase, States};
 use phantom_base::sync::Arc;
@@ -47,6 +49,7 @@ use crate::pause::CallQueue;
 use crate::plan::{Join, KeyFeed, Plan, Role, is_gate, plan};
 use crate::program::{Compiler, Failures, Program, Shape, Source};
 use lock::identity_type;
+use rerun::Invariants;
 
 /// Makes the operators of one query.
 pub(crate) struct Builder<'a> {
@@ -88,6 +91,8 @@ pub(crate) struct Inputs {
     pub upcoming: Option<Arc<[Column]>>,
     /// Indexes that the runs of its subqueries share.
     pub transient: TransientIndexes,
+    /// The results that those runs share. It refers to nothing outside of an operator that reruns a query.
+    pub invariants: Weak<Invariants>,
     /// Whether subqueries lock each row only when it is read. That is slower than locking whole batches.
     pub locks_row_by_row: bool,
     /// See `Query::locks_before_calls`.

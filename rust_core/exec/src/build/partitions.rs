@@ -12,6 +12,7 @@ use phantom_types::catalog::PARTITION_MATCHES;
 use phantom_types::{EvalContext, TypeId};
 
 use super::lock::identity_in;
+use super::rerun::Invariants;
 use super::{Builder, Inputs};
 use crate::earlier::EarlierWrites;
 use crate::op::{Append, MergeAppend, PartitionWriter, RowQueue};
@@ -192,6 +193,8 @@ pub(super) struct PartitionWriters {
     pub keys: Map<u16, Vec<[u8; 12]>>,
     /// Whether updated rows may change their partition.
     pub moves: bool,
+    /// The results of subqueries, which the writers share.
+    pub _invariants: Option<Arc<Invariants>>,
 }
 
 impl PartitionWriters {

@@ -8,6 +8,7 @@ use phantom_types::TypeId;
 use super::Builder;
 use super::merge::merge;
 use super::partitions::{PartitionWriters, is_ruled_out};
+use super::rerun::Invariants;
 use crate::earlier::EarlierWrites;
 use crate::op::{Part, PartitionedParts, PartitionedWrite, SeveralWrites, Watch};
 use crate::operator::Writer;
@@ -91,8 +92,10 @@ impl Builder<'_> {
         // List the writers of the partitions. An UPDATE may move rows between them.
         let route = query.checks.iter().find(|it| it.is_partition_bound());
         let moves = route.is_some() && matches!(query.command, Command::Update { .. });
+        let mut inputs = self.inputs.clone();
         let mut writers = PartitionWriters {
-            inputs: self.inputs.clone(),
+            _invariants: Invariants::open(&mut inputs),
+            inputs,
             table: Arc::clone(table),
             earlier: earlier.clone(),
             keys: Map::new(),

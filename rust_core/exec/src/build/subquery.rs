@@ -1,5 +1,6 @@
 //! Builds the operators that add the values of expression subqueries as columns.
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_query::bound::{
     Branching, Expr, ExprKind, Nested, Query, Subquery, SubqueryKind, membership,
@@ -8,8 +9,8 @@ use phantom_types::{Datum, TypeId};
 
 use super::derived::parameterized;
 use super::{Builder, Built};
-use crate::build::rerun::{SubqueryColumn, SubqueryParts};
-use crate::op::{CallColumn, Guarded, MemberColumn, RowByRow, SubqueryValues};
+use crate::build::rerun::{Place, SubqueryColumn, SubqueryParts};
+use crate::op::{CallColumn, Guarded, MemberColumn, MemberSet, RowByRow, SubqueryValues};
 use crate::pause::CallQueue;
 use crate::program::{Shape, Source};
 
@@ -51,7 +52,8 @@ impl Builder<'_> {
     }
 
     /// Appends the subqueries of an expression that is evaluated if all `guards` are true, each after those in its
-    /// outer references. `around` has the enclosing expressions, each with the number of its own guards.
+    /// outer references. `around` has the enclosing expressions, each with the number of guards that apply to all its
+    /// remaining operands.
     fn with_subqueries_of<'e>(
         &self,
         expr: &'e Expr,
@@ -67,15 +69,19 @@ impl Builder<'_> {
         let tracks_guards =
             expr.branching() != Branching::None && (has_call || expr.any(&mut must_wait));
         let outer_guards = guards.len();
-        around.push((expr, outer_guards));
+        let mut lasting_guards = outer_guards;
         for (position, operand) in expr.operands().into_iter().enumerate() {
+            if expr.branching().is_condition(position) {
+                lasting_guards = guards.len();
+            }
+            around.push((expr, lasting_guards));
             built = self.with_subqueries_of(operand, (guards, around), built)?;
+            around.pop();
             if tracks_guards {
                 expr.branching().advance(guards, position, operand);
             }
         }
         guards.truncate(outer_guards);
-        around.pop();
 
         let ExprKind::Subquery(subquery) = &expr.kind else { return Ok(built) };
         let is_call = matches!(subquery.kind, SubqueryKind::Call(_));
@@ -140,6 +146,20 @@ impl Builder<'_> {
         Ok((Some(SubqueryValues::new(slot, output)), shape))
     }
 
+    /// The set of a membership test, which all runs of an enclosing query share.
+    fn member_set(&self, number: u16, query: &Query) -> Result<Arc<MemberSet>> {
+        let inputs = self.inputs;
+        let make = || {
+            let types: Vec<TypeId> = query.targets.iter().map(|target| target.expr.ty).collect();
+            let rows = self.visible_rows(query, inputs, &types)?;
+            Ok(MemberSet::new(rows, inputs.failures.clone(), &inputs.memory))
+        };
+        match inputs.invariants.upgrade() {
+            Some(it) => it.sets.get_or_make(Place::Subquery(number), &[query], inputs, make),
+            None => make(),
+        }
+    }
+
     fn with_subquery(
         &self,
         subquery: &Subquery,
@@ -151,12 +171,10 @@ impl Builder<'_> {
         // A membership test builds its set once, for all input rows.
         if let Some((needle, set)) = membership(subquery) {
             let needle = self.compiler().compile(needle, &shape)?;
-            let types: Vec<TypeId> = set.targets.iter().map(|target| target.expr.ty).collect();
-            let set = self.visible_rows(&set, self.inputs, &types)?;
+            let set = self.member_set(subquery.number, &set)?;
             shape.push(Source::Subquery(subquery.number), TypeId::BOOL);
             shape.push(Source::Failure(subquery.number), TypeId::INT4);
-            let failures = self.inputs.failures.clone();
-            return Ok((Box::new(MemberColumn::new(input, needle, set, failures)), shape));
+            return Ok((Box::new(MemberColumn::new(input, needle, set)), shape));
         }
 
         // Validate the result type.
@@ -186,6 +204,7 @@ impl Builder<'_> {
         }
         let parts = SubqueryParts {
             input,
+            number: subquery.number,
             kind: subquery.kind,
             ty,
             query: query_of(subquery, self.inputs.parameters.len())?,

@@ -40,7 +40,8 @@ pub(crate) use change::{LoadedBatches, LoadedRows};
 pub(crate) use cursor::{Cursor, Returned};
 pub(crate) use derived::GatheredRows;
 pub(crate) use derived::{
-    Append, Combine, CommonReader, CommonRows, MemberColumn, MergeAppend, SubqueryValues, ValueRows,
+    Append, Combine, CommonReader, CommonRows, MemberColumn, MemberSet, MergeAppend,
+    SubqueryValues, ValueRows,
 };
 pub(crate) use distinct::Distinct;
 pub(crate) use filter::{Filter, Gate, Project};

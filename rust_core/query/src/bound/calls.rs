@@ -15,6 +15,8 @@ pub const FIRST_SESSION_CALL: u32 = 1 << 31;
 pub const FIRST_VOLATILE_CALL: u32 = 3 << 30;
 /// PostgreSQL's default COST of a routine.
 pub(super) const ROUTINE_COST: usize = 100;
+/// PostgreSQL's cost of returning a row, in the unit of a routine's COST.
+pub(super) const ROW_COST: usize = 4;
 /// PostgreSQL's cost of a lookup in an index, in the unit of a routine's COST.
 pub const LOOKUP_COST: u16 = 3_300;
 /// Set in the number of a session's call whose routine declares a higher COST than that.

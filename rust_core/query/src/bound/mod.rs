@@ -564,8 +564,13 @@ impl Expr {
                 _ if it.nested.outer.is_empty() => 0,
                 // It locks only for the rows that cheaper routines pass.
                 _ if it.nested.query.has_locks() => LOOKUP_COST.into(),
-                _ if it.nested.query.from.is_empty() => 0,
+                SubqueryKind::Call(_) => 0,
                 _ if membership(it).is_some() => 1,
+                _ if it.nested.query.from.is_empty() => {
+                    let mut cost = calls::ROW_COST;
+                    it.nested.query.for_each_expr(&mut |inside| cost += inside.calls());
+                    cost
+                }
                 _ => LOOKUP_COST.into(),
             },
             ExprKind::Call(..)

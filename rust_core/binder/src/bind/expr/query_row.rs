@@ -8,6 +8,7 @@ use phantom_query::bound::{
 use phantom_query::catalog::Collation;
 use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 
+use super::composites::made_row;
 use crate::bind::query::nested::Selected;
 use crate::bind::{Binder, inner};
 
@@ -20,6 +21,16 @@ pub(super) fn compare(
 ) -> Result<Expr> {
     let node = inner(link.subselect.as_deref()).expect("the grammar gives a query");
     let selected = binder.inner_select(node, true)?;
+    if let [column] = selected.columns.as_slice()
+        && column.ty.is_row()
+        && !matches!(row.as_slice(), [field] if field.ty.is_row() || field.ty == TypeId::UNKNOWN)
+    {
+        // PostgreSQL refuses this, but programs that were written for PhantomDB compare the two as records.
+        let record = made_row(TypeId::RECORD, Expr::null(TypeId::TEXT_ARRAY), row);
+        let ty = (column.ty, column.typmod);
+        let value = binder.subquery(SubqueryKind::Scalar, Nested::of(selected.query), ty);
+        return binder.binary_operator(operator, record, value, location);
+    }
     check_width(binder, selected.columns.len(), row.len(), location)?;
     if row.is_empty() {
         let message = "cannot compare rows of zero length";
@@ -34,9 +45,21 @@ pub(super) fn compare(
         _ => super::collation::implicit(field, of),
     };
     let fields = fields.into_iter().zip(collations).map(collated).collect();
+    let row_draws = row.iter().any(Expr::draws);
     let comparison = binder.compare_rows(operator, row, fields, location)?;
+
     // The operands of AND would each run their copy of the query, unless it has run before them.
-    Ok(if draws { comparison.only_if(super::not(packed.is(Test::Null))) } else { comparison })
+    // As in PostgreSQL, the left side is skipped only if a correlated query has no row.
+    let is_correlated =
+        matches!(&packed.kind, ExprKind::Subquery(it) if !it.nested.outer.is_empty());
+    let has_row = super::not(packed.is(Test::Null));
+    Ok(if is_correlated && (draws || row_draws) {
+        comparison.only_if(has_row)
+    } else if draws {
+        comparison.only_if(super::not(has_row.is(Test::Null)))
+    } else {
+        comparison
+    })
 }
 
 /// Refuses a query that is not as wide as the row that it is compared with.

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use pg_query::protobuf;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{
     Checked, Command, Event, Expr, ExprKind, JoinTree, Query, Rows, SubqueryKind, Target, Test,
 };
@@ -184,7 +184,7 @@ impl WrittenView {
     /// An expression over any of the layers, as one over the target's columns in relation `row`.
     pub fn over_row(&self, binder: &mut Binder<'_>, mut expr: Expr, row: u16) -> Result<Expr> {
         let mut rewriter = Rewriter::new(self, binder, None);
-        rewriter.rewrite(&mut expr, row, true);
+        rewriter.rewrite(&mut expr, row, Some(&mut Map::new()));
         rewriter.finish().map(|()| expr)
     }
 
@@ -207,9 +207,9 @@ impl WrittenView {
         // RETURNING reads the written row, and all else the row that was found.
         let mut rewriter = Rewriter::new(self, binder, excluded);
         for target in &mut write.targets {
-            rewriter.rewrite(&mut target.expr, write.target, false);
+            rewriter.rewrite(&mut target.expr, write.target, None);
         }
-        write.for_each_expr_mut(&mut |expr| rewriter.rewrite(expr, self.base, false));
+        write.for_each_expr_mut(&mut |expr| rewriter.rewrite(expr, self.base, None));
         rewriter.finish()?;
 
         if table.is_view() && self.event != Event::Insert {
@@ -410,13 +410,14 @@ impl<'r> Rewriter<'r> {
         self.copied_nodes > EXPANDED_MAX || *self.next_subquery > u16::MAX / 2
     }
 
-    fn rewrite(&mut self, expr: &mut Expr, row: u16, is_copy: bool) {
+    /// `renumbered` is set within a copy of a view's expression, and has the new numbers of its subqueries.
+    fn rewrite(&mut self, expr: &mut Expr, row: u16, mut renumbered: Option<&mut Map<u16, u16>>) {
         match &mut expr.kind {
             _ if self.is_exhausted() => {}
             ExprKind::Column { relation, .. } if *relation == self.of.base => *relation = row,
             ExprKind::Column { relation, .. } if Some(*relation) == self.excluded => {
                 let excluded = std::mem::replace(relation, self.of.relation);
-                self.rewrite(expr, excluded, is_copy);
+                self.rewrite(expr, excluded, renumbered);
             }
             ExprKind::Column { relation, attnum } => {
                 let Some(layer) = self.of.layers.iter().find(|it| it.relation == *relation) else {
@@ -424,15 +425,19 @@ impl<'r> Rewriter<'r> {
                 };
                 *expr = layer.values[usize::from(*attnum) - 1].clone();
                 self.copied_nodes += expr.size();
-                self.rewrite(expr, row, true);
+                self.rewrite(expr, row, Some(&mut Map::new()));
             }
             other => {
-                // Copies may read different rows, so they must not share a value.
-                if is_copy && let ExprKind::Subquery(subquery) = other {
-                    subquery.number = *self.next_subquery;
-                    *self.next_subquery += 1;
+                // Copies may read different rows, so a value is shared only within one of them.
+                if let (Some(numbers), ExprKind::Subquery(subquery)) = (&mut renumbered, other) {
+                    subquery.number = *numbers.entry(subquery.number).or_insert_with(|| {
+                        *self.next_subquery += 1;
+                        *self.next_subquery - 1
+                    });
                 }
-                expr.for_each_operand_mut(&mut |operand| self.rewrite(operand, row, is_copy));
+                expr.for_each_operand_mut(&mut |operand| {
+                    self.rewrite(operand, row, renumbered.as_deref_mut());
+                });
             }
         }
     }

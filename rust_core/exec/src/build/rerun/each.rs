@@ -8,6 +8,7 @@ use phantom_types::catalog::SetProcedure;
 use phantom_types::functions::sets;
 use phantom_types::{BATCH_ROWS, Batch, Column, Datum, EvalContext, TypeId};
 
+use super::Invariants;
 use crate::build::{Builder, Inputs};
 use crate::memory::{Memory, Reservation};
 use crate::operator::{Operator, Progress, StepContext};
@@ -67,6 +68,7 @@ pub(crate) struct LateralJoin {
     /// Pairs that are not returned yet.
     pairs: RowStore,
     held: Reservation,
+    _invariants: Option<Arc<Invariants>>,
 }
 
 /// The input batch whose rows are being joined, one at a time.
@@ -96,9 +98,14 @@ impl LateralParts {
 
 impl LateralJoin {
     /// Creates the operator.
-    pub fn new(parts: LateralParts, memory: Memory) -> Self {
+    pub fn new(mut parts: LateralParts, memory: Memory) -> Self {
         let types: Vec<TypeId> = parts.left_types.iter().chain(&parts.types).copied().collect();
+        let invariants = match &mut parts.maker {
+            LateralSource::Query { inputs, .. } => Invariants::open(inputs),
+            LateralSource::Calls { .. } => None,
+        };
         Self {
+            _invariants: invariants,
             parts,
             left: None,
             run: None,

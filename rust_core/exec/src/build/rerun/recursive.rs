@@ -8,6 +8,7 @@ use phantom_base::sync::Arc;
 use phantom_query::bound::Query;
 use phantom_types::{Batch, TypeId};
 
+use super::Invariants;
 use crate::build::{Builder, Inputs};
 use crate::key_table::{KeyTable, row_key};
 use crate::memory::{Memory, Reservation};
@@ -42,13 +43,15 @@ pub(crate) struct Recursive {
     /// The account of the inner operators, which are rebuilt for each iteration.
     memory: Memory,
     held: Reservation,
+    _invariants: Option<Arc<Invariants>>,
 }
 
 impl Recursive {
     /// Creates the operator.
     pub fn new(parts: RecursiveParts) -> Self {
-        let RecursiveParts { first, number, all, query, inputs, types } = parts;
+        let RecursiveParts { first, number, all, query, mut inputs, types } = parts;
         Self {
+            _invariants: Invariants::open(&mut inputs),
             running: Some(first),
             number,
             query,

@@ -2,7 +2,7 @@
 //!
 //! Results are memoised by the values of the outer references, up to `MEMO_BYTES`, so an
 //! uncorrelated subquery runs once. Operators are rebuilt for each run, because those values
-//! determine the keys to scan.
+//! determine the keys to scan. See `invariant` for what the runs share.
 //!
 //! An error is stored with the row in a separate column, and raised only if an expression reads the
 //! value. A CASE branch that is not taken never raises it.
@@ -12,6 +12,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Query, SubqueryKind};
 use phantom_types::{Batch, Column, Datum, TypeId};
 
+use super::{Invariants, Place};
 use crate::build::{Builder, Inputs};
 use crate::key_table::{KeyTable, row_key};
 use crate::memory::{Memory, Reservation};
@@ -24,6 +25,8 @@ const MEMO_BYTES: usize = 1 << 20;
 /// The configuration of a `SubqueryColumn`.
 pub(crate) struct SubqueryParts {
     pub input: Box<dyn Operator>,
+    /// See `Subquery::number`.
+    pub number: u16,
     pub kind: SubqueryKind,
     /// The type of the value.
     pub ty: TypeId,
@@ -50,6 +53,7 @@ pub(crate) struct SubqueryColumn {
     /// The size of its errors, which are kept until the statement ends.
     failure_bytes: usize,
     held: Reservation,
+    _invariants: Option<Arc<Invariants>>,
 }
 
 /// The result of one run: a value, or the number of an error.
@@ -72,10 +76,12 @@ struct Run {
 
 impl SubqueryColumn {
     /// Creates the operator.
-    pub fn new(parts: SubqueryParts) -> Self {
+    pub fn new(mut parts: SubqueryParts) -> Self {
+        let is_correlated = !parts.outer.is_empty();
         Self {
+            _invariants: is_correlated.then(|| Invariants::open(&mut parts.inputs)).flatten(),
             // An uncorrelated subquery has one value for the whole statement.
-            draws: !parts.outer.is_empty()
+            draws: is_correlated
                 && (parts.query.is_volatile()
                     || parts.inputs.follows_settings() && parts.query.has_call()),
             asking: None,
@@ -191,7 +197,12 @@ impl SubqueryColumn {
             let asking = self.asking.as_ref().expect("a subquery is pending");
             let inputs = self.parts.inputs.with_row(&asking.outer, row);
             let builder = Builder { query: &self.parts.query, inputs: &inputs, eval: cx.eval };
-            self.run = Some(Run { operator: builder.select()?, found: None });
+            let operator = if self.parts.outer.is_empty() {
+                builder.shared(Place::Subquery(self.parts.number))?
+            } else {
+                builder.select()?
+            };
+            self.run = Some(Run { operator, found: None });
         }
         let run = self.run.as_mut().expect("a run is active");
         loop {

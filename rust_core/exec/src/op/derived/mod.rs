@@ -12,7 +12,7 @@ mod values;
 pub(crate) use append::Append;
 pub(crate) use combine::Combine;
 pub(crate) use gathered::GatheredRows;
-pub(crate) use member::MemberColumn;
+pub(crate) use member::{MemberColumn, MemberSet};
 pub(crate) use merge_append::MergeAppend;
 pub(crate) use shared_rows::{CommonReader, CommonRows};
 pub(crate) use supplied::SubqueryValues;
