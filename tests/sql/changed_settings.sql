@@ -115,6 +115,29 @@ INSERT INTO cs_owned VALUES (3, 7, cs_set('TimeZone', 'Japan') || to_timestamp(0
 
 RESET ROLE
 
-DROP VIEW cs_shown; DROP TABLE cs_owned; DROP FUNCTION cs_set; DROP ROLE cs_reader
+DROP VIEW cs_shown
 
-DROP TABLE cs_rows, cs_texts, cs_none, cs_other.hidden; DROP FUNCTION cs_zone, cs_enter, cs_key, cs_fire; DROP SCHEMA cs_other
+DROP TABLE cs_owned
+
+DROP FUNCTION cs_set
+
+DROP ROLE cs_reader
+
+DROP TABLE cs_rows, cs_texts, cs_none, cs_other.hidden
+
+DROP FUNCTION cs_zone, cs_enter, cs_key, cs_fire
+
+DROP SCHEMA cs_other
+
+# A subquery in FROM reads the setting anew in each run of the query around it. A WITH query with two readers does not.
+CREATE TABLE cs_runs (k int PRIMARY KEY, n int)
+
+INSERT INTO cs_runs VALUES (1, 1), (2, 2), (3, 3), (4, 4)
+
+SET cs.run = 0
+
+SELECT g, set_config('cs.run', g::text, true), (SELECT g + s FROM (SELECT sum(k) AS s FROM cs_runs WHERE n <= current_setting('cs.run')::int) d) FROM generate_series(1, 4) g
+
+SELECT g, set_config('cs.run', g::text, true), (WITH d AS (SELECT sum(k) AS s FROM cs_runs WHERE n <= current_setting('cs.run')::int) SELECT g + s FROM d) FROM generate_series(1, 4) g
+
+SELECT g, set_config('cs.run', g::text, true), (WITH d AS (SELECT current_setting('cs.run')::int AS s) SELECT g + d.s + e.s FROM d, d e) FROM generate_series(1, 4) g

@@ -45,24 +45,24 @@ EXECUTE rerun_sum (4)
 DEALLOCATE rerun_sum
 
 # A WITH query that reads an outer value has other rows in each run, and so have its readers.
-SELECT k, (WITH w AS MATERIALIZED (SELECT k FROM rerun WHERE k <= o.k) SELECT (SELECT sum(k) FROM w)) FROM rerun o ORDER BY k
+SELECT k, (WITH w AS (SELECT k FROM rerun WHERE k <= o.k) SELECT (SELECT sum(k) FROM w)) FROM rerun o ORDER BY k
 
-SELECT k, (WITH w AS MATERIALIZED (SELECT k FROM rerun WHERE k <= o.k) SELECT count(*) FILTER (WHERE k + 1 IN (SELECT k FROM w)) FROM rerun) FROM rerun o ORDER BY k
+SELECT k, (WITH w AS (SELECT k FROM rerun WHERE k <= o.k) SELECT count(*) FILTER (WHERE k + 1 IN (SELECT k FROM w)) FROM rerun) FROM rerun o ORDER BY k
 
-SELECT k, (WITH w AS MATERIALIZED (SELECT k FROM rerun WHERE k <= o.k), v AS MATERIALIZED (SELECT sum(k) AS k FROM w) SELECT k FROM v) FROM rerun o ORDER BY k
+SELECT k, (WITH w AS (SELECT k FROM rerun WHERE k <= o.k), v AS (SELECT sum(w.k) AS k FROM w, w x) SELECT v.k + y.k FROM v, v y) FROM rerun o ORDER BY k
 
-SELECT k, (WITH w AS MATERIALIZED (SELECT k FROM rerun WHERE k <= o.k) SELECT max(c) FROM (SELECT count(*) AS c FROM w GROUP BY k % 2) g) FROM rerun o ORDER BY k
+SELECT k, (WITH w AS (SELECT k FROM rerun WHERE k <= o.k) SELECT max(c) FROM (SELECT count(*) AS c FROM w JOIN w x USING (k) GROUP BY k % 2) g) FROM rerun o ORDER BY k
 
-SELECT k, (WITH w AS MATERIALIZED (SELECT k FROM rerun WHERE k <= o.k) SELECT sum((SELECT w.k + (SELECT count(*) FROM w))) FROM w) FROM rerun o ORDER BY k
+SELECT k, (WITH w AS (SELECT k FROM rerun WHERE k <= o.k) SELECT sum((SELECT w.k + (SELECT count(*) FROM w))) FROM w) FROM rerun o ORDER BY k
 
 SELECT k, (WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < o.k) SELECT sum(n) FROM r) FROM rerun o ORDER BY k
 
 WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM (SELECT n FROM r ORDER BY n LIMIT 1) w WHERE n < 5) SELECT n FROM r ORDER BY n
 
-WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL (WITH w AS MATERIALIZED (SELECT n FROM r) SELECT n + (SELECT max(n) FROM w) FROM w WHERE n < 20)) SELECT n FROM r ORDER BY n
+WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL (WITH w AS (SELECT n FROM r) SELECT n + (SELECT max(n) FROM w) FROM w WHERE n < 20)) SELECT n FROM r ORDER BY n
 
 # Runs that read only some of the shared rows, and errors that only some runs raise.
-SELECT k, (WITH w AS MATERIALIZED (SELECT generate_series(1, 5000) AS g) SELECT g FROM w WHERE g > o.k * 900 LIMIT 1) FROM rerun o ORDER BY k
+SELECT k, (WITH w AS (SELECT generate_series(1, 5000) AS g) SELECT g + (SELECT g FROM w LIMIT 1) FROM w WHERE g > o.k * 900 LIMIT 1) FROM rerun o ORDER BY k
 
 SELECT k, k > ALL (SELECT count(*) FROM rerun GROUP BY k % 2) FROM rerun ORDER BY k
 
@@ -77,3 +77,24 @@ SELECT count((SELECT CASE WHEN k > 4 THEN k IN (SELECT 1 / n FROM rerun) END)) F
 DROP FUNCTION rerun_draw
 
 DROP SEQUENCE rerun_draws
+
+# A policy follows a setting that changes between the runs.
+CREATE ROLE rerun_reader
+
+GRANT SELECT ON rerun TO rerun_reader
+
+ALTER TABLE rerun ENABLE ROW LEVEL SECURITY
+
+CREATE POLICY own ON rerun USING (n = current_setting('app.owner')::int)
+
+SET app.owner = 1
+
+SET ROLE rerun_reader
+
+SELECT g, set_config('app.owner', g::text, true), (SELECT sum(k) FROM rerun WHERE g > 0) FROM generate_series(1, 4) g
+
+RESET ROLE
+
+DROP TABLE rerun
+
+DROP ROLE rerun_reader

@@ -27,7 +27,7 @@ STATEMENTS = {
             SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < (SELECT max(v) FROM t))
         SELECT count(*) FROM r""",
     "with": """
-        SELECT sum((WITH w AS MATERIALIZED (SELECT sum(v) AS s FROM t) SELECT s + k FROM w))
+        SELECT sum((WITH w AS (SELECT sum(v) AS s FROM t) SELECT w.s + x.s + k FROM w, w x))
         FROM t""",
     "all": "SELECT count(*) FROM t WHERE k > ALL (SELECT avg(v) FROM t GROUP BY v % 3)",
 }

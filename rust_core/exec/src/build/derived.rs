@@ -73,14 +73,15 @@ impl Builder<'_> {
     }
 
     /// Whether a subquery in FROM should keep its rows for later runs. A single run gains nothing from that.
-    /// Unlike a subquery in an expression, one that has effects runs each time.
+    /// Unlike a subquery in an expression, one that has effects or may read a changing setting runs each time.
     fn is_worth_sharing(&self, relation: u16, nested: &Nested) -> bool {
         let Inputs { invariants, partition_feeds, merged_partition, .. } = self.inputs;
         nested.outer.is_empty()
             && partition_feeds.is_empty()
             && merged_partition.is_none()
             && invariants.upgrade().is_some_and(|it| it.is_repeated(Place::Derived(relation)))
-            && !nested.query.draws()
+            && !self.inputs.follows_settings()
+            && !nested.query.is_volatile()
             && !nested.query.has_locks()
     }
 
