@@ -32,18 +32,21 @@ fn stopped_node() -> SimFs {
     cluster.open(0).unwrap();
     let columns = [("k", TypeId::INT4, -1), ("v", TypeId::TEXT, -1)];
     cluster.create(0, &control::table(0, "small", &columns));
-    let insert = |cluster: &mut Cluster, rows: std::ops::Range<u32>| {
+    cluster.create(0, &control::table(1, "unread", &columns));
+    let insert = |cluster: &mut Cluster, table: &str, rows: std::ops::Range<u32>| {
         for k in rows {
             let mut random = SeededRandom::new(u64::from(k));
             let value: Vec<_> = (0..20).map(|_| format!("{:016x}", random.next_u64())).collect();
             let value = value.concat();
-            let answer = cluster.ask(0, &format!("INSERT INTO small VALUES ({k}, '{value}')"));
+            let answer = cluster.ask(0, &format!("INSERT INTO {table} VALUES ({k}, '{value}')"));
             assert_eq!(answer.error, None);
         }
     };
-    insert(&mut cluster, 0..ROWS - 4);
+    insert(&mut cluster, "small", 0..ROWS - 4);
+    // No question reads these, so only the scrub finds their damage.
+    insert(&mut cluster, "unread", 0..2);
     cluster.core(0).replication().engine().flush().unwrap();
-    insert(&mut cluster, ROWS - 4..ROWS);
+    insert(&mut cluster, "small", ROWS - 4..ROWS);
     cluster.stop(0).unwrap();
     // The next incarnation begins a new segment.
     cluster.open(0).unwrap();
