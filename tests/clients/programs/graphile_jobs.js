@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const { EventEmitter, once } = require("node:events");
 const { Logger, makeWorkerUtils, run, runOnce } = require("graphile-worker");
+const { Pool } = require("pg");
 
 // It logs the errors of its background work, and goes on.
 const errors = [];
@@ -19,6 +20,16 @@ const taskList = {
 };
 const options = { connectionString: process.argv[2], logger, taskList, concurrency: 4, noHandleSignals: true };
 
+// runOnce may return before a job's outcome is stored. The end of its pool waits for that.
+async function workOff() {
+  const { connectionString, ...others } = options;
+  const pgPool = new Pool({ connectionString });
+  const note = (error) => errors.push(error.message);
+  pgPool.on("error", note).on("connect", (client) => client.on("error", note));
+  await runOnce({ ...others, pgPool });
+  await pgPool.end();
+}
+
 async function main() {
   const utils = await makeWorkerUtils(options);
   const rows = async (text) => (await utils.withPgClient((db) => db.query(text))).rows;
@@ -27,7 +38,7 @@ async function main() {
 
   const numbers = [...Array(20).keys()];
   await utils.addJobs(numbers.map((n) => ({ identifier: "note", payload: { n } })));
-  await runOnce(options);
+  await workOff();
   assert.deepEqual(done.splice(0).map((it) => it.n).sort((a, b) => a - b), numbers);
 
   // A named queue runs one job at a time, and jobs with one key merge their arrays.
@@ -37,15 +48,15 @@ async function main() {
   await rows("SELECT graphile_worker.remove_job('removed')");
   // A worker asks for its next job without awaiting the last one's completion, which unlocks the
   // queue. A run is therefore sure to do only one of the queue's two jobs.
-  await runOnce(options);
-  await runOnce(options);
+  await workOff();
+  await workOff();
   assert.deepEqual(done, [[0], [1, 2]]);
 
   const flaky = await utils.addJob("flaky", {});
-  await runOnce(options);
+  await workOff();
   assert.deepEqual(await left(), [{ attempts: 1, last_error: "the first attempt fails" }]);
   await utils.rescheduleJobs([flaky.id], { runAt: new Date(0) });
-  await runOnce(options);
+  await workOff();
   assert.deepEqual(await left(), []);
 
   const [completed, failed] = [await utils.addJob("note", {}), await utils.addJob("note", {})];
