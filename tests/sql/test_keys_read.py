@@ -9,10 +9,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from kit.cluster import COMMAND, running_cluster
 from kit.databases import fresh_database
 from kit.gauges import metric
 from kit.short_queries import WARM_UP_RUNS
-from kit.spread import distribute
+from kit.spread import distribute, start_shard_groups
 
 CORPUS = Path(__file__).with_name("keys_read")
 AUTHORS = ("django", "sqlalchemy", "active_record", "queues")
@@ -97,8 +98,17 @@ def local(quiet_node):
 
 
 @pytest.fixture(scope="module")
-def distributed(sharding_cluster):
-    with shop(sharding_cluster.nodes[0].pg.port, is_distributed=True) as db:
+def quiet_cluster(tmp_path_factory):
+    """Run three nodes whose counters do not include the background work for other tests."""
+    command = (*COMMAND, "--session-threads", "2")
+    with running_cluster(tmp_path_factory.mktemp("quiet"), command=command) as cluster:
+        start_shard_groups(cluster, SHARDS)
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def distributed(quiet_cluster):
+    with shop(quiet_cluster.nodes[0].pg.port, is_distributed=True) as db:
         yield db
 
 
@@ -115,6 +125,6 @@ def test_keys_are_bounded_by_the_rows_needed(wanted, local, quiet_node, author):
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("author", AUTHORS)
 def test_keys_of_distributed_tables_are_bounded_by_the_rows_needed(
-    wanted, distributed, sharding_cluster, author
+    wanted, distributed, quiet_cluster, author
 ):
-    check(wanted, distributed, sharding_cluster.nodes, author, shards=SHARDS)
+    check(wanted, distributed, quiet_cluster.nodes, author, shards=SHARDS)
