@@ -91,7 +91,7 @@ pub(crate) struct Inputs {
     pub upcoming: Option<Arc<[Column]>>,
     /// Indexes that the runs of its subqueries share.
     pub transient: TransientIndexes,
-    /// The results that those runs share. It refers to nothing outside of an operator that reruns a query.
+    /// The results that those runs share. Empty unless an enclosing operator has called `Invariants::open`.
     pub invariants: Weak<Invariants>,
     /// Whether subqueries lock each row only when it is read. That is slower than locking whole batches.
     pub locks_row_by_row: bool,

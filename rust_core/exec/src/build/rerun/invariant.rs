@@ -69,7 +69,7 @@ impl<T> Results<T> {
     /// The result of `queries` from an earlier run, if it holds for this one. Otherwise that of `make`.
     ///
     /// # Errors
-    /// Those of `make`.
+    /// Returns the error of `make`, and then keeps no result.
     pub fn get_or_make(
         &self,
         place: Place,
