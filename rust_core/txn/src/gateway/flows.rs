@@ -7,6 +7,7 @@ use phantom_replication::features::{INVERTED, TERMS};
 use phantom_replication::frame::Section;
 use phantom_types::{Batch, Share, TypeId};
 
+use super::leaving::check_losses;
 use super::parts::LARGE_BYTES;
 use super::parts::message_bytes_max;
 use super::{
@@ -146,10 +147,14 @@ impl Flow {
         is_own_transaction && !self.has_rows
     }
 
-    /// Marks the flow's outcome as unknown until the next leader reports it.
+    /// Marks the flow's outcome as unknown until the next leader reports it. Losing that leader too
+    /// does not extend the wait.
     pub fn mark_in_doubt(&mut self, now: Nanos) {
-        self.in_doubt_term = self.in_doubt_term.or(self.sent.and_then(|sent| sent.term));
-        self.give_up = now + LEADER_WAIT_NS;
+        if self.in_doubt_term.is_none() {
+            self.in_doubt_term = self.sent.and_then(|sent| sent.term);
+            self.losses += 1;
+            self.give_up = now + LEADER_WAIT_NS;
+        }
     }
 
     /// Decodes a leader's rows and reserves memory for them until the client consumes them.
@@ -192,7 +197,10 @@ impl Gateway {
             (Reply::Finished { commit: Timestamp::MIN, .. }, _) => {
                 phantom_base::mark!("a_write_was_not_committed_by_the_leader_that_was_lost");
                 flow.in_doubt_term = None;
-                self.send(context, id);
+                match check_losses(context, flow, "the statement has not committed") {
+                    Ok(()) => self.send(context, id),
+                    Err(error) => self.finish(id, FlowEvent::Failed(error)),
+                }
             }
             (Reply::Finished { .. }, Work::Query(_)) => {
                 self.finish(id, FlowEvent::Failed(unseen_result()));

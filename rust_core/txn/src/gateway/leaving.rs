@@ -1,15 +1,16 @@
 //! Handling of lost leaders: their flows are retried where that is safe, and fail otherwise.
 
-use phantom_base::{Error, Nanos, NodeId, Set, sqlstate};
+use phantom_base::{Error, Nanos, NodeId, Result, Set, sqlstate};
 use phantom_replication::frame::Section;
 
+use super::flows::Flow;
 use super::{Context, Effect, FlowEvent, Gateway, LEADER_WAIT_NS, wire, with_unreachable};
 use crate::leader::work::{FlowId, ToLeader};
 
-/// The limit on retries of a read after lost leaders.
+/// The limit on retries of a request after lost leaders.
 const LOSSES_MAX: u32 = 3;
-/// The limit on those retries after broken links: a read that crashed one node must not crash them
-/// all.
+/// The limit on those retries after broken links: a request that crashed one node must not crash
+/// them all.
 const BREAKS_MAX: u32 = 1;
 /// How long a former leader may be silent before its flows are withdrawn. Every node sends its
 /// status to the others twice a second.
@@ -29,7 +30,8 @@ impl Gateway {
             Effect::Here(..) | Effect::Notify(..) => true,
         });
         let there = self.live.iter_mut().filter(|(_, flow)| flow.is_at(peer)).map(|(id, flow)| {
-            flow.breaks += 1;
+            // A query for its outcome does not run the request.
+            flow.breaks += u32::from(flow.in_doubt_term.is_none());
             *id
         });
         // In the order in which they were sent.
@@ -86,17 +88,24 @@ impl Gateway {
             let message = "the leader was lost after rows had been sent";
             Error::new(sqlstate::SERIALIZATION_FAILURE, message)
                 .with_hint("Nothing was done; try again.")
-        } else if flow.losses == LOSSES_MAX || flow.breaks > BREAKS_MAX {
-            let message = format!("the leader was lost {} times: {why}", flow.losses + 1);
-            let message = with_unreachable(message, context.leaders);
-            Error::new(sqlstate::CANNOT_CONNECT_NOW, message)
-                .with_hint("Nothing was done; see `phantomdb status`, then try again.")
         } else {
             flow.losses += 1;
             flow.give_up = context.now + LEADER_WAIT_NS;
-            self.wait(id, context.now);
-            return;
+            match check_losses(context, flow, why) {
+                Ok(()) => return self.wait(id, context.now),
+                Err(error) => error,
+            }
         };
         self.finish(id, FlowEvent::Failed(error));
     }
+}
+
+/// Refuses another attempt at a request that has had no effect, if it has lost too many leaders.
+pub(super) fn check_losses(context: Context<'_>, flow: &Flow, why: &str) -> Result<()> {
+    if flow.losses <= LOSSES_MAX && flow.breaks <= BREAKS_MAX {
+        return Ok(());
+    }
+    let message = format!("the leader was lost {} times: {why}", flow.losses);
+    Err(Error::new(sqlstate::CANNOT_CONNECT_NOW, with_unreachable(message, context.leaders))
+        .with_hint("Nothing was done; see `phantomdb status`, then try again."))
 }

@@ -12,7 +12,7 @@
 //! - A leader counts as lost when its link breaks, or when it is silent and the local replica follows
 //!   another: a paused process keeps its links. A leader that transferred leadership still answers its
 //!   requests.
-//! - After a broken link a read is retried only once, because it may be the cause of the other node's crash.
+//! - After a broken link a request is retried only once, because it may be the cause of the other node's crash.
 //! - A leader on this node receives requests by value, with no encoding and no plan lookup by hash.
 //!
 //! This is a state machine: `step` takes an input and queues effects, and learns about other nodes through
