@@ -17,6 +17,11 @@ impl Machine {
         self.groups.get(&gid).map(Group::members)
     }
 
+    /// The last entry of this node's log of a group.
+    pub fn last_position(&self, gid: GroupId) -> Option<Position> {
+        self.groups.get(&gid).map(Group::last_position)
+    }
+
     /// The newest member list of a group that is known here to be committed.
     pub fn committed_members(&self, gid: GroupId) -> Option<&Members> {
         self.groups.get(&gid).map(Group::committed_members)

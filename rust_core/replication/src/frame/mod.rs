@@ -60,6 +60,8 @@ pub enum Section {
     Clock,
     /// A request or reply with its number among those of the connection (`link/parts.rs`).
     Part,
+    /// The system group's voters, as the sender knows them (`replication/clock/voters.rs`).
+    Voters,
 }
 
 impl Section {
@@ -80,13 +82,15 @@ impl Section {
             Self::Piece => 8,
             Self::Clock => 9,
             Self::Part => 10,
+            Self::Voters => 11,
         }
     }
 
     fn from_code(code: u8) -> Option<Self> {
-        let consensus = [Self::Raft, Self::Support, Self::Barriers, Self::Piece, Self::Clock];
+        let consensus = [Self::Raft, Self::Support, Self::Barriers, Self::Piece];
+        let clock = [Self::Clock, Self::Voters];
         let beside = [Self::Requests, Self::Replies, Self::Control, Self::Part];
-        consensus.into_iter().chain(beside).find(|section| section.code() == code)
+        consensus.into_iter().chain(clock).chain(beside).find(|section| section.code() == code)
     }
 
     /// Whether adjacent sections of this kind may be merged, as sequences of parcels can.

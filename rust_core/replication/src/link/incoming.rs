@@ -104,7 +104,7 @@ impl Link {
                 }
                 Section::Part => self.parts.receive(bytes, self.queue_bytes_max, &mut inbound)?,
                 // Already read, before the frame's timestamp was merged.
-                Section::Clock => {}
+                Section::Clock | Section::Voters => {}
                 _ => inbound.push(Inbound::Payload(*section, bytes.to_vec())),
             }
         }

@@ -140,15 +140,20 @@ impl Link {
         queue.waiting.push_back((section, bytes));
     }
 
-    /// Writes a frame of the pending liveness messages and the `clock` report, if any. None of them
+    /// Writes a frame of the pending liveness messages and the clock's `reports`. None of them
     /// depends on `hlc`, which is the minimum while the clock issues no timestamps.
-    pub fn take_beats(&mut self, into: &mut Vec<u8>, clock: Option<Vec<u8>>, hlc: Timestamp) {
-        if clock.is_none() && !self.has_beats() {
+    pub fn take_beats(
+        &mut self,
+        into: &mut Vec<u8>,
+        reports: &[(Section, Vec<u8>)],
+        hlc: Timestamp,
+    ) {
+        if reports.is_empty() && !self.has_beats() {
             return;
         }
         let mut builder = FrameBuilder::behind(std::mem::take(into), &self.out_route, hlc);
-        if let Some(clock) = clock {
-            builder.add(Section::Clock, &clock);
+        for (section, report) in reports {
+            builder.add(*section, report);
         }
         let Heartbeats { heartbeat, answer, asked, given } = std::mem::take(&mut self.beats);
         for promise in [asked, given].into_iter().flatten() {

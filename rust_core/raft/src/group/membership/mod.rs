@@ -19,7 +19,7 @@ use phantom_base::{GroupId, LogIndex, NodeId, ReplicaId, Set, Timestamp, mark, m
 use super::{Context, Group, Role};
 use crate::progress::Progress;
 use crate::quorum::majority;
-use crate::{ChangeRefused, Entries, Entry, Event, Members, Refused, Step};
+use crate::{ChangeRefused, Entries, Entry, Event, Members, Position, Refused, Step};
 
 /// How much of the log is read at once in the search for member lists, in bytes.
 const SEARCH_BYTES: usize = 1 << 20;
@@ -90,6 +90,11 @@ impl Group {
     /// The newest list that is known to be committed.
     pub fn committed_members(&self) -> &Members {
         self.lists.at(self.commit)
+    }
+
+    /// The last entry of the log.
+    pub fn last_position(&self) -> Position {
+        self.log.last_position()
     }
 
     /// How many voters make a majority.

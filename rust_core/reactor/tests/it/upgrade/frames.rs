@@ -210,7 +210,11 @@ pub fn decode(bytes: &[u8]) -> Vec<String> {
                     let reply = wire::decode_reply(&content).unwrap();
                     said.push(format!("{:?} {reply:?}", frame.hlc));
                 }
-                Section::Control | Section::Piece | Section::Clock | Section::Part => {
+                Section::Control
+                | Section::Piece
+                | Section::Clock
+                | Section::Part
+                | Section::Voters => {
                     said.push(format!("{:?} {section:?} {content:?}", frame.hlc));
                 }
             }

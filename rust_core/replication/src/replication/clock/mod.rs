@@ -29,6 +29,7 @@ mod peers;
 mod physical;
 mod promises;
 mod shared;
+mod voters;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, ClockAhead, Lsn, Nanos, NodeId, OFFSET_MAX_MS, Timestamp, mark};
@@ -37,6 +38,7 @@ use phantom_raft::Network;
 pub use peers::{ClockReport, Voters};
 pub use promises::{encode_support, read_support};
 pub use shared::SharedClock;
+pub use voters::{ReportedVoters, VoterList};
 
 use peers::PeerClocks;
 use physical::{Physical, Slew};
@@ -306,6 +308,7 @@ impl Stamps {
             sync_ns: self.sync_ns,
             is_settled: self.is_settled(),
             is_unconfirmed: self.is_unconfirmed,
+            is_asking: !self.peers.has_reported(to),
             network: self.network,
         }
     }

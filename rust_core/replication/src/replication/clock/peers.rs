@@ -25,7 +25,7 @@ pub const SAMPLE_NS: Nanos = 2_000_000_000;
 /// A node's report of its clock and its sync latency.
 ///
 /// 25 bytes: physical u64, ahead i64, sync u64, flags u8 (1: settled, then two bits of the network:
-/// 0 lan, 1 shared, 2 wan, then 8: unconfirmed).
+/// 0 lan, 1 shared, 2 wan, then 8: unconfirmed, 16: asking).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockReport {
     /// The sender's physical time.
@@ -40,6 +40,9 @@ pub struct ClockReport {
     /// Whether this is a new node's first time, which no majority is known to have reached.
     /// Receivers step forward to it.
     pub is_unconfirmed: bool,
+    /// Whether the sender has no report of the receiver from this link, so that `ahead_ns` may be
+    /// outdated.
+    pub is_asking: bool,
     /// The sender's configured network profile.
     pub network: Network,
 }
@@ -49,6 +52,7 @@ const NETWORK_AT: u8 = 1;
 const NETWORK_BITS: u8 = 0b11;
 const SETTLED: u8 = 1;
 const UNCONFIRMED: u8 = 8;
+const ASKING: u8 = 16;
 
 fn network_of(flags: u8) -> Network {
     match flags >> NETWORK_AT & NETWORK_BITS {
@@ -66,7 +70,8 @@ impl ClockReport {
         bytes.extend_from_slice(&self.sync_ns.to_le_bytes());
         let settled = if self.is_settled { SETTLED } else { 0 };
         let unconfirmed = if self.is_unconfirmed { UNCONFIRMED } else { 0 };
-        bytes.push(settled | (self.network as u8) << NETWORK_AT | unconfirmed);
+        let asking = if self.is_asking { ASKING } else { 0 };
+        bytes.push(settled | (self.network as u8) << NETWORK_AT | unconfirmed | asking);
         bytes
     }
 
@@ -80,8 +85,8 @@ impl ClockReport {
         let ahead_ns = r.u64()?.cast_signed();
         let (sync_ns, flags) = (r.u64()?, r.u8()?);
         let (is_settled, is_unconfirmed) = (flags & SETTLED != 0, flags & UNCONFIRMED != 0);
-        let network = network_of(flags);
-        Ok(Self { physical_ns, ahead_ns, sync_ns, is_settled, is_unconfirmed, network })
+        let (is_asking, network) = (flags & ASKING != 0, network_of(flags));
+        Ok(Self { physical_ns, ahead_ns, sync_ns, is_settled, is_unconfirmed, is_asking, network })
     }
 }
 
@@ -190,16 +195,17 @@ impl PeerClocks {
         }
     }
 
-    /// Whether the peer has reported on this link that it knows the clock offset and is settled, so
-    /// that it accepts messages.
+    /// Whether the peer is settled, and reports have crossed this link both ways. Only then may
+    /// timestamps be sent: a refused one closes the link, and on another stream it could overtake
+    /// this node's report on every new link.
     pub fn is_acquainted(&self, peer: NodeId) -> bool {
         let known = self.clocks.get(&peer).filter(|known| known.is_of_link);
-        known.is_some_and(|known| known.knows_us() && known.newest.is_settled)
+        known.is_some_and(|it| it.knows_us() && !it.newest.is_asking && it.newest.is_settled)
     }
 
-    /// Whether the peer has reported on this link but has no report from this node yet.
-    pub fn is_asking(&self, peer: NodeId) -> bool {
-        self.clocks.get(&peer).is_some_and(|known| known.is_of_link && !known.knows_us())
+    /// Whether the peer has reported on this link.
+    pub fn has_reported(&self, peer: NodeId) -> bool {
+        self.clocks.get(&peer).is_some_and(|known| known.is_of_link)
     }
 
     pub fn hear(&mut self, peer: NodeId, report: ClockReport, now: Nanos) {
@@ -337,6 +343,7 @@ mod tests {
             sync_ns: 0,
             is_settled,
             is_unconfirmed: false,
+            is_asking: false,
             network: Network::Lan,
         };
         let mut peers = PeerClocks::default();
@@ -360,6 +367,7 @@ mod tests {
             sync_ns: 0,
             is_settled: true,
             is_unconfirmed: false,
+            is_asking: false,
             network: Network::Lan,
         };
         let mut peers = PeerClocks::default();
@@ -384,6 +392,7 @@ mod tests {
             sync_ns: 0,
             is_settled: true,
             is_unconfirmed: false,
+            is_asking: false,
             network,
         };
         let mut peers = PeerClocks::default();
@@ -406,11 +415,13 @@ mod tests {
             sync_ns: 7,
             is_settled: true,
             is_unconfirmed: false,
+            is_asking: false,
             network: Network::Lan,
         };
-        for (network, marks) in Network::ALL.into_iter().flat_map(|n| (0..4).map(move |m| (n, m))) {
+        for (network, marks) in Network::ALL.into_iter().flat_map(|n| (0..8).map(move |m| (n, m))) {
             let (is_settled, is_unconfirmed) = (marks & 1 != 0, marks & 2 != 0);
-            let report = ClockReport { is_settled, is_unconfirmed, network, ..report };
+            let is_asking = marks & 4 != 0;
+            let report = ClockReport { is_settled, is_unconfirmed, is_asking, network, ..report };
             assert_eq!(ClockReport::decode(&report.encode()), Ok(report));
         }
         assert!(ClockReport::decode(&report.encode()[..24]).is_err());

@@ -41,8 +41,16 @@ const HOUR_MS: u64 = 3_600_000;
 fn report(at_ms: u64, we_are_ahead_ms: i64) -> ClockReport {
     let (physical_ns, ahead_ns) = (at_ms * MS, we_are_ahead_ms * MS.cast_signed());
     let network = phantom_raft::Network::Lan;
-    let (is_settled, is_unconfirmed) = (true, false);
-    ClockReport { physical_ns, ahead_ns, sync_ns: 0, is_settled, is_unconfirmed, network }
+    let (is_settled, is_unconfirmed, is_asking) = (true, false, false);
+    ClockReport {
+        physical_ns,
+        ahead_ns,
+        sync_ns: 0,
+        is_settled,
+        is_unconfirmed,
+        is_asking,
+        network,
+    }
 }
 
 fn physical_ms(stamps: &mut Stamps, clock: &Set) -> u64 {

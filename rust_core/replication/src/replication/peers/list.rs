@@ -9,13 +9,13 @@
 //! ```
 
 use minicbor::{Decoder, Encoder};
-use phantom_base::NodeId;
+use phantom_base::{GroupId, NodeId};
 use phantom_log::{Log, Record};
 
 use crate::frame::Route;
 use crate::link::Link;
 use crate::replication::Replication;
-use crate::replication::clock::Voters;
+use crate::replication::clock::{VoterList, Voters};
 use crate::replication::error::{Error, Result};
 use crate::replication::formation::{Formation, mark_membership, node_slot};
 
@@ -133,11 +133,20 @@ impl Replication {
     }
 
     /// Has the clock take its majorities over the voters of the system group. Removed nodes do not
-    /// count: a node that was away learns of their successors only once its clock is accepted.
+    /// count: a peer of an older release reports no voters, so it names their successors only once
+    /// this node's clock is accepted.
     pub(in crate::replication) fn follow_voters(&mut self) {
-        let voters = self.voters(phantom_base::GroupId::SYSTEM).into_iter();
+        let own = self.own_voters();
+        let reported = self.reported_voters.newer_than(own.as_ref(), self.clock.monotonic_ns());
+        let voters = reported.or(own.as_ref()).into_iter().flat_map(|list| &list.nodes).copied();
         let voters = Voters::of(self.formation.node, voters.filter(|it| self.peers.has(*it)));
         self.stamps.peers().set_voters(voters);
+    }
+
+    /// The voters in this node's replica of the system group, if it has one.
+    pub(super) fn own_voters(&self) -> Option<VoterList> {
+        let last = self.machine.last_position(GroupId::SYSTEM)?;
+        Some(VoterList { last, nodes: self.voters(GroupId::SYSTEM) })
     }
 }
 

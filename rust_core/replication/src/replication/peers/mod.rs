@@ -3,6 +3,7 @@
 mod features;
 mod list;
 
+use phantom_base::release::ReleaseLevel;
 use phantom_base::{Nanos, NodeId};
 use phantom_raft::{Body, Message, Parcel};
 
@@ -10,7 +11,7 @@ pub use features::{Features, read_features, require_features};
 pub use list::{Peer, Peers};
 
 use super::Replication;
-use super::clock::ClockReport;
+use super::clock::{ClockReport, VoterList};
 use super::pressure::Pressures;
 use crate::entry::{MalformedEntry, check_entry};
 use crate::features::{NUMBERED_PARTS, SUMS};
@@ -109,19 +110,8 @@ impl Replication {
     }
 
     fn take_frame(&mut self, peer: NodeId, stream: u8, frame: &Frame) -> Result<(), BadFrame> {
-        let clocks = self.link(peer)?.contents(stream, frame, Section::Clock);
-        let decode = |bytes| Ok((ClockReport::decode(bytes)?, Pressures::decode(bytes)));
-        let reports = clocks.map(decode).collect::<Result<Vec<_>, BadFrame>>()?;
-        for (report, pressure) in reports {
-            self.pressures.set(peer, pressure);
-            self.follow_voters();
-            // Handle reports first: one may explain why the frame's timestamp is so far ahead.
-            self.stamps.hear(peer, report, &*self.clock);
-            self.machine.set_network(self.stamps.network());
-            if self.stamps.peers().is_asking(peer) {
-                self.reports_due.insert(peer, 0);
-            }
-        }
+        // Handle reports first: one may explain why the frame's timestamp is so far ahead.
+        self.take_clock_reports(peer, stream, frame)?;
         // Merge the sender's clock before acting on any message, so that no path can skip it.
         self.stamps.merge(frame.hlc, &*self.clock)?;
         self.update_raft_time();
@@ -142,6 +132,32 @@ impl Replication {
         Ok(())
     }
 
+    fn take_clock_reports(
+        &mut self,
+        peer: NodeId,
+        stream: u8,
+        frame: &Frame,
+    ) -> Result<(), BadFrame> {
+        let lists = self.link(peer)?.contents(stream, frame, Section::Voters);
+        for list in lists.map(VoterList::decode).collect::<Result<Vec<_>, _>>()? {
+            self.reported_voters.hear(list, self.clock.monotonic_ns());
+        }
+
+        let clocks = self.link(peer)?.contents(stream, frame, Section::Clock);
+        let decode = |bytes| Ok((ClockReport::decode(bytes)?, Pressures::decode(bytes)));
+        for (report, pressure) in clocks.map(decode).collect::<Result<Vec<_>, BadFrame>>()? {
+            if !self.stamps.peers().has_reported(peer) {
+                // The peer holds back its messages until it knows that this report has arrived.
+                self.reports_due.insert(peer, 0);
+            }
+            self.pressures.set(peer, pressure);
+            self.follow_voters();
+            self.stamps.hear(peer, report, &*self.clock);
+            self.machine.set_network(self.stamps.network());
+        }
+        Ok(())
+    }
+
     fn link(&mut self, peer: NodeId) -> Result<&mut Link, BadFrame> {
         self.links.get_mut(&peer).ok_or(BadFrame::NoLink(peer))
     }
@@ -156,11 +172,11 @@ impl Replication {
         let stamp = self.stamps.present(&*self.clock);
         let is_acquainted = self.stamps.peers().is_acquainted(peer);
         let shown = stamp.filter(|_| is_acquainted).unwrap_or_default();
-        let clock = (stream == STREAM_CONTROL).then(|| self.due_report(peer)).flatten();
+        let reports = if stream == STREAM_CONTROL { self.due_reports(peer) } else { Vec::new() };
         let link = self.links.get_mut(&peer)?;
         let mut out = Vec::new();
         if stream == STREAM_CONTROL {
-            link.take_beats(&mut out, clock, shown);
+            link.take_beats(&mut out, &reports, shown);
         }
         match stamp {
             _ if !is_acquainted => {}
@@ -171,14 +187,21 @@ impl Replication {
         (!out.is_empty()).then_some(out)
     }
 
-    /// The clock report for a peer, if one is due.
-    fn due_report(&mut self, peer: NodeId) -> Option<Vec<u8>> {
+    /// The clock report and the voters for a peer, if they are due.
+    fn due_reports(&mut self, peer: NodeId) -> Vec<(Section, Vec<u8>)> {
         let now = self.clock.monotonic_ns();
-        let due = self.reports_due.get_mut(&peer).filter(|at| **at <= now)?;
+        let Some(due) = self.reports_due.get_mut(&peer).filter(|at| **at <= now) else {
+            return Vec::new();
+        };
         *due = now + self.report_every;
-        let mut report = self.stamps.report(peer, &*self.clock).encode();
-        self.pressures.append_to(&mut report, self.announced(peer));
-        Some(report)
+        let features = self.announced(peer);
+        let mut clock = self.stamps.report(peer, &*self.clock).encode();
+        self.pressures.append_to(&mut clock, features);
+        let mut reports = vec![(Section::Clock, clock)];
+        if ReleaseLevel::of(features) >= ReleaseLevel(1) {
+            reports.extend(self.own_voters().map(|list| (Section::Voters, list.encode())));
+        }
+        reports
     }
 
     /// Queues a request, reply or control message; refused whole if the peer is disconnected or its

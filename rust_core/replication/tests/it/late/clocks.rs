@@ -1,15 +1,21 @@
 //! Tests that a wrong wall clock costs nothing, and that a node whose time runs ahead is
 //! unavailable only for as long as its lead.
 
+use phantom_base::{GroupId, NodeId};
+use phantom_raft::Step;
+use phantom_replication::Replication;
+use phantom_replication::features::FEATURES;
+use phantom_replication::frame::Section;
+use phantom_replication::link::{STREAM_BULK, STREAM_CONTROL};
 use phantom_sim::{MS, Simulation};
 use phantom_vfs::Crash;
 
 use super::{is_served, leadership};
 use crate::cluster::World;
-use crate::rules::{settle, started};
+use crate::rules::{leader, settle, started};
 use crate::world::GROUPS;
 
-const GID: phantom_base::GroupId = GROUPS[1];
+const GID: GroupId = GROUPS[1];
 const SECOND: i64 = 1_000_000_000;
 const HOUR: i64 = 3_600 * SECOND;
 
@@ -134,4 +140,66 @@ fn two_restarted_nodes_that_meet_first_do_not_shut_out_the_survivor() {
     assert!(is_served(&mut world, GID));
     settle(&mut world, 500);
     assert!(world.has_converged());
+}
+
+fn on(world: &mut World, n: usize) -> &mut Replication {
+    &mut world.nodes[n].up.as_mut().unwrap().replication
+}
+
+/// Moves the bytes of one stream; returns whether the link is still up.
+fn carry(world: &mut World, (from, to): (usize, usize), stream: u8) -> bool {
+    let (sender, receiver) = (world.nodes[from].id, world.nodes[to].id);
+    let bytes = on(world, from).take_out(receiver, stream, 1 << 20).unwrap_or_default();
+    on(world, to).feed(sender, stream, &bytes).is_ok()
+}
+
+/// Links node 0 to a peer that always reads the bulk stream first, and sends it a request there.
+fn send_on_a_new_link(world: &mut World, peer: usize) {
+    for (at, to) in [(0, peer), (peer, 0)] {
+        let (node, incarnation) = (world.nodes[to].id, on(world, to).incarnation());
+        on(world, at).connected(node, incarnation, FEATURES).unwrap();
+    }
+    let to = world.nodes[peer].id;
+    on(world, 0).send(to, STREAM_BULK, Section::Requests, vec![1]).unwrap();
+    let order =
+        [((peer, 0), STREAM_CONTROL), ((0, peer), STREAM_BULK), ((0, peer), STREAM_CONTROL)];
+    for (way, stream) in order.repeat(3) {
+        if !carry(world, way, stream) {
+            break;
+        }
+    }
+    world.reset(0, peer);
+}
+
+#[test]
+fn a_node_learns_that_it_is_ahead_although_its_requests_close_every_link() {
+    let mut world = started(3);
+    (1..3).for_each(|peer| world.cut(0, peer));
+    world.nodes[0].clock.run_ahead(6_000 * MS);
+    settle(&mut world, 100);
+    assert!(on(&mut world, 0).tick_hlc().is_some(), "it cannot know yet");
+
+    (1..3).for_each(|peer| send_on_a_new_link(&mut world, peer));
+
+    assert_eq!(on(&mut world, 0).tick_hlc(), None, "it is silent");
+}
+
+#[test]
+fn a_node_that_missed_a_change_of_the_voters_takes_the_time_of_the_new_ones() {
+    let mut world = started(2);
+    let stays = leader(&world, GroupId::SYSTEM);
+    let (demoted, node) = (1 - stays, NodeId(2 - stays as u32));
+    world.cut(stays, demoted);
+    let replication = on(&mut world, stays);
+    let list = replication.members(GroupId::SYSTEM).unwrap().index;
+    replication.change_members(GroupId::SYSTEM, list, Step::Demote, node).unwrap();
+    settle(&mut world, 100);
+    world.nodes[stays].clock.run_ahead(60_000 * MS);
+    settle(&mut world, 100);
+
+    world.mend_links();
+    settle(&mut world, 5_000);
+
+    assert_eq!(on(&mut world, demoted).voters(GroupId::SYSTEM), [NodeId(stays as u32 + 1)]);
+    assert!(is_served(&mut world, GID));
 }
