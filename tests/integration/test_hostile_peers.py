@@ -42,8 +42,8 @@ pytestmark = pytest.mark.slow
 FORGED_START = 1_000
 #: How long a twin may take to start, to hear of the other one and to end.
 END_S = 60.0
-#: Sections of frames: Raft, barriers, requests, replies, control, pieces, clocks; and none.
-SECTIONS = (1, 4, 5, 6, 7, 8, 9, 99)
+#: Sections of frames: Raft, barriers, requests, replies, control, pieces, clocks, voters; and none.
+SECTIONS = (1, 4, 5, 6, 7, 8, 9, 11, 99)
 
 
 def now_hlc() -> int:

@@ -12,7 +12,7 @@
 //! - A node that is behind a majority steps forward at once.
 //! - A node that is behind both one peer and its own wall clock was down with a majority while that
 //!   peer stayed up. It steps to the earlier of the two, and stays silent for as long as a promise
-//!   lasts.
+//!   lasts. If no majority follows, it waits as below, and does not try again.
 //! - A node that is ahead of a majority by more than the maximum offset *waits*: it adopts the
 //!   majority's time and stays silent, as after a restart, until that passes its last timestamp.
 //! - Silent voters count as ahead, so the others follow the fastest among them. But a voter may be
@@ -23,7 +23,8 @@
 //! - New nodes that start together may adopt different times from different majorities. So the
 //!   first time is *unconfirmed* until a majority is seen to have reached it, and any node that
 //!   learns of it steps forward to it. No such time is later than a majority of wall clocks, so one
-//!   wrong wall clock misleads no node.
+//!   wrong wall clock misleads no node. Nobody follows a learner, so it takes only the voters'
+//!   settled times, and waits if it is ahead.
 
 mod peers;
 mod physical;
@@ -116,7 +117,8 @@ pub struct Stamps {
     is_new: bool,
     /// Whether no majority has been seen yet at the time that this node began with.
     is_unconfirmed: bool,
-    /// The clock resumed from a stored bound, after a downtime of unknown length.
+    /// The clock resumed from a stored bound, after a downtime of unknown length, and has not been
+    /// found ahead of a majority since.
     was_down: bool,
     /// Durable: no stamp above it is issued.
     bound: Timestamp,
@@ -346,8 +348,8 @@ impl Stamps {
         let own = self.physical.look(clock, self.slew);
         let is_far_behind = |time: Nanos| own > time + OFFSET_MAX_MS * MS;
         let heard = self.peers.heard_at_most(own, now);
-        let Some(heard) = heard.filter(|heard| !self.is_unconfirmed || !is_far_behind(*heard))
-        else {
+        let is_followed = self.is_unconfirmed && self.peers.counts_own();
+        let Some(heard) = heard.filter(|heard| !is_followed || !is_far_behind(*heard)) else {
             // Without a majority, nothing limits how far a wrong wall clock could lead.
             self.slew = Slew::Hold;
             return;
@@ -421,6 +423,7 @@ impl Stamps {
         let last = self.shared.hlc.last();
         self.former = Some(last);
         self.is_waiting = true;
+        self.was_down = false;
         self.slew = Slew::Hold;
         self.physical.put(reached);
         let wait_ns = last.ms().saturating_mul(MS).saturating_sub(reached);

@@ -150,6 +150,11 @@ impl PeerClocks {
         self.voters = voters;
     }
 
+    /// Whether this node's own clock counts.
+    pub fn counts_own(&self) -> bool {
+        self.voters.has_own
+    }
+
     /// Forgets a node that was removed.
     pub fn forget(&mut self, peer: NodeId) {
         self.clocks.remove(&peer);
@@ -287,7 +292,8 @@ impl PeerClocks {
 
     /// The first time of a node without a stored bound: the latest that a majority has reached.
     pub fn first(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
-        let times = self.with_own(self.counted(now).map(|known| known.at_least(now)), own);
+        let counted = self.counted(now).filter(|it| self.counts_own() || it.newest.is_settled);
+        let times = self.with_own(counted.map(|known| known.at_least(now)), own);
         of_majority(times, self.members(now))
     }
 

@@ -358,3 +358,58 @@ fn another_fast_node_of_five_does_not_end_a_wait() {
 
     assert!(physical_ms(&mut stamps, &clock) <= slow_ms + 60);
 }
+
+#[test]
+fn a_node_that_had_to_wait_does_not_step_to_a_lone_peer_again() {
+    let clock = Set::at(99_000, HOUR_MS);
+    let mut stamps = settled(&clock);
+    let mut majority_ms = physical_ms(&mut stamps, &clock);
+
+    for _ in 0..100 {
+        stamps.hear(NodeId(4), report(majority_ms + 1_500, 0), &clock);
+        let ahead = physical_ms(&mut stamps, &clock).cast_signed() - majority_ms.cast_signed();
+        stamps.hear(NodeId(3), report(majority_ms, ahead), &clock);
+        hear_only_one_peer(&mut stamps, &clock, &mut majority_ms, 100);
+    }
+
+    assert!(stamps.tick(&clock).expect("its wait is over").ms() <= majority_ms + 60);
+}
+
+/// The clock of a new node 9, where nodes 1 to 3 vote.
+fn new_learner(clock: &Set) -> Stamps {
+    let mut stamps = Stamps::restore(None, clock);
+    stamps.peers().set_voters(Voters::of(NodeId(9), (1..=3).map(NodeId)));
+    stamps
+}
+
+#[test]
+fn a_new_learner_takes_no_time_that_the_voters_may_still_set_back() {
+    let clock = Set::at(0, 0);
+    let mut stamps = new_learner(&clock);
+
+    for n in 1..=2 {
+        stamps.hear(NodeId(n), ClockReport { is_settled: false, ..report(HOUR_MS, 0) }, &clock);
+    }
+    assert!(!stamps.is_settled());
+    (1..=2).for_each(|n| stamps.hear(NodeId(n), report(20_000, 0), &clock));
+
+    assert!(stamps.is_settled());
+    assert_eq!(physical_ms(&mut stamps, &clock), 20_000);
+}
+
+#[test]
+fn a_new_learner_that_is_ahead_waits_because_no_voter_follows_it() {
+    let clock = Set::at(0, 0);
+    let mut stamps = new_learner(&clock);
+    for n in 1..=2 {
+        stamps.hear(NodeId(n), ClockReport { ahead_ns: i64::MIN, ..report(20_000, 0) }, &clock);
+    }
+    clock.pass(60_000);
+    cover(&mut stamps, &clock);
+
+    // All voters were down for that minute.
+    (1..=3).for_each(|n| stamps.hear(NodeId(n), report(20_000, 60_000), &clock));
+
+    assert!(!stamps.is_settled());
+    assert_eq!(physical_ms(&mut stamps, &clock), 20_000);
+}

@@ -132,15 +132,22 @@ impl Replication {
         }
     }
 
-    /// Has the clock take its majorities over the voters of the system group. Removed nodes do not
-    /// count: a peer of an older release reports no voters, so it names their successors only once
-    /// this node's clock is accepted.
+    /// Has the clock take its majorities over the voters of the system group.
+    ///
+    /// A voter that the list of nodes lacks was removed if this node's own log names it, and does not
+    /// count. If a newer log names it, it has joined, and counts as silent. That log's voters are of
+    /// no use until this node can link to most of them.
     pub(in crate::replication) fn follow_voters(&mut self) {
         let own = self.own_voters();
+        let known = |nodes: &[NodeId]| -> Vec<NodeId> {
+            nodes.iter().copied().filter(|it| self.peers.has(*it)).collect()
+        };
         let reported = self.reported_voters.newer_than(own.as_ref(), self.clock.monotonic_ns());
-        let voters = reported.or(own.as_ref()).into_iter().flat_map(|list| &list.nodes).copied();
-        let voters = Voters::of(self.formation.node, voters.filter(|it| self.peers.has(*it)));
-        self.stamps.peers().set_voters(voters);
+        let voters = match reported {
+            Some(list) if 2 * known(&list.nodes).len() > list.nodes.len() => list.nodes.clone(),
+            _ => own.map(|list| known(&list.nodes)).unwrap_or_default(),
+        };
+        self.stamps.peers().set_voters(Voters::of(self.formation.node, voters.into_iter()));
     }
 
     /// The voters in this node's replica of the system group, if it has one.

@@ -203,3 +203,35 @@ fn a_node_that_missed_a_change_of_the_voters_takes_the_time_of_the_new_ones() {
     assert_eq!(on(&mut world, demoted).voters(GroupId::SYSTEM), [NodeId(stays as u32 + 1)]);
     assert!(is_served(&mut world, GID));
 }
+
+#[test]
+fn a_node_that_does_not_know_a_new_voter_takes_the_time_of_the_others() {
+    let mut world = started(4);
+    let stays = leader(&world, GroupId::SYSTEM);
+    let [away, demoted, unknown] = [1, 2, 3].map(|by| (stays + by) % 4);
+    let [demoted_id, unknown_id] = [demoted, unknown].map(|n| world.nodes[n].id);
+    for peer in [stays, demoted, unknown] {
+        world.cut(away, peer);
+        world.reset(away, peer);
+    }
+    // As if `unknown` had joined, and taken the vote of `demoted`, while `away` was cut off.
+    let mut peers = on(&mut world, away).peers().clone();
+    peers.version += 1;
+    peers.nodes.retain(|it| it.node != unknown_id);
+    on(&mut world, away).set_peers(peers).unwrap();
+    let replication = on(&mut world, stays);
+    let list = replication.members(GroupId::SYSTEM).unwrap().index;
+    replication.change_members(GroupId::SYSTEM, list, Step::Demote, demoted_id).unwrap();
+    settle(&mut world, 500);
+    for n in [stays, demoted, unknown] {
+        world.nodes[n].clock.run_ahead(60_000 * MS);
+    }
+    settle(&mut world, 2_000);
+
+    world.mend_links();
+    world.cut(away, unknown);
+    settle(&mut world, 10_000);
+
+    let [own, theirs] = [away, stays].map(|n| on(&mut world, n).tick_hlc().unwrap().ms());
+    assert!(own.abs_diff(theirs) < 250, "{own} against {theirs}");
+}
