@@ -141,3 +141,16 @@ SELECT g, set_config('cs.run', g::text, true), (SELECT g + s FROM (SELECT sum(k)
 SELECT g, set_config('cs.run', g::text, true), (WITH d AS (SELECT sum(k) AS s FROM cs_runs WHERE n <= current_setting('cs.run')::int) SELECT g + s FROM d) FROM generate_series(1, 4) g
 
 SELECT g, set_config('cs.run', g::text, true), (WITH d AS (SELECT current_setting('cs.run')::int AS s) SELECT g + d.s + e.s FROM d, d e) FROM generate_series(1, 4) g
+
+# A WITH query that PostgreSQL inlines reads the setting anew, wherever its readers are. A MATERIALIZED one does not.
+WITH d AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int) SELECT g, set_config('cs.run', g::text, true), (SELECT sum(k) FROM d WHERE g > 0) FROM generate_series(1, 4) g
+
+WITH d AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int), e AS (SELECT k + 1 AS k FROM d) SELECT g, set_config('cs.run', g::text, true), (SELECT sum(k) FROM e WHERE g > 0) FROM generate_series(1, 4) g
+
+WITH d AS NOT MATERIALIZED (SELECT k FROM cs_runs WHERE n <= current_setting('cs.run')::int) SELECT g, set_config('cs.run', g::text, true), (SELECT sum(d.k * 10 + e.k) FROM d, d e WHERE d.k = 1 AND e.k <= g) FROM generate_series(1, 4) g
+
+SELECT g, set_config('cs.run', g::text, true), (WITH d AS NOT MATERIALIZED (SELECT current_setting('cs.run')::int AS s) SELECT g + d.s + e.s FROM d, d e) FROM generate_series(1, 4) g
+
+SELECT g, set_config('cs.run', g::text, true), (WITH d AS MATERIALIZED (SELECT current_setting('cs.run')::int AS s) SELECT g + s FROM d) FROM generate_series(1, 4) g
+
+SELECT o, (WITH d AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int AND k <= o) SELECT array_agg(v) FROM (SELECT set_config('cs.run', g::text, true), (SELECT sum(k) FROM d WHERE g > 0) AS v FROM generate_series(1, 4) g) x) FROM generate_series(2, 3) o

@@ -58,3 +58,16 @@ SELECT k FROM failing o WHERE n <> 0 AND (SELECT 1 / i.n = 1 FROM failing i WHER
 DROP FUNCTION failing_yes
 
 DROP TABLE failing
+
+# MATERIALIZED keeps a reader's conditions and columns out of a WITH query.
+CREATE TABLE fenced (kind text, value text)
+
+INSERT INTO fenced VALUES ('number', '7'), ('word', 'seven')
+
+WITH w AS MATERIALIZED (SELECT value FROM fenced WHERE lower(upper(btrim(kind))) LIKE 'n%') SELECT value FROM w WHERE value::int > 0
+
+WITH w AS MATERIALIZED (SELECT kind, value::int AS number FROM fenced) SELECT sum(number) FROM w WHERE kind = 'number'
+
+WITH w AS NOT MATERIALIZED (SELECT kind, value::int AS number FROM fenced) SELECT number FROM w WHERE kind = 'number'
+
+DROP TABLE fenced

@@ -135,6 +135,15 @@ pub struct Common {
     pub query: Query,
     /// The recursive part of WITH RECURSIVE.
     pub recursion: Option<Recursion>,
+    /// True for MATERIALIZED, and false for NOT MATERIALIZED. Simplification consumes it, so it is not encoded.
+    pub is_materialized: Option<bool>,
+}
+
+impl Common {
+    /// A query that is not recursive, and does not say whether it is materialized.
+    pub fn new(number: u16, query: Query) -> Self {
+        Self { number, query, recursion: None, is_materialized: None }
+    }
 }
 
 /// The recursive part of a query, which is repeated until it yields no rows.

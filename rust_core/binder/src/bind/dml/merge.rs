@@ -109,7 +109,7 @@ fn event_of(when: &MergeWhenClause) -> Option<Event> {
 fn part(binder: &mut Binder<'_>, mut query: Query) -> Common {
     query.mark_as_merge();
     binder.next_common += 1;
-    Common { number: binder.next_common - 1, query, recursion: None }
+    Common::new(binder.next_common - 1, query)
 }
 
 fn joined(kind: JoinKind, left: JoinTree, right: JoinTree, on: Option<Expr>) -> JoinTree {

@@ -102,7 +102,8 @@ impl Binder<'_> {
         }
         self.common.truncate(at);
         self.name_query(common, number, selected.columns)?;
-        with.push(Common { number, query: selected.query, recursion });
+        let is_materialized = super::with::is_materialized(common);
+        with.push(Common { number, query: selected.query, recursion, is_materialized });
         Ok(())
     }
 

@@ -120,7 +120,7 @@ impl Binder<'_> {
         let number = self.next_common;
         self.next_common += 1;
         self.name_query(common, number, columns)?;
-        Ok(Common { number, query, recursion: None })
+        Ok(Common { is_materialized: is_materialized(common), ..Common::new(number, query) })
     }
 
     /// Brings a WITH query into scope.
@@ -172,4 +172,13 @@ impl Binder<'_> {
 /// The INSERT, UPDATE or DELETE of a query of WITH, if it is one.
 fn write_of(common: &protobuf::CommonTableExpr) -> Option<&Node> {
     inner(common.ctequery.as_deref()).filter(|node| is_write(node))
+}
+
+/// See `Common::is_materialized`.
+pub(super) fn is_materialized(common: &protobuf::CommonTableExpr) -> Option<bool> {
+    match common.ctematerialized() {
+        protobuf::CteMaterialize::Always => Some(true),
+        protobuf::CteMaterialize::Never => Some(false),
+        _ => None,
+    }
 }

@@ -342,11 +342,7 @@ impl Expander<'_, '_> {
                 let mut query = pattern.clone();
                 query.filter = Expr::all([Expr::split_all(query.filter.take()), gates].concat());
                 self.redirect(&mut query, &table, &leaf, false)?;
-                copies.push(Common {
-                    number: Common::FIRST_OF_PARTITIONS + write.target,
-                    query,
-                    recursion: None,
-                });
+                copies.push(Common::new(Common::FIRST_OF_PARTITIONS + write.target, query));
             }
         }
 

@@ -32,7 +32,7 @@ impl Sharing<'_, '_> {
     fn common(&mut self, query: Query) -> Rows {
         let number = self.binder.next_common;
         self.binder.next_common += 1;
-        self.with.push(Common { number, query, recursion: None });
+        self.with.push(Common::new(number, query));
         Rows::Common(number)
     }
 

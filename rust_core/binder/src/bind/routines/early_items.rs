@@ -36,7 +36,7 @@ pub(super) fn start_first(binder: &mut Binder<'_>, statement: &mut Query) {
                 let number = binder.next_common;
                 binder.next_common += 1;
                 early.insert(number);
-                query.with.push(Common { number, query: nested.query.clone(), recursion: None });
+                query.with.push(Common::new(number, nested.query.clone()));
                 item.rows = Rows::Common(number);
             }
             if matches!(item.rows, Rows::Common(number) if early.contains(&number)) {

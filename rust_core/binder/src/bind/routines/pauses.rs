@@ -297,7 +297,7 @@ pub(super) fn share_function_rows(binder: &mut Binder<'_>, statement: &mut Query
                 let Nested { query, outer } = Nested::of(all_columns(Derived::clone(derived)));
                 if outer.is_empty() && query.is_volatile() {
                     derived.rows = Rows::Common(binder.next_common);
-                    shared.push(Common { number: binder.next_common, query, recursion: None });
+                    shared.push(Common::new(binder.next_common, query));
                     binder.next_common += 1;
                 }
             }

@@ -207,7 +207,7 @@ impl Reader<'_> {
         } else {
             Some(Recursion { all: self.input.bool()?, query: self.inner_query()? })
         };
-        Ok(Common { number, query, recursion })
+        Ok(Common { recursion, ..Common::new(number, query) })
     }
 
     #[inline(never)]
