@@ -284,12 +284,13 @@ fn fill_and_empty(seed: u64) -> u64 {
         world.leave_free(n, PLENTY);
     }
     settle(&mut world, 1_000);
-    start_the_stopped(&mut world);
     // A node that found its disk full may keep running until it applies the next entry.
+    let mut restarted = Set::new();
+    start_the_stopped(&mut world, &mut restarted);
     world.propose(leader(&world, ROWS), ROWS, 100).expect("it leads and has space");
     settle(&mut world, 1_000);
     if world.nodes.iter().any(|node| node.up.is_none()) {
-        start_the_stopped(&mut world);
+        start_the_stopped(&mut world, &mut restarted);
     }
     let lead = leader(&world, ROWS);
     write(&mut world, lead, 3);
@@ -297,13 +298,20 @@ fn fill_and_empty(seed: u64) -> u64 {
     world.common.judge.lock().kept[&ROWS].len() as u64
 }
 
-fn start_the_stopped(world: &mut World) {
-    for n in 0..3 {
-        if world.nodes[n].up.is_none() {
-            world.start(n);
+/// Starts nodes until all keep running. None may need a second start.
+fn start_the_stopped(world: &mut World, restarted: &mut Set<usize>) {
+    loop {
+        for n in 0..3 {
+            if world.nodes[n].up.is_none() {
+                assert!(restarted.insert(n), "node {n} has stopped again, although it has space");
+                world.start(n);
+            }
+        }
+        settle(world, 15_000);
+        if world.nodes.iter().all(|node| node.up.is_some()) {
+            break;
         }
     }
-    settle(world, 15_000);
     assert!(world.has_converged(), "everything goes on by itself");
 }
 
