@@ -12,7 +12,7 @@
 //! - A node that is behind a majority steps forward at once.
 //! - A node that is behind both one peer and its own wall clock was down with a majority while that
 //!   peer stayed up. It steps to the earlier of the two, and stays silent for as long as a promise
-//!   lasts. If no majority follows, it waits as below, and does not try again.
+//!   lasts. If no majority follows, it waits as below, and steps again only if that makes a majority.
 //! - A node that is ahead of a majority by more than the maximum offset *waits*: it adopts the
 //!   majority's time and stays silent, as after a restart, until that passes its last timestamp.
 //! - Silent voters count as ahead, so the others follow the fastest among them. But a voter may be
@@ -117,9 +117,10 @@ pub struct Stamps {
     is_new: bool,
     /// Whether no majority has been seen yet at the time that this node began with.
     is_unconfirmed: bool,
-    /// The clock resumed from a stored bound, after a downtime of unknown length, and has not been
-    /// found ahead of a majority since.
+    /// The clock resumed from a stored bound, after a downtime of unknown length.
     was_down: bool,
+    /// Whether it has been found ahead of a majority since it started.
+    has_waited: bool,
     /// Durable: no stamp above it is issued.
     bound: Timestamp,
     /// The next bound, and the log address at which it becomes durable.
@@ -154,6 +155,7 @@ impl Stamps {
             is_new: bound.is_none(),
             is_unconfirmed: bound.is_none(),
             was_down: bound.is_some(),
+            has_waited: false,
             bound: bound.map_or(Timestamp::MIN, |bound| bound.at),
             pending: None,
             former: bound.map(|bound| bound.at),
@@ -396,7 +398,12 @@ impl Stamps {
     fn rejoin_survivor(&mut self, clock: &dyn Clock, now: Nanos) {
         let own = self.physical.look(clock, self.slew);
         let is_far = |time: &Nanos| *time > own + OFFSET_MAX_MS * MS;
-        let furthest = self.peers.furthest(now).filter(is_far);
+        // Two nodes with fast wall clocks must not lead each other away from the majority in turn.
+        let furthest = if self.has_waited {
+            self.peers.majority_with_own(now)
+        } else {
+            self.peers.furthest(now)
+        };
         let Some(to) = furthest.map(|peer| peer.min(clock.wall_ns())).filter(is_far) else {
             return;
         };
@@ -423,7 +430,7 @@ impl Stamps {
         let last = self.shared.hlc.last();
         self.former = Some(last);
         self.is_waiting = true;
-        self.was_down = false;
+        self.has_waited = true;
         self.slew = Slew::Hold;
         self.physical.put(reached);
         let wait_ns = last.ms().saturating_mul(MS).saturating_sub(reached);

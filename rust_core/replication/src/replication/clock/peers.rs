@@ -258,6 +258,14 @@ impl PeerClocks {
         self.clocks.values().filter(counts).map(|known| known.at_least(now)).max()
     }
 
+    /// The latest time that a majority would have reached if this node stepped to it.
+    pub fn majority_with_own(&self, now: Nanos) -> Option<Nanos> {
+        let settled =
+            self.counted(now).filter(|known| known.is_fresh(now) && known.newest.is_settled);
+        let times = self.with_own(settled.map(|known| known.at_least(now)), Nanos::MAX);
+        of_majority(times, self.members(now)).filter(|time| *time < Nanos::MAX)
+    }
+
     /// The latest unconfirmed time of any voter.
     pub fn unconfirmed(&self, now: Nanos) -> Option<Nanos> {
         let counts = |known: &&PeerClock| {

@@ -375,6 +375,24 @@ fn a_node_that_had_to_wait_does_not_step_to_a_lone_peer_again() {
     assert!(stamps.tick(&clock).expect("its wait is over").ms() <= majority_ms + 60);
 }
 
+#[test]
+fn a_waiting_node_steps_again_if_that_makes_a_majority() {
+    let clock = Set::at(99_000, HOUR_MS);
+    let mut stamps = settled(&clock);
+    let mut slow_ms = physical_ms(&mut stamps, &clock);
+    stamps.hear(NodeId(3), report(slow_ms, 0), &clock);
+    stamps.hear(NodeId(4), report(slow_ms + HOUR_MS, 0), &clock);
+    hear_only_one_peer(&mut stamps, &clock, &mut slow_ms, 10_000);
+    assert!(physical_ms(&mut stamps, &clock) <= slow_ms + 60, "it waits for the majority");
+
+    // Node 3 has failed, and node 2 has now stepped to the survivor's time too.
+    stamps.hear(NodeId(2), report(slow_ms + HOUR_MS, -HOUR_MS.cast_signed()), &clock);
+    clock.pass(2_000);
+    cover(&mut stamps, &clock);
+
+    assert!(stamps.tick(&clock).expect("it serves").ms() > slow_ms + HOUR_MS);
+}
+
 /// The clock of a new node 9, where nodes 1 to 3 vote.
 fn new_learner(clock: &Set) -> Stamps {
     let mut stamps = Stamps::restore(None, clock);
