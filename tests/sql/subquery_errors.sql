@@ -60,7 +60,7 @@ DROP FUNCTION failing_yes
 DROP TABLE failing
 
 # MATERIALIZED keeps a reader's conditions and columns out of a WITH query.
-CREATE TABLE fenced (kind text, value text)
+CREATE TABLE fenced (kind text PRIMARY KEY, value text)
 
 INSERT INTO fenced VALUES ('number', '7'), ('word', 'seven')
 
@@ -69,5 +69,7 @@ WITH w AS MATERIALIZED (SELECT value FROM fenced WHERE lower(upper(btrim(kind)))
 WITH w AS MATERIALIZED (SELECT kind, value::int AS number FROM fenced) SELECT sum(number) FROM w WHERE kind = 'number'
 
 WITH w AS NOT MATERIALIZED (SELECT kind, value::int AS number FROM fenced) SELECT number FROM w WHERE kind = 'number'
+
+WITH w AS MATERIALIZED (SELECT value::int AS number FROM fenced ORDER BY kind) SELECT number FROM w LIMIT 1
 
 DROP TABLE fenced

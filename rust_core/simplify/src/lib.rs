@@ -7,7 +7,7 @@
 //! - `semi_join`: EXISTS and IN conditions of WHERE become semi joins, and NOT EXISTS becomes an
 //!   anti join.
 //! - `push_down`: conditions move into subqueries of FROM that lock rows, and into LATERAL items of outer joins.
-//! - `with_queries`: a WITH query that is referenced once, in FROM, is inlined, unless it is MATERIALIZED or has effects.
+//! - `with_queries`: a WITH query that is referenced once, in FROM, is inlined, unless it has effects.
 //! - Last, `spread` repeats constants along equalities, and `narrow` moves conditions and limits into
 //!   the remaining subqueries of FROM.
 //!
@@ -29,6 +29,7 @@ mod text_queries;
 mod unread;
 mod with_queries;
 
+use phantom_base::Result;
 use phantom_query::bound::Query;
 
 pub use limits::{draws_ahead_of_a_limit, rows_needed};
@@ -36,24 +37,37 @@ pub use narrow::narrow;
 pub use parts::{Values, handed, replace, replace_in};
 pub use with_queries::{forget_unnamed, references};
 
+use with_queries::Inlining;
+
 /// Simplifies a query and its subqueries.
-pub fn simplify(query: &mut Query) {
-    let follows_settings = query.calls.as_ref().is_some_and(|it| it.follows_settings);
-    flatten(query, follows_settings);
+///
+/// # Errors
+/// `54001` if inlining would make it too large.
+pub fn simplify(query: &mut Query) -> Result<()> {
+    let mut inlining = Inlining::of(query);
+    flatten(query, &mut inlining)?;
     merged::compute_in_actions(query);
     narrow(query);
     if query.pauses() {
         unread::drop_unread_calls(query);
     }
+    Ok(())
 }
 
-fn flatten(query: &mut Query, follows_settings: bool) {
-    with_queries::inline(query, follows_settings);
+fn flatten(query: &mut Query, inlining: &mut Inlining) -> Result<()> {
+    inlining.inline(query)?;
     push_down::into_locking_subqueries(query);
-    query.for_each_query_mut(&mut |inside| flatten(inside, follows_settings));
+    let mut flattened = Ok(());
+    query.for_each_query_mut(&mut |inside| {
+        if flattened.is_ok() {
+            flattened = flatten(inside, inlining);
+        }
+    });
+    flattened?;
     pull_up::pull_up(query);
     text_queries::copy_into_conditions(query);
     factor::factor(query);
     push_down::into_lateral_items(query);
     semi_join::semi_join(query);
+    Ok(())
 }

@@ -33,7 +33,7 @@ pub(super) fn copy_limit(query: &mut Query) {
         let can_sort = arm.sort.is_empty() && arm.distinct_on.is_empty() && !has_effects(arm);
         if accepts_limit(arm) && (sort.is_empty() || can_sort) {
             arm.sort.extend(&sort);
-            arm.limit = Some(limit.clone());
+            (arm.limit, arm.offset) = (Some(limit.clone()), None);
         }
     }
 }
@@ -48,7 +48,8 @@ fn keeps_all_rows(query: &Query) -> bool {
 }
 
 fn accepts_limit(query: &Query) -> bool {
-    query.limit.is_none() && query.offset.is_none() && !query.has_locks()
+    let is_null = |it: &Expr| it.kind == ExprKind::Const(Datum::Null);
+    query.limit.is_none() && query.offset.as_ref().is_none_or(is_null) && !query.has_locks()
 }
 
 /// Whether a query has effects, which all its rows must have before an outer query sorts them.

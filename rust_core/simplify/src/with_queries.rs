@@ -2,13 +2,17 @@
 //!
 //! PostgreSQL inlines one that has a single reference or is NOT MATERIALIZED, wherever it is read. Here a
 //! query that is read in a subquery, or several times, keeps its rows for all reads instead. That would give
-//! other rows in a statement that changes a setting, so such a statement follows PostgreSQL's rule.
+//! other rows if it reads a setting that the statement changes, so such a query follows PostgreSQL's rule.
+//!
+//! A MATERIALIZED query with one reader in FROM is inlined behind OFFSET NULL. Its rows need no copy then, and
+//! a limit can reach it, but no condition.
 
-use phantom_query::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows};
-use phantom_types::TypeId;
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_query::bound::{Common, Expr, ExprKind, JoinTree, Nested, Query, Rows};
+use phantom_types::{Datum, TypeId};
 
-/// The most expression nodes in all copies of one WITH query. A chain of them would grow exponentially.
-const COPIED_MAX: usize = 100_000;
+/// The most expression nodes that copies add to a statement. A chain of them grows exponentially.
+const COPIED_MAX: usize = 20_000;
 
 /// Removes the WITH queries that are never referenced, unless they write.
 pub fn forget_unnamed(query: &mut Query) {
@@ -24,32 +28,82 @@ pub fn forget_unnamed(query: &mut Query) {
     query.for_each_query_mut(&mut forget_unnamed);
 }
 
-/// Inlines the queries of a query's own WITH. `follows_settings` is that of the statement's `SessionCalls`.
-pub(crate) fn inline(query: &mut Query, follows_settings: bool) {
-    for at in (0..query.with.len()).rev() {
-        let mut common = query.with.remove(at);
-        let readers = references(query, common.number);
-        let is_wanted = common.is_materialized.take().map_or(readers == 1, |it| !it);
-        let is_movable = is_wanted
-            && common.recursion.is_none()
-            && !common.query.is_write()
-            && !common.query.is_volatile()
-            && !common.query.has_locks();
-        if is_movable
-            && readers == 1
-            && let Some(rows) = place_of(query, common.number)
-        {
-            *rows = Rows::Query(Box::new(Nested::of(common.query)));
-        } else if is_movable && follows_settings && readers * common.query.size() <= COPIED_MAX {
-            if readers > 1 {
-                // The copies share their relation numbers, so nothing may move into or out of them.
-                common.query.offset.get_or_insert(Expr::null(TypeId::INT8));
-            }
-            Copying { number: common.number, body: Nested::of(common.query) }.query(query);
-        } else {
-            query.with.insert(at, common);
-        }
+/// Inlines the WITH queries of one statement.
+pub(crate) struct Inlining {
+    /// See `SessionCalls::follows_settings`.
+    follows_settings: bool,
+    copied_nodes: usize,
+}
+
+impl Inlining {
+    pub fn of(statement: &Query) -> Self {
+        let follows_settings = statement.calls.as_ref().is_some_and(|it| it.follows_settings);
+        Self { follows_settings, copied_nodes: 0 }
     }
+
+    /// Inlines the queries of a query's own WITH.
+    pub fn inline(&mut self, query: &mut Query) -> Result<()> {
+        let reading_settings = self.reading_settings(query);
+        for at in (0..query.with.len()).rev() {
+            let mut common = query.with.remove(at);
+            let is_materialized = common.is_materialized.take() == Some(true);
+            let readers = references(query, common.number);
+            if reading_settings.contains(&common.number) && !is_materialized {
+                self.copy_to_readers(common, readers, query)?;
+            } else if readers == 1
+                && !reading_settings.contains(&common.number)
+                && is_movable(&common)
+                && let Some(rows) = place_of(query, common.number)
+            {
+                let has_rows_to_hide =
+                    !common.query.from.is_empty() || common.query.filter.is_some();
+                if is_materialized && has_rows_to_hide {
+                    common.query.offset.get_or_insert(Expr::null(TypeId::INT8));
+                }
+                *rows = Rows::Query(Box::new(Nested::of(common.query)));
+            } else {
+                query.with.insert(at, common);
+            }
+        }
+        Ok(())
+    }
+
+    /// The numbers of the WITH queries that may read a changing setting, and that either PostgreSQL inlines or
+    /// are MATERIALIZED. It is decided first, because copies add references.
+    fn reading_settings(&self, query: &Query) -> Set<u16> {
+        let mut found = Set::new();
+        for common in query.with.iter().filter(|it| self.follows_settings && is_movable(it)) {
+            let is_reader = common.query.has_call()
+                || found.iter().any(|earlier| references(&common.query, *earlier) > 0);
+            if is_reader
+                && (common.is_materialized.is_some() || references(query, common.number) == 1)
+            {
+                found.insert(common.number);
+            }
+        }
+        found
+    }
+
+    fn copy_to_readers(&mut self, common: Common, readers: usize, query: &mut Query) -> Result<()> {
+        let Common { number, query: mut body, .. } = common;
+        if readers > 1 {
+            self.copied_nodes += (readers - 1) * body.size();
+            if self.copied_nodes > COPIED_MAX {
+                let message = format!(
+                    "WITH queries that are NOT MATERIALIZED repeat more than {COPIED_MAX} parts"
+                );
+                return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message));
+            }
+            // The copies share their relation numbers, so nothing may move into or out of them.
+            body.offset.get_or_insert(Expr::constant(Datum::Int8(0), TypeId::INT8));
+        }
+        Copying { number, body: Nested::of(body) }.query(query);
+        Ok(())
+    }
+}
+
+fn is_movable(Common { query, recursion, .. }: &Common) -> bool {
+    recursion.is_none() && !query.is_write() && !query.is_volatile() && !query.has_locks()
 }
 
 /// Replaces each reference to a WITH query, at any depth. Each method returns whether it found one.

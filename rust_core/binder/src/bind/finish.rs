@@ -107,7 +107,7 @@ impl Binder<'_> {
         let plan_error = fold::fold_query(&mut query, self.context.eval).err();
         // Folding and inlined triggers can name further sequences.
         self.seen.others.extend(needs::of_sequences(&query, &self.lookups.identities));
-        simplify(&mut query);
+        simplify(&mut query)?;
         let tables = tables_of(&query, self.context);
         limit_ranked_rows(self, &mut query, &tables)?;
         volatile_sets::tie_to_rows(self, &mut query, &tables)?;

@@ -56,7 +56,7 @@ fn with_values(mut query: Query, values: &[Datum], eval: &EvalContext) -> Option
     // Nothing can cancel this thread, so the folding needs the budget of any other binding.
     let eval = EvalContext { meter: Meter::folding(), ..eval.clone() };
     fold::fold_query(&mut query, &eval).ok()?;
-    simplify(&mut query);
+    simplify(&mut query).ok()?;
     Some(query)
 }
 
