@@ -279,6 +279,11 @@ impl Horizon {
         self.0.lock().records.entry(group).or_default().set(at, fate);
     }
 
+    /// The oldest intent of a group that was committed since the last call.
+    pub fn take_newly_committed(&self, group: GroupId) -> Option<Timestamp> {
+        self.0.lock().records.get_mut(&group)?.newly_committed.take()
+    }
+
     /// The pending intents of a group.
     pub fn pending(&self, group: GroupId) -> Vec<Timestamp> {
         self.0.lock().records.get(&group).map_or_else(Vec::new, Records::pending)

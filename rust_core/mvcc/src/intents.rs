@@ -131,6 +131,8 @@ pub(crate) struct Records {
     unseen: OnceCell<Arc<[u64]>>,
     /// The newest known commit timestamp.
     newest: Timestamp,
+    /// The oldest intent that was committed since this was last taken.
+    pub newly_committed: Option<Timestamp>,
     /// Committed intents that every read sees, whose records can be deleted.
     settled: Vec<Timestamp>,
     /// The newest commit whose record was settled here, or deleted by any leader.
@@ -150,7 +152,10 @@ impl Records {
         match fate {
             Fate::Pending => _ = self.pending.insert(at),
             Fate::Aborted => _ = self.aborted.insert(at),
-            Fate::Committed(commit) => self.newest = self.newest.max(commit),
+            Fate::Committed(commit) => {
+                self.newest = self.newest.max(commit);
+                self.newly_committed = Some(self.newly_committed.map_or(at, |it| it.min(at)));
+            }
         }
         self.unseen.take();
     }

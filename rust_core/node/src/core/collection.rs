@@ -7,7 +7,7 @@
 //! the oldest possible read. A worker searches for them, and the horizon does not move until it has
 //! finished. Rows that a later descriptor refers to were written later, or are intents, which are
 //! not collected before every read sees them. Collection sets no timer: an idle node has nothing to
-//! collect.
+//! collect. It never rests on a commit that a crash could undo, and starts a flush if it must (`unflushed`).
 //!
 //! The horizon stays below the retention holds and frontiers, unless the disk is short of space. A node that
 //! has started, or has lost touch with the catalog's group, may not know them all. Its horizon therefore
@@ -27,6 +27,7 @@ use phantom_txn::leader::expired_outcomes;
 
 use super::NodeCore;
 use super::barriers::Purpose;
+use super::unflushed::{AppliedAt, UnflushedCommits};
 
 /// The horizon advances this many times within the retention period of versions.
 const MOVES: u64 = 8;
@@ -56,6 +57,9 @@ pub struct Collection {
     dropped: Map<u32, Dropped>,
     /// Where a worker puts the results of its search. A set that it could not decide is missing.
     search: Option<Arc<OnceLock<Map<u32, Dropped>>>>,
+    /// The positions that must be flushed before the finished search takes effect.
+    searched_upto: Option<Vec<AppliedAt>>,
+    unflushed: UnflushedCommits,
     /// Aborted intents: the engine's epoch, and their group's applied position, when they became void.
     void: Map<(GroupId, Timestamp), (u64, u64)>,
 }
@@ -65,8 +69,8 @@ impl Collection {
     pub fn new(keep_ns: Nanos, replication: &Replication, horizon: &Horizon) -> Self {
         horizon.set_former(replication.collection_limit(keep_ns / MS));
         let (catalog, holds) = ((0, Timestamp::MIN), HoldsState::Stale);
-        let (dropped, void) = Default::default();
-        Self { keep_ns, next: 0, holds, catalog, dropped, search: None, void }
+        let (dropped, search, searched_upto, unflushed, void) = Default::default();
+        Self { keep_ns, next: 0, holds, catalog, dropped, search, searched_upto, unflushed, void }
     }
 
     /// Takes the outcome of the barrier in the catalog's group.
@@ -135,13 +139,23 @@ impl NodeCore {
         let horizon = Arc::clone(self.leaders.horizon());
         horizon.advance(wanted.min(self.announcements.oldest_peer_read(now)));
         let engine = Arc::clone(self.replication.engine());
+        let mut needs_flush = false;
         for set in self.catalog.sets() {
             let group = group_of_set(set);
-            let (below, aborted) = (horizon.collectable(group), horizon.aborted(group));
+            let (mut below, aborted) = (horizon.collectable(group), horizon.aborted(group));
+            // Asked second, so that it covers every commit that `below` rests on.
+            let limit = self.collection.unflushed.limit(group, &horizon, &engine);
+            if limit < below {
+                below = limit;
+                needs_flush = true;
+            }
             let (start, end) = (set.to_be_bytes(), (set + 1).to_be_bytes());
             let span = Span { start: Some(&start), end: Some(&end) };
             engine.set_gc(Keyspace(DATA), span, below.0, Arc::clone(&aborted)).expect(VERSIONED);
             self.forget_aborted(group, (&start, &end), &aborted);
+        }
+        if needs_flush {
+            self.replication.flush();
         }
 
         let below = expired_outcomes(self.replication.hlc());
@@ -219,13 +233,23 @@ impl NodeCore {
         self.runtime.submit(Pool::Background, Box::new(search));
     }
 
-    /// Passes the dropped ranges that a worker has found to the engine; false while it is still searching.
+    /// Passes the dropped ranges that a worker has found to the engine; false while it is still searching, or what it
+    /// has read is not flushed.
     fn take_search(&mut self) -> bool {
-        let Collection { search, dropped, .. } = &mut self.collection;
+        let Collection { search, searched_upto, dropped, .. } = &mut self.collection;
         let Some(results) = search else { return true };
         let Some(found) = results.get() else { return false };
+        let engine = self.replication.engine();
+        let positions = searched_upto.get_or_insert_with(|| {
+            let groups = found.keys().map(|set| group_of_set(*set)).chain([self.catalog.group()]);
+            groups.map(|group| AppliedAt::now(group, engine)).collect()
+        });
+        if !positions.iter().all(|it| it.is_flushed(engine)) {
+            self.replication.flush();
+            return false;
+        }
         dropped.extend(found.clone());
-        *search = None;
+        (*search, *searched_upto) = (None, None);
         self.declare_dropped();
         true
     }
@@ -233,8 +257,10 @@ impl NodeCore {
     /// Forgets the garbage found in replicas whose state has been replaced. A running search may
     /// have read them, so its results are ignored.
     pub(super) fn forget_garbage(&mut self, groups: &[GroupId]) {
-        let Collection { search, dropped, void, .. } = &mut self.collection;
-        *search = None;
+        let Collection { search, searched_upto, dropped, unflushed, void, .. } =
+            &mut self.collection;
+        (*search, *searched_upto) = (None, None);
+        unflushed.forget(groups);
         dropped.retain(|set, _| !groups.contains(&group_of_set(*set)));
         void.retain(|(group, _), _| !groups.contains(group));
         self.declare_dropped();

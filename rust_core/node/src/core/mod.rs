@@ -37,6 +37,7 @@ mod role_status;
 mod spill;
 mod status;
 mod threads;
+mod unflushed;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,11 +1,13 @@
 //! Garbage collection removes old versions, so that a table does not grow under repeated updates,
 //! and the rows of dropped tables.
 
+use std::sync::Arc;
+
 use phantom_base::{GroupId, Random, SeededRandom};
 use phantom_sim::{MS, Simulation};
 use phantom_vfs::Vfs;
 
-use super::resets::started;
+use super::resets::{answered, connected, started};
 use super::workload::prepare;
 use crate::cluster::Cluster;
 
@@ -93,6 +95,40 @@ fn drop_one_of_two_tables(mut cluster: Cluster) {
     for n in 0..3 {
         assert_eq!(cluster.ask(n, "SELECT id FROM rows").rows.len(), CHANGES / 4);
         assert_eq!(cluster.ask(n, "SELECT id FROM gone").rows.len(), 0);
+    }
+}
+
+/// Otherwise a restarted replica would miss rows until it has applied that commit again.
+#[test]
+fn rows_are_discarded_only_after_the_commit_that_removed_them_is_flushed() {
+    for (writes, commit) in [("SELECT 1", "DROP TABLE gone"), ("BEGIN; DELETE FROM gone", "COMMIT")]
+    {
+        let mut cluster = started();
+        assert_eq!(cluster.ask(0, "CREATE TABLE gone (id int8 PRIMARY KEY, v text)").error, None);
+        for n in 0..CHANGES / 4 {
+            let answer = cluster.ask(0, &format!("INSERT INTO gone VALUES ({n}, '{}')", value(n)));
+            assert_eq!(answer.error, None);
+        }
+        let mut client = connected(&mut cluster, 0);
+        let mut run = |cluster: &mut Cluster, text: &str| {
+            client.query(text);
+            let answer = cluster.calm_until(text, |cluster| answered(cluster, &mut client));
+            assert_eq!(answer.error, None);
+            cluster.steps(20);
+        };
+
+        // The DELETE's intents reach the tables, and its commit stays in the memtable.
+        run(&mut cluster, writes);
+        let engine = Arc::clone(cluster.core(0).replication().engine());
+        cluster.core(0).replication().flush();
+        cluster.steps(100);
+        let before_commit = engine.position(GroupId::ROWS.0);
+        run(&mut cluster, commit);
+
+        let written = (CHANGES / 4 * VALUE_BYTES / 2) as u64;
+        assert!(cluster.counter(0, "table_bytes") > written);
+        cluster.until(commit, |cluster| cluster.counter(0, "table_bytes") < written / 8);
+        assert!(engine.flushed_position(GroupId::ROWS.0) > before_commit, "{commit}");
     }
 }
 
