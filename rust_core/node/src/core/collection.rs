@@ -7,7 +7,7 @@
 //! the oldest possible read. A worker searches for them, and the horizon does not move until it has
 //! finished. Rows that a later descriptor refers to were written later, or are intents, which are
 //! not collected before every read sees them. Collection sets no timer: an idle node has nothing to
-//! collect. It never rests on a commit that a crash could undo, and starts a flush if it must (`unflushed`).
+//! collect. It keeps the rows that a restarted replica would need, and starts a flush to free them (`unflushed`).
 //!
 //! The horizon stays below the retention holds and frontiers, unless the disk is short of space. A node that
 //! has started, or has lost touch with the catalog's group, may not know them all. Its horizon therefore
@@ -57,8 +57,8 @@ pub struct Collection {
     dropped: Map<u32, Dropped>,
     /// Where a worker puts the results of its search. A set that it could not decide is missing.
     search: Option<Arc<OnceLock<Map<u32, Dropped>>>>,
-    /// The positions that must be flushed before the finished search takes effect.
-    searched_upto: Option<Vec<AppliedAt>>,
+    /// The results of a finished search, and the positions that must be flushed before they take effect.
+    found: Option<(Map<u32, Dropped>, Vec<AppliedAt>)>,
     unflushed: UnflushedCommits,
     /// Aborted intents: the engine's epoch, and their group's applied position, when they became void.
     void: Map<(GroupId, Timestamp), (u64, u64)>,
@@ -69,8 +69,8 @@ impl Collection {
     pub fn new(keep_ns: Nanos, replication: &Replication, horizon: &Horizon) -> Self {
         horizon.set_former(replication.collection_limit(keep_ns / MS));
         let (catalog, holds) = ((0, Timestamp::MIN), HoldsState::Stale);
-        let (dropped, search, searched_upto, unflushed, void) = Default::default();
-        Self { keep_ns, next: 0, holds, catalog, dropped, search, searched_upto, unflushed, void }
+        let (dropped, search, found, unflushed, void) = Default::default();
+        Self { keep_ns, next: 0, holds, catalog, dropped, search, found, unflushed, void }
     }
 
     /// Takes the outcome of the barrier in the catalog's group.
@@ -94,7 +94,9 @@ impl NodeCore {
             return;
         }
         self.collect_versions(now);
-        self.search_for_dropped();
+        if self.adopt_found() {
+            self.search_for_dropped();
+        }
     }
 
     /// Before a collection that is due, requests a barrier if this node may have missed a retention hold.
@@ -233,23 +235,30 @@ impl NodeCore {
         self.runtime.submit(Pool::Background, Box::new(search));
     }
 
-    /// Passes the dropped ranges that a worker has found to the engine; false while it is still searching, or what it
-    /// has read is not flushed.
+    /// Takes the dropped ranges that a worker has found; false while it is still searching.
     fn take_search(&mut self) -> bool {
-        let Collection { search, searched_upto, dropped, .. } = &mut self.collection;
+        let Collection { search, found, .. } = &mut self.collection;
         let Some(results) = search else { return true };
-        let Some(found) = results.get() else { return false };
-        let engine = self.replication.engine();
-        let positions = searched_upto.get_or_insert_with(|| {
-            let groups = found.keys().map(|set| group_of_set(*set)).chain([self.catalog.group()]);
-            groups.map(|group| AppliedAt::now(group, engine)).collect()
-        });
-        if !positions.iter().all(|it| it.is_flushed(engine)) {
+        let Some(sets) = results.get() else { return false };
+        if !sets.is_empty() {
+            let groups = sets.keys().map(|set| group_of_set(*set)).chain([self.catalog.group()]);
+            let positions = groups.map(|group| AppliedAt::now(group, self.replication.engine()));
+            *found = Some((sets.clone(), positions.collect()));
+        }
+        *search = None;
+        true
+    }
+
+    /// Passes those ranges to the engine; false until the commits that the search has read are flushed.
+    fn adopt_found(&mut self) -> bool {
+        let Collection { found, dropped, .. } = &mut self.collection;
+        let Some((sets, positions)) = found else { return true };
+        if !positions.iter().all(|it| it.is_flushed(self.replication.engine())) {
             self.replication.flush();
             return false;
         }
-        dropped.extend(found.clone());
-        (*search, *searched_upto) = (None, None);
+        dropped.append(sets);
+        *found = None;
         self.declare_dropped();
         true
     }
@@ -257,9 +266,8 @@ impl NodeCore {
     /// Forgets the garbage found in replicas whose state has been replaced. A running search may
     /// have read them, so its results are ignored.
     pub(super) fn forget_garbage(&mut self, groups: &[GroupId]) {
-        let Collection { search, searched_upto, dropped, unflushed, void, .. } =
-            &mut self.collection;
-        (*search, *searched_upto) = (None, None);
+        let Collection { search, found, dropped, unflushed, void, .. } = &mut self.collection;
+        (*search, *found) = (None, None);
         unflushed.forget(groups);
         dropped.retain(|set, _| !groups.contains(&group_of_set(*set)));
         void.retain(|(group, _), _| !groups.contains(group));
