@@ -1,7 +1,7 @@
 //! Tests of disks that fill and empty: leadership, refused writes and durability. `seeds` selects
 //! the seeds.
 
-use phantom_base::{Random, Set, Term};
+use phantom_base::{Lsn, Random, Set, Term};
 use phantom_raft::{FreeSpace, RoleName};
 use phantom_replication::Refused;
 use phantom_replication::entry::NewEntry;
@@ -285,12 +285,16 @@ fn fill_and_empty(seed: u64) -> u64 {
     }
     settle(&mut world, 1_000);
     // A node that found its disk full may keep running until it applies the next entry.
-    let mut restarted = Set::new();
-    start_the_stopped(&mut world, &mut restarted);
+    let is_healthy = |n: &usize| {
+        let up = world.nodes[*n].up.as_ref();
+        up.is_some_and(|up| up.replication.engine().try_apply(&[], &[], Lsn(0)).is_ok())
+    };
+    let mut healthy = (0..3).filter(is_healthy).collect();
+    start_the_stopped(&mut world, &mut healthy);
     world.propose(leader(&world, ROWS), ROWS, 100).expect("it leads and has space");
     settle(&mut world, 1_000);
     if world.nodes.iter().any(|node| node.up.is_none()) {
-        start_the_stopped(&mut world, &mut restarted);
+        start_the_stopped(&mut world, &mut healthy);
     }
     let lead = leader(&world, ROWS);
     write(&mut world, lead, 3);
@@ -298,12 +302,12 @@ fn fill_and_empty(seed: u64) -> u64 {
     world.common.judge.lock().kept[&ROWS].len() as u64
 }
 
-/// Starts nodes until all keep running. None may need a second start.
-fn start_the_stopped(world: &mut World, restarted: &mut Set<usize>) {
+/// Starts nodes until all keep running. A node that is `healthy`, or was started here, must not stop.
+fn start_the_stopped(world: &mut World, healthy: &mut Set<usize>) {
     loop {
         for n in 0..3 {
             if world.nodes[n].up.is_none() {
-                assert!(restarted.insert(n), "node {n} has stopped again, although it has space");
+                assert!(healthy.insert(n), "node {n} has stopped, although it was healthy");
                 world.start(n);
             }
         }

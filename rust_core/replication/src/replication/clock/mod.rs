@@ -398,7 +398,7 @@ impl Stamps {
     fn rejoin_survivor(&mut self, clock: &dyn Clock, now: Nanos) {
         let own = self.physical.look(clock, self.slew);
         let is_far = |time: &Nanos| *time > own + OFFSET_MAX_MS * MS;
-        // Two nodes with fast wall clocks must not lead each other away from the majority in turn.
+        // Nodes with fast wall clocks that form no majority must not lead each other away in turn.
         let furthest = if self.has_waited {
             self.peers.majority_with_own(now)
         } else {

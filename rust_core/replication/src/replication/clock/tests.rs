@@ -360,19 +360,23 @@ fn another_fast_node_of_five_does_not_end_a_wait() {
 }
 
 #[test]
-fn a_node_that_had_to_wait_does_not_step_to_a_lone_peer_again() {
-    let clock = Set::at(99_000, HOUR_MS);
-    let mut stamps = settled(&clock);
-    let mut majority_ms = physical_ms(&mut stamps, &clock);
+fn a_node_that_had_to_wait_does_not_step_to_a_minority_again() {
+    // Node 5 is a learner, or one of five voters.
+    for voters in [3, 5] {
+        let clock = Set::at(99_000, HOUR_MS);
+        let mut stamps = settled(&clock);
+        stamps.peers().set_voters(Voters::of(NodeId(1), (1..=voters).map(NodeId)));
+        let mut majority_ms = physical_ms(&mut stamps, &clock);
 
-    for _ in 0..100 {
-        stamps.hear(NodeId(4), report(majority_ms + 1_500, 0), &clock);
-        let ahead = physical_ms(&mut stamps, &clock).cast_signed() - majority_ms.cast_signed();
-        stamps.hear(NodeId(3), report(majority_ms, ahead), &clock);
-        hear_only_one_peer(&mut stamps, &clock, &mut majority_ms, 100);
+        for _ in 0..100 {
+            stamps.hear(NodeId(5), report(majority_ms + 1_500, 0), &clock);
+            let ahead = physical_ms(&mut stamps, &clock).cast_signed() - majority_ms.cast_signed();
+            (3..=4).for_each(|n| stamps.hear(NodeId(n), report(majority_ms, ahead), &clock));
+            hear_only_one_peer(&mut stamps, &clock, &mut majority_ms, 100);
+        }
+
+        assert!(stamps.tick(&clock).expect("its wait is over").ms() <= majority_ms + 60);
     }
-
-    assert!(stamps.tick(&clock).expect("its wait is over").ms() <= majority_ms + 60);
 }
 
 #[test]
