@@ -168,3 +168,21 @@ def test_deparsing_a_deep_expression_crashes_no_node(
                     db.execute("INSERT INTO written DEFAULT VALUES")
             assert db.execute("SELECT 1").fetchone() == (1,)
         db.execute("DROP TABLE IF EXISTS written")
+
+
+def test_copies_of_with_queries_are_limited(node: NodeProcess) -> None:
+    def chain(levels: int) -> str:
+        queries = ["c0 AS NOT MATERIALIZED (SELECT current_setting('app.n')::int AS n)"]
+        queries += [
+            f"c{n + 1} AS NOT MATERIALIZED (SELECT a.n + b.n AS n FROM c{n} a, c{n} b)"
+            for n in range(levels)
+        ]
+        return f"""
+            WITH {", ".join(queries)}
+            SELECT set_config('app.n', g::text, true), (SELECT n + g FROM c{levels})
+            FROM generate_series(1, 2) g"""
+
+    with session(node) as db:
+        assert db.execute(chain(3)).fetchall() == [("1", 9), ("2", 18)]
+        with pytest.raises(psycopg.errors.StatementTooComplex, match="NOT MATERIALIZED"):
+            db.execute(chain(30))

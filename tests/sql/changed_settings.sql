@@ -156,3 +156,5 @@ SELECT g, set_config('cs.run', g::text, true), (WITH d AS MATERIALIZED (SELECT c
 SELECT o, (WITH d AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int AND k <= o) SELECT array_agg(v) FROM (SELECT set_config('cs.run', g::text, true), (SELECT sum(k) FROM d WHERE g > 0) AS v FROM generate_series(1, 4) g) x) FROM generate_series(2, 3) o
 
 WITH c AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int), d AS NOT MATERIALIZED (SELECT k FROM c) SELECT set_config('cs.run', g::text, true), (SELECT sum(k) + g FROM d), (SELECT sum(k) * g FROM d) FROM generate_series(1, 3) g
+
+WITH c AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int), unread AS (SELECT k FROM c) SELECT set_config('cs.run', g::text, true), (SELECT sum(k) + g FROM c) FROM generate_series(1, 3) g

@@ -12,10 +12,16 @@ use phantom_query::bound::{Common, Expr, ExprKind, JoinTree, Nested, Query, Rows
 use phantom_types::{Datum, TypeId};
 
 /// The most expression nodes that copies add to a statement. A chain of them grows exponentially.
-const COPIED_MAX: usize = 20_000;
+const COPIED_MAX: usize = 1 << 18;
 
 /// Removes the WITH queries that are never referenced, unless they write.
 pub fn forget_unnamed(query: &mut Query) {
+    // As in PostgreSQL, all references count here, even those that are about to be removed.
+    for at in 0..query.with.len() {
+        if references(query, query.with[at].number) > 1 {
+            query.with[at].is_materialized.get_or_insert(true);
+        }
+    }
     for at in (0..query.with.len()).rev() {
         let common = query.with.remove(at);
         if common.query.is_write()

@@ -135,7 +135,8 @@ pub struct Common {
     pub query: Query,
     /// The recursive part of WITH RECURSIVE.
     pub recursion: Option<Recursion>,
-    /// True for MATERIALIZED, and false for NOT MATERIALIZED. Simplification consumes it, so it is not encoded.
+    /// False for NOT MATERIALIZED; otherwise true for MATERIALIZED or several references.
+    /// Simplification consumes it, so it is not encoded.
     pub is_materialized: Option<bool>,
 }
 
