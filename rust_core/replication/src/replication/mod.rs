@@ -86,7 +86,7 @@ pub use survivor::{SurvivingReplica, Survivor};
 pub use workers::apply::{Applied, Both, Mark, NoObserver, Observer, Replaced};
 
 use ceiling::Ceiling;
-use clock::{ReportedVoters, Stamps, read_support};
+use clock::{Stamps, read_support};
 use formation::{node_slot, read_bound, read_formation, renew_formation};
 use free_space::SpaceWatch;
 use frontiers::Frontiers;
@@ -257,7 +257,6 @@ pub struct Replication {
     next_release: Nanos,
     /// When each connected peer is due its next clock report.
     reports_due: Map<NodeId, Nanos>,
-    reported_voters: ReportedVoters,
     /// The interval between clock reports.
     report_every: Nanos,
     syncs: SyncWatch,
@@ -347,7 +346,6 @@ impl Replication {
             queue_bytes_max: settings.queue_bytes_max,
             next_release: 0,
             reports_due: Map::new(),
-            reported_voters: ReportedVoters::default(),
             // Even on a WAN, because clock estimates loosen with age.
             report_every: Network::Lan.heartbeat_ns(),
             syncs: SyncWatch::default(),

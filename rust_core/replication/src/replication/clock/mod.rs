@@ -39,10 +39,11 @@ use phantom_raft::Network;
 pub use peers::{ClockReport, Voters};
 pub use promises::{encode_support, read_support};
 pub use shared::SharedClock;
-pub use voters::{ReportedVoters, VoterList};
+pub use voters::VoterList;
 
 use peers::PeerClocks;
 use physical::{Physical, Slew};
+use voters::ReportedVoters;
 
 /// The minimum lead of a new bound in milliseconds. It is renewed when half of the lead remains.
 const AHEAD_MS: u64 = 1_000;
@@ -108,6 +109,7 @@ pub struct Stamps {
     physical: Physical,
     slew: Slew,
     peers: PeerClocks,
+    reported_voters: ReportedVoters,
     next_judgement: Nanos,
     /// Since when the majority that this node hears has been behind by more than the maximum offset.
     far_ahead_since: Option<Nanos>,
@@ -149,6 +151,7 @@ impl Stamps {
             physical: Physical::starting_at(begin, clock),
             slew: Slew::Hold,
             peers: PeerClocks::default(),
+            reported_voters: ReportedVoters::default(),
             next_judgement: 0,
             far_ahead_since: None,
             is_waiting: false,
@@ -320,6 +323,11 @@ impl Stamps {
     /// The peers' clock reports, so that the caller can record link changes.
     pub fn peers(&mut self) -> &mut PeerClocks {
         &mut self.peers
+    }
+
+    /// The voters that the peers have named.
+    pub fn reported_voters(&mut self) -> &mut ReportedVoters {
+        &mut self.reported_voters
     }
 
     /// Records a peer's report. Call before handling the rest of its frame.

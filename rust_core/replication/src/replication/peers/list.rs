@@ -142,7 +142,8 @@ impl Replication {
         let known = |nodes: &[NodeId]| -> Vec<NodeId> {
             nodes.iter().copied().filter(|it| self.peers.has(*it)).collect()
         };
-        let reported = self.reported_voters.newer_than(own.as_ref(), self.clock.monotonic_ns());
+        let now = self.clock.monotonic_ns();
+        let reported = self.stamps.reported_voters().newer_than(own.as_ref(), now);
         let voters = match reported {
             Some(list) if 2 * known(&list.nodes).len() > list.nodes.len() => list.nodes.clone(),
             _ => own.map(|list| known(&list.nodes)).unwrap_or_default(),

@@ -140,7 +140,7 @@ impl Replication {
     ) -> Result<(), BadFrame> {
         let lists = self.link(peer)?.contents(stream, frame, Section::Voters);
         for list in lists.map(VoterList::decode).collect::<Result<Vec<_>, _>>()? {
-            self.reported_voters.hear(list, self.clock.monotonic_ns());
+            self.stamps.reported_voters().hear(list, self.clock.monotonic_ns());
         }
 
         let clocks = self.link(peer)?.contents(stream, frame, Section::Clock);
