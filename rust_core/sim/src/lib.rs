@@ -25,4 +25,4 @@ pub mod trouble;
 
 pub use clock::{MS, NodeClock};
 pub use machines::{Boot, DIR, Machine, Machines, cluster_id, fresh_disks};
-pub use simulation::Simulation;
+pub use simulation::{PATIENCE_NS, Simulation};

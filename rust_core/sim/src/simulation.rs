@@ -11,7 +11,7 @@ use crate::clock::MS;
 use crate::machines::{Boot, Machines};
 
 /// How long a test waits for a condition while there are no faults.
-const PATIENCE_NS: Nanos = 60_000 * MS;
+pub const PATIENCE_NS: Nanos = 60_000 * MS;
 /// The step of `calm_until`.
 const CALM_STEP_NS: Nanos = 5 * MS;
 /// The most background items that a node runs in a step without faults.
@@ -149,27 +149,38 @@ pub trait Simulation: DerefMut<Target = Machines<Self::Process>> + Sized {
 
     /// Runs without new faults until `look` returns a value. `what` names it in a failure.
     fn calm_until<T>(&mut self, what: &str, look: impl FnMut(&mut Self) -> Option<T>) -> T {
-        poll(self, CALM_STEP_NS, what, look)
+        self.calm_within(PATIENCE_NS, what, look)
+    }
+
+    /// Like `calm_until`, for work that may take another time than a minute.
+    fn calm_within<T>(
+        &mut self,
+        patience: Nanos,
+        what: &str,
+        look: impl FnMut(&mut Self) -> Option<T>,
+    ) -> T {
+        poll(self, CALM_STEP_NS, patience, what, look)
     }
 
     /// Runs without new faults until a condition holds, checking it every millisecond.
     fn until(&mut self, what: &str, mut holds: impl FnMut(&mut Self) -> bool) {
-        poll(self, MS, what, |cluster| holds(cluster).then_some(()));
+        poll(self, MS, PATIENCE_NS, what, |cluster| holds(cluster).then_some(()));
     }
 }
 
 fn poll<S: Simulation, T>(
     cluster: &mut S,
     step: Nanos,
+    patience: Nanos,
     what: &str,
     mut look: impl FnMut(&mut S) -> Option<T>,
 ) -> T {
-    let end = cluster.now() + PATIENCE_NS;
+    let end = cluster.now() + patience;
     loop {
         if let Some(found) = look(cluster) {
             return found;
         }
-        assert!(cluster.now() < end, "not within a minute without faults: {what}");
+        assert!(cluster.now() < end, "not within {} ms without faults: {what}", patience / MS);
         cluster.calm_step(step);
     }
 }

@@ -10,7 +10,7 @@ use phantom_reactor::traffic::Command;
 use phantom_replication::features::{DECISIONS, NUMBERED_PARTS, TABLE_QUEUES};
 use phantom_sim::seeds::{self, sometimes};
 use phantom_sim::trouble::{self, Trouble, strength};
-use phantom_sim::{MS, Simulation};
+use phantom_sim::{MS, PATIENCE_NS, Simulation};
 
 use super::control;
 use super::judges::Judges;
@@ -198,9 +198,11 @@ impl Run {
         let Self { cluster, workload, judges, .. } = self;
         cluster.hosts.iter_mut().for_each(|node| node.sql_waits_until = 0);
         // Clients may queue for the same rows, and each needs seconds in a run that logs all rows in pieces.
+        // The longest transaction logs 18 rows of 200 pieces each, one round trip at a time, in about 80 s.
+        let patience = if cluster.logs_in_pieces() { 2 * PATIENCE_NS } else { PATIENCE_NS };
         loop {
             let before = if cluster.logs_in_pieces() { workload.busy_clients().max(1) } else { 1 };
-            let left = cluster.calm_until("a further client finishes", |cluster| {
+            let left = cluster.calm_within(patience, "a further client finishes", |cluster| {
                 workload.step(cluster, judges, false);
                 Some(workload.busy_clients()).filter(|left| *left < before)
             });
