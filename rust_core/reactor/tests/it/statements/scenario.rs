@@ -198,8 +198,9 @@ impl Run {
         let Self { cluster, workload, judges, .. } = self;
         cluster.hosts.iter_mut().for_each(|node| node.sql_waits_until = 0);
         // Clients may queue for the same rows, and each needs seconds in a run that logs all rows in pieces.
-        // The longest transaction logs 18 rows of 200 pieces each, one round trip at a time, in about 80 s.
-        let patience = if cluster.logs_in_pieces() { 2 * PATIENCE_NS } else { PATIENCE_NS };
+        // A large row has 200 pieces there, each with a round trip, and takes 5 s. A transaction writes up to 18 such
+        // rows, and a split copies a shard of them.
+        let patience = if cluster.logs_in_pieces() { 5 * PATIENCE_NS } else { PATIENCE_NS };
         loop {
             let before = if cluster.logs_in_pieces() { workload.busy_clients().max(1) } else { 1 };
             let left = cluster.calm_within(patience, "a further client finishes", |cluster| {
@@ -213,7 +214,7 @@ impl Run {
         // Statements of disconnected clients may still take effect, and the nodes agree only after
         // that.
         let settled = cluster.now() + LINKS_ARE_EMPTY_NS;
-        cluster.calm_until("nothing is under way", |cluster| {
+        cluster.calm_within(patience, "nothing is under way", |cluster| {
             let is_quiet = cluster.now() > settled
                 && (0..NODES as usize).all(|n| {
                     let stats = cluster.core(n).stats();
