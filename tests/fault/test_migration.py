@@ -7,6 +7,7 @@ from contextlib import contextmanager
 import psutil
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_until
+from kit.gauges import metric
 from kit.migrating import contents, pair_of, run
 from kit.servers import has_postgres, postgres
 from kit.subscriptions import children
@@ -92,6 +93,23 @@ def wait_for_new_writes(cluster, pair):
     wait_for_row(cluster, pair.source, passed)
 
 
+def move_back(cluster, pair):
+    """Leaderships return after a restart. That advances the sequences, and may refuse one run."""
+
+    def term():
+        return max(
+            metric(it, f'phantomdb_group_term{{group="{ROWS_GROUP}"}}') for it in cluster.nodes
+        )
+
+    before = term()
+    with launched(pair, "back") as back:
+        _, errors = back.communicate(timeout=280)
+    if back.returncode != 0:
+        assert "its leader has changed" in errors, errors
+        assert term() > before, errors
+        pair.command("back")
+
+
 def test_a_database_under_pgbench_arrives_whole_and_returns_despite_kills(tmp_path):
     with (
         postgres(wal_level="logical") as port,
@@ -148,6 +166,6 @@ def test_a_database_under_pgbench_arrives_whole_and_returns_despite_kills(tmp_pa
                 finally:
                     process.kill()
         wait_for_row(cluster, pair.target, "SELECT 1 FROM pg_locks HAVING count(*) = 0")
-        pair.command("back")
+        move_back(cluster, pair)
         pair.assert_moved()
         subprocess.run(["pgbench", "-nt5", pair.source.url], check=True, timeout=120)

@@ -34,6 +34,7 @@ _RESTRICTED_OWNERS = """
         AND (relforcerowsecurity OR NOT has_table_privilege(relowner, oid, privilege))"""
 _AS_SUPERUSER = "its owner is restricted, so the source applies all changes as a superuser"
 _STAY = "The source keeps following. Keep the application on the cluster."
+_STOP_WRITES = "Stop the application's writes, and run back again."
 
 
 def _subscribe(source: Endpoint, name: str, conninfo: str, option: str) -> None:
@@ -170,13 +171,15 @@ def verify(
         if target.retried(partial(contents.digest, target, table)) != digests[table.name]:
             raise _written(f"table {table.name} has changed")
     if target.retried(lambda: inventory.sequences(target)) != sequences:
-        raise _written("a sequence has changed")
+        raise Refused(
+            "a sequence has changed: the cluster is still being written, or its leader has changed",
+            hint=_STOP_WRITES,
+        )
     return {name: it.rows for name, it in digests.items()}, findings
 
 
 def _written(evidence: str) -> Refused:
-    hint = "Stop the application's writes, and run back again."
-    return Refused(f"the cluster is still being written: {evidence}", hint=hint)
+    return Refused(f"the cluster is still being written: {evidence}", hint=_STOP_WRITES)
 
 
 def _require_no_writers(target: Endpoint, tables: Sequence[Table]) -> None:
