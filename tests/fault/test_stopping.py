@@ -142,12 +142,13 @@ def test_a_statement_that_runs_at_a_leader_that_stops_is_answered(tmp_path: Path
         leader = leader_of(cluster, ROWS_GROUP)
         other = next(node for node in cluster.nodes if node is not leader)
         with Frontend.connect(other.pg.port) as theirs, Frontend.connect(leader.pg.port) as own:
-            # Once the table is analyzed, a follower would scan its own replica.
+            # Otherwise the follower would scan its own replica.
             assert not theirs.query("SET phantom.pushdown = off").errors
-            assert not own.query("ANALYZE wide").errors
             for frontend in (theirs, own):
                 frontend.send(query(PAIRS))
-            wait_until(leader, "both run", lambda: metric(leader, "phantomdb_requests") == 2)
+                assert frontend.receive()[0] == "T"
+            running = [metric(node, "phantomdb_requests") for node in (leader, other)]
+            assert running == [2, 0]
             leader.ask_to_stop()
             for frontend in (theirs, own):
                 answer = frontend.answer()
