@@ -95,10 +95,7 @@ impl Inlining {
         if readers > 1 {
             self.copied_nodes += (readers - 1) * body.size();
             if self.copied_nodes > COPIED_MAX {
-                let message = format!(
-                    "WITH queries that are NOT MATERIALIZED repeat more than {COPIED_MAX} parts"
-                );
-                return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message));
+                return Err(too_many_copies());
             }
             // The copies share their relation numbers, so nothing may move into or out of them.
             body.offset.get_or_insert(Expr::constant(Datum::Int8(0), TypeId::INT8));
@@ -106,6 +103,13 @@ impl Inlining {
         Copying { number, body: Nested::of(body) }.query(query);
         Ok(())
     }
+}
+
+fn too_many_copies() -> Error {
+    let message = "the statement is too large once its NOT MATERIALIZED queries are inlined";
+    Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
+        .with_detail(format!("Their copies have more than {COPIED_MAX} expression nodes."))
+        .with_hint("Remove NOT MATERIALIZED from the WITH queries that are read several times.")
 }
 
 fn is_movable(Common { query, recursion, .. }: &Common) -> bool {
