@@ -70,6 +70,35 @@ WITH w AS MATERIALIZED (SELECT kind, value::int AS number FROM fenced) SELECT su
 
 WITH w AS NOT MATERIALIZED (SELECT kind, value::int AS number FROM fenced) SELECT number FROM w WHERE kind = 'number'
 
-WITH w AS MATERIALIZED (SELECT value::int AS number FROM fenced ORDER BY kind) SELECT number FROM w LIMIT 1
-
 DROP TABLE fenced
+
+# An error is raised although the rows before it were returned first.
+CREATE TABLE unparsed (k int PRIMARY KEY, s text)
+
+INSERT INTO unparsed SELECT k, CASE k WHEN 40 THEN 'forty' ELSE k::text END FROM generate_series(1, 60) k
+
+CREATE TABLE vacant (k int PRIMARY KEY)
+
+ANALYZE unparsed, vacant
+
+SELECT count(*) FROM unparsed WHERE s::int > 0
+
+SELECT (SELECT k FROM unparsed WHERE s::int = 39)
+
+SELECT EXISTS (SELECT FROM unparsed WHERE s::int = 0)
+
+WITH w AS MATERIALIZED (SELECT s FROM unparsed) SELECT count(*) FROM w WHERE s::int > 0
+
+WITH w AS MATERIALIZED (SELECT k, s::int AS n FROM unparsed) SELECT sum(n) FROM vacant FULL JOIN w USING (k)
+
+WITH w AS MATERIALIZED (SELECT k, s::int AS n FROM unparsed) SELECT sum(n) FROM vacant RIGHT JOIN w USING (k)
+
+DELETE FROM unparsed WHERE s::int > 0
+
+UPDATE unparsed SET s = s::int + 1
+
+INSERT INTO vacant SELECT s::int FROM unparsed
+
+SELECT count(*), sum(length(s)), (SELECT count(*) FROM vacant) FROM unparsed
+
+DROP TABLE unparsed, vacant

@@ -4,23 +4,25 @@ use phantom_base::Result;
 use phantom_types::{Batch, Column};
 
 use crate::operator::{Operator, Progress, RewoundSource, StepContext};
-use crate::program::{Program, narrow};
+use crate::program::{LaterError, Program};
 
 /// WHERE above a join, and HAVING.
 pub(crate) struct Filter {
     input: Box<dyn Operator>,
     conditions: Vec<Program>,
+    error: LaterError,
 }
 
 impl Filter {
     /// The rows of `input` for which all conditions are true.
     pub fn new(input: Box<dyn Operator>, conditions: Vec<Program>) -> Self {
-        Self { input, conditions }
+        Self { input, conditions, error: LaterError::default() }
     }
 }
 
 impl Operator for Filter {
     fn rewind(&mut self) -> Option<&mut dyn RewoundSource> {
+        self.error = LaterError::default();
         self.input.rewind()
     }
 
@@ -33,13 +35,14 @@ impl Operator for Filter {
         }
         let held = cx.eval.meter.held();
         loop {
+            self.error.raise()?;
             cx.eval.meter.settle(held);
             let mut batch = match self.input.step(cx)? {
                 Progress::Batch(batch) => batch,
                 other => return Ok(other),
             };
-            let kept = narrow(&mut self.conditions, batch.columns(), batch.rows(), cx.eval)?;
-            if let Some(kept) = kept {
+            let rows = (batch.columns(), batch.rows());
+            if let Some(kept) = self.error.narrow(&mut self.conditions, rows, cx.eval)? {
                 batch.select(kept);
                 batch = batch.compact();
             }
@@ -82,22 +85,25 @@ pub(crate) struct Project {
     exprs: Vec<Program>,
     /// Whether they are the first columns of the input, in their order.
     is_prefix: bool,
+    error: LaterError,
 }
 
 impl Project {
     /// A column for each program.
     pub fn new(input: Box<dyn Operator>, exprs: Vec<Program>) -> Self {
         let is_prefix = exprs.iter().enumerate().all(|(at, it)| it.is_column(at));
-        Self { input, exprs, is_prefix }
+        Self { input, exprs, is_prefix, error: LaterError::default() }
     }
 }
 
 impl Operator for Project {
     fn rewind(&mut self) -> Option<&mut dyn RewoundSource> {
+        self.error = LaterError::default();
         self.input.rewind()
     }
 
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        self.error.raise()?;
         let held = cx.eval.meter.held();
         let batch = match self.input.step(cx)? {
             Progress::Batch(batch) => batch,
@@ -111,11 +117,12 @@ impl Operator for Project {
         }
 
         let with_input = cx.eval.meter.held();
-        let mut columns = Vec::with_capacity(self.exprs.len());
-        for expr in &mut self.exprs {
-            columns.push(expr.run(batch.columns(), batch.selection(), cx.eval)?);
+        let (columns, rows) =
+            self.error.project(&mut self.exprs, (batch.columns(), batch.rows()), cx.eval)?;
+        if rows == 0 {
+            self.error.raise()?;
         }
         cx.eval.meter.settle(held + cx.eval.meter.held() - with_input);
-        Ok(Progress::Batch(Batch::new(columns, batch.rows())))
+        Ok(Progress::Batch(Batch::new(columns, rows)))
     }
 }

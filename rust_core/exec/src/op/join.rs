@@ -10,11 +10,13 @@
 //! rows. A *turned* join preserves the right side instead of the left, and returns those rows at
 //! the end, when their matches are known.
 //!
+//! As in PostgreSQL, an error of the right side does not count if an empty left side leaves no result.
+//!
 //! If the right side exceeds the memory, both sides are partitioned by key into temporary files,
 //! and the partitions are joined pair by pair (a Grace hash join).
 
-use phantom_base::Result;
 use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
 use phantom_query::bound::JoinKind;
 use phantom_types::{BATCH_ROWS, Batch, Column, Datum, TypeId};
 
@@ -24,7 +26,7 @@ use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
 use crate::path::Presorted;
 use crate::plan::{FedKeys, KeyFeed};
-use crate::program::{Program, narrow};
+use crate::program::{Program, can_defer, narrow};
 use crate::row_store::RowStore;
 use crate::spill::{Partition, Partitions, Run};
 
@@ -115,6 +117,8 @@ pub(crate) struct HashJoin {
     /// The row after each in its chain.
     next: Vec<u32>,
     is_built: bool,
+    /// The error of the right side, until the left side has a row.
+    right_error: Option<Error>,
     /// For a full or turned join: which right rows have matched, and how many have been examined
     /// since the left side ended.
     partnered: Vec<bool>,
@@ -141,6 +145,7 @@ impl HashJoin {
             chains: Vec::new(),
             next: Vec::new(),
             is_built: false,
+            right_error: None,
             partnered: Vec::new(),
             looked_at: 0,
             is_left_done: false,
@@ -491,14 +496,24 @@ impl HashJoin {
     fn join_sides(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
 
-        // Build the hash table from the right side, until it ends or spills.
-        while !self.is_built && self.spill.is_none() {
+        // Build the hash table from the right side, until it ends, fails or spills.
+        while !self.is_built && self.spill.is_none() && self.right_error.is_none() {
             cx.eval.meter.settle(held);
-            match self.parts.right.step(cx)? {
-                Progress::Batch(batch) => self.build(&batch, cx)?,
-                Progress::Yield => return Ok(Progress::Yield),
-                Progress::Done => self.finish_build(),
+            match self.parts.right.step(cx) {
+                Ok(Progress::Batch(batch)) => self.build(&batch, cx)?,
+                Ok(Progress::Yield) => return Ok(Progress::Yield),
+                Ok(Progress::Done) => self.finish_build(),
+                Err(error) if can_defer(&error) && !self.marks_right_rows() => {
+                    self.right_error = Some(error);
+                }
+                Err(error) => return Err(error),
             }
+        }
+        if let Some(error) = &self.right_error {
+            return match self.parts.left.step(cx)? {
+                Progress::Batch(_) => Err(error.clone()),
+                other => Ok(other),
+            };
         }
         if self.spill.is_some() {
             return Ok(if self.partition(cx)? { Progress::Done } else { Progress::Yield });

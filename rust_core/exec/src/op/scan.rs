@@ -15,7 +15,7 @@ use super::{Cursor, KeyFilter};
 use crate::memory::Reservation;
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
 use crate::path::Ranges;
-use crate::program::{Program, narrow};
+use crate::program::{LaterError, Program};
 
 /// The size of raw rows at which a batch is decoded even if it is not full.
 const RAW_BYTES: usize = 1 << 20;
@@ -61,6 +61,7 @@ pub(crate) struct Scan {
     key_filters: Vec<KeyFilter>,
     raw: RawRows,
     batch_rows: usize,
+    error: LaterError,
     removed: u64,
     usage: KeyUse,
     held: Reservation,
@@ -76,6 +77,7 @@ impl Scan {
             key_filters: Vec::new(),
             raw: RawRows::default(),
             batch_rows: first_rows.clamp(1, BATCH_ROWS),
+            error: LaterError::default(),
             removed: 0,
             usage: KeyUse::default(),
             held: Reservation::new("Scan"),
@@ -140,7 +142,9 @@ impl Scan {
         let unfiltered = rows.len();
         for ScanConditions { columns, programs } in &mut parts.conditions {
             let found = layout.decode(&rows, columns, layout.defaults())?;
-            if let Some(kept) = narrow(programs, found.columns(), rows.len(), cx.eval)? {
+            if let Some(kept) =
+                self.error.narrow(programs, (found.columns(), rows.len()), cx.eval)?
+            {
                 retain(&mut rows, &kept);
                 retain(&mut identities, &kept);
             }
@@ -186,6 +190,7 @@ impl Operator for Scan {
             self.batch_rows = self.batch_rows.min(SHORT_BATCH_ROWS.max(cx.rows as usize));
         }
         loop {
+            self.error.raise()?;
             while !self.cursor.is_done() && self.raw.has_room(self.batch_rows) {
                 if cx.take(1) == 0 {
                     self.reserve(cx)?;

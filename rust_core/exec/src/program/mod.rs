@@ -14,18 +14,20 @@
 //! An operand's register is written and read under the same slot, and is then free for reuse.
 
 mod compile;
+mod later_error;
 mod run;
 mod shape;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use compile::Compiler;
+pub(crate) use later_error::LaterError;
 pub(crate) use shape::{Shape, Source};
 
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Error, Result};
 use phantom_query::bound::{Expr, Test};
-use phantom_types::catalog::Procedure;
+use phantom_types::catalog::{Procedure, Volatility};
 use phantom_types::{Column, Datum, EvalContext, Selection, TypeId};
 
 use crate::key_table::KeyTable;
@@ -222,6 +224,15 @@ impl Program {
         }
     }
 
+    /// Whether a second run may have another result, or repeat an effect.
+    fn is_volatile(&self) -> bool {
+        self.instructions.iter().any(|it| match &it.op {
+            Op::Call { procedure, .. } => procedure.volatility == Volatility::Volatile,
+            Op::Pure { pure, .. } => pure.volatility == Volatility::Volatile,
+            _ => false,
+        })
+    }
+
     /// The type of its value.
     pub fn ty(&self) -> TypeId {
         self.ty
@@ -349,12 +360,18 @@ fn column_at(columns: &[Column], at: usize) -> &Column {
 /// The errors of a statement's subqueries, indexed by the numbers in their error columns.
 pub(crate) type Failures = Arc<JobMutex<Vec<Error>>>;
 
+/// Whether an error concerns only the rows that are being computed. Memory, cancellation, I/O and internal errors
+/// concern the whole statement.
+pub(crate) fn can_defer(error: &Error) -> bool {
+    !["53", "57", "58", "XX"].iter().any(|class| error.sqlstate.as_str().starts_with(class))
+}
+
 /// Keeps a subquery's error until an expression reads its value, and returns its number.
 ///
 /// # Errors
-/// The error itself if it concerns the whole statement: memory, cancellation, I/O or an internal error.
+/// The error itself if it cannot be deferred.
 pub(crate) fn defer(failures: &Failures, error: Error) -> Result<i32> {
-    if ["53", "57", "58", "XX"].iter().any(|class| error.sqlstate.as_str().starts_with(class)) {
+    if !can_defer(&error) {
         return Err(error);
     }
     let mut failures = failures.lock();
