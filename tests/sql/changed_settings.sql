@@ -158,3 +158,10 @@ SELECT o, (WITH d AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run'):
 WITH c AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int), d AS NOT MATERIALIZED (SELECT k FROM c) SELECT set_config('cs.run', g::text, true), (SELECT sum(k) + g FROM d), (SELECT sum(k) * g FROM d) FROM generate_series(1, 3) g
 
 WITH c AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int), unread AS (SELECT k FROM c) SELECT set_config('cs.run', g::text, true), (SELECT sum(k) + g FROM c) FROM generate_series(1, 3) g
+
+# CASE and IN reference it once, and BETWEEN twice.
+WITH c AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int) SELECT set_config('cs.run', g::text, true), CASE (SELECT sum(k) + 0 * g FROM c) WHEN (SELECT max(k) FROM cs_runs WHERE n = 1) THEN 1 WHEN (SELECT max(k) FROM cs_runs WHERE n = 2) THEN 2 END FROM generate_series(1, 3) g
+
+WITH c AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int) SELECT set_config('cs.run', g::text, true), (SELECT sum(k) + 0 * g FROM c) IN (-g, (SELECT max(k) FROM cs_runs WHERE n = g)) FROM generate_series(1, 3) g
+
+WITH c AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int) SELECT set_config('cs.run', g::text, true), (SELECT sum(k) + 0 * g FROM c) BETWEEN (SELECT max(k) FROM cs_runs WHERE n = g) AND (SELECT max(k) FROM cs_runs WHERE n = g) FROM generate_series(1, 3) g

@@ -18,7 +18,7 @@ const COPIED_MAX: usize = 1 << 18;
 pub fn forget_unnamed(query: &mut Query) {
     // As in PostgreSQL, all references count here, even those that are about to be removed.
     for at in 0..query.with.len() {
-        if references(query, query.with[at].number) > 1 {
+        if written_references(query, query.with[at].number) > 1 {
             query.with[at].is_materialized.get_or_insert(true);
         }
     }
@@ -82,7 +82,8 @@ impl Inlining {
             let is_reader = common.query.has_call()
                 || found.iter().any(|earlier| references(&common.query, *earlier) > 0);
             if is_reader
-                && (common.is_materialized.is_some() || references(query, common.number) == 1)
+                && (common.is_materialized.is_some()
+                    || written_references(query, common.number) == 1)
             {
                 found.insert(common.number);
             }
@@ -173,6 +174,19 @@ pub fn references(query: &Query, number: u16) -> usize {
     let mut count = query.derived().filter(|derived| derived.rows == Rows::Common(number)).count();
     query.for_each_query(&mut |inside| count += references(inside, number));
     count
+}
+
+/// As `references`, without the copies that CASE and IN make of their operands. Those keep their relation numbers.
+fn written_references(query: &Query, number: u16) -> usize {
+    fn add_readers(query: &Query, number: u16, readers: &mut Set<u16>) {
+        let own = query.derived().filter(|derived| derived.rows == Rows::Common(number));
+        readers.extend(own.map(|derived| derived.relation));
+        query.for_each_query(&mut |inside| add_readers(inside, number, readers));
+    }
+
+    let mut readers = Set::new();
+    add_readers(query, number, &mut readers);
+    readers.len()
 }
 
 /// Finds the reference to a WITH query in the FROM of a query or of one of its WITH queries.

@@ -177,7 +177,11 @@ impl Binder<'_> {
         let first = self.copy(&value)?;
         let above = self.binary_operator(from, first, low, expr.location)?;
         // Bind the second use of the value here, before the upper bound.
-        let second = self.again(&value)?;
+        let mut second = self.again(&value)?;
+        if value.any(&mut is_reader_of_common) {
+            // As in PostgreSQL, this is a second reference, so the WITH query is materialized.
+            second = self.child(expr.lexpr.as_deref())?;
+        }
         let high = self.child(Some(high))?;
         let high_again = symmetric.then(|| high.clone());
         let below = self.binary_operator(to, second, high, expr.location)?;
@@ -201,4 +205,9 @@ impl Binder<'_> {
         let (left, right) = (self.again(left)?, self.again(right)?);
         self.binary_operator(name, left, right, location)
     }
+}
+
+/// Whether an expression is a subquery that reads a WITH query.
+fn is_reader_of_common(expr: &Expr) -> bool {
+    matches!(&expr.kind, ExprKind::Subquery(it) if it.nested.query.reads_common())
 }
