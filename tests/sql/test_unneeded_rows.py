@@ -3,6 +3,7 @@
 These answers depend on the order of rows, so they are not in a SQL file, which also runs on shards.
 """
 
+import psycopg
 import pytest
 from kit.databases import fresh_database
 from kit.sqlfile import assert_same_answers
@@ -52,6 +53,17 @@ STATEMENTS = {
         "SELECT 1 / (k - 1) FROM unparsed",
         "SELECT k FROM unparsed WHERE 1 / (k - 50) < 5 AND length(s::int::text) > 0",
     ],
+    "into": [
+        "DO $$ DECLARE n int; BEGIN SELECT s::int INTO n FROM unparsed; END $$",
+        "DO $$ DECLARE n int; BEGIN EXECUTE 'SELECT s::int FROM unparsed' INTO n; END $$",
+        "DO $$ DECLARE n int; BEGIN EXECUTE 'SELECT s::int FROM unparsed' INTO STRICT n; END $$",
+        "DO $$ DECLARE n int; BEGIN EXECUTE 'SELECT k FROM unparsed' INTO STRICT n; END $$",
+        """DO $$ DECLARE n int; total int; BEGIN
+            EXECUTE 'SELECT g FROM generate_series(7, 5000) g' INTO n;
+            GET DIAGNOSTICS total = ROW_COUNT;
+            RAISE NOTICE '% of %', n, total;
+        END $$""",
+    ],
     "empty join": [
         f"{PARSED} SELECT * FROM vacant JOIN w USING (k)",
         f"{PARSED} SELECT * FROM vacant LEFT JOIN w USING (k)",
@@ -66,3 +78,20 @@ def test_only_needed_rows_fail(oracle, node, name):
     ports = (oracle, node.pg.port)
     with fresh_database(oracle) as made, fresh_database(node.pg.port):
         assert_same_answers(ports, made.name, [TABLES, *STATEMENTS[name]])
+
+
+def test_a_failed_side_of_a_join_leaves_no_writes(node):
+    with fresh_database(node.pg.port) as made, made.connect() as db:
+        db.execute(TABLES)
+        db.execute("""
+            CREATE TABLE large (k int PRIMARY KEY, s text);
+            INSERT INTO large SELECT g, g FROM generate_series(1, 4000) g;
+            ANALYZE large""")
+        db.execute("""
+            CREATE FUNCTION logged(k int) RETURNS int LANGUAGE plpgsql
+            AS $$ BEGIN INSERT INTO vacant VALUES (k); RETURN k; END $$""")
+        with pytest.raises(psycopg.errors.InvalidTextRepresentation):
+            db.execute("""
+                WITH w AS MATERIALIZED (SELECT logged(k) AS k, s::int AS n FROM unparsed)
+                SELECT * FROM large JOIN w USING (k) WHERE length(large.s) > 9""")
+        assert db.execute("SELECT count(*) FROM vacant").fetchone() == (0,)

@@ -24,6 +24,9 @@ pub struct Operand {
 /// The row limit of a statement that opens a cursor.
 pub(crate) const OPEN: usize = 0;
 
+/// The row limit of a statement whose rows must all be computed and counted, although only the first two are read.
+pub const COUNT_ALL: usize = usize::MAX - 1;
+
 /// A routine that is ready to run.
 #[derive(Debug)]
 pub(crate) struct Code {
@@ -47,6 +50,9 @@ pub fn query_of<'o>(op: &'o Op, loaded: &Loaded) -> Option<(&'o Query, usize)> {
             if sql.text.get(..6).is_some_and(|it| it.eq_ignore_ascii_case("select")) =>
         {
             Some((query, 1))
+        }
+        Op::Run { query: query @ Query::Dynamic { .. }, into: Some(_), .. } => {
+            Some((query, COUNT_ALL))
         }
         // A second row is read only to refuse it.
         Op::Run { query, into: Some(_), .. } => Some((query, 2)),

@@ -38,6 +38,7 @@ mod statement;
 mod triggers;
 
 pub use built_in::SeededRandom;
+pub use code::COUNT_ALL;
 pub use context::Cache;
 pub use current_row::{CurrentRow, LoopRows};
 pub use deferred::{DeferredMark, DeferredTriggers};

@@ -475,6 +475,7 @@ impl Builder<'_> {
             is_turned: join.is_turned,
             // Keys are evaluated again after a spill.
             can_spill: !keys.is_empty() && !keys.iter().any(|(a, b)| a.draws() || b.draws()),
+            has_effects: self.inputs.statement.pauses(),
             order: join.order.clone(),
             feeds: join.feeds.clone(),
             left_keys: self.compiler().compile_all(left_keys.clone(), &left_shape)?,

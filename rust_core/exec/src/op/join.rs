@@ -50,6 +50,8 @@ pub(crate) struct JoinParts {
     pub is_turned: bool,
     /// Whether partitions by key are possible.
     pub can_spill: bool,
+    /// Whether the sides may call routines. Only a failure of the statement undoes the writes of a failed side.
+    pub has_effects: bool,
     /// Set if the output must keep the order of the left side. A spill withdraws that order.
     pub order: Option<Presorted>,
     /// The scans that get the keys of the right side.
@@ -503,7 +505,9 @@ impl HashJoin {
                 Ok(Progress::Batch(batch)) => self.build(&batch, cx)?,
                 Ok(Progress::Yield) => return Ok(Progress::Yield),
                 Ok(Progress::Done) => self.finish_build(),
-                Err(error) if can_defer(&error) && !self.marks_right_rows() => {
+                Err(error)
+                    if can_defer(&error) && !self.parts.has_effects && !self.marks_right_rows() =>
+                {
                     self.right_error = Some(error);
                 }
                 Err(error) => return Err(error),

@@ -8,7 +8,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_routines::{
-    Action, Cache, Finished, Input, Machine, Rows, SeededRandom, StatementShare, TextSettings,
+    Action, COUNT_ALL, Cache, Finished, Input, Machine, Rows, SeededRandom, StatementShare,
+    TextSettings,
 };
 use phantom_sql::needs;
 use phantom_sql::routine::Bound;
@@ -283,7 +284,9 @@ impl PgSession {
         let call = self.calls.running.last_mut().expect("a routine is running");
         let input = match outcome {
             Outcome::Rows(batch) => {
-                call.rows.push_batch(&batch);
+                if call.rows_max != COUNT_ALL || call.rows.len() < 2 {
+                    call.rows.push_batch(&batch);
+                }
                 if call.rows.len() < call.rows_max {
                     return self.ask(Request::More, Activity::Calling);
                 }
