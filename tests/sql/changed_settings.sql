@@ -165,3 +165,5 @@ WITH c AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int) SELEC
 WITH c AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int) SELECT set_config('cs.run', g::text, true), (SELECT sum(k) + 0 * g FROM c) IN (-g, (SELECT max(k) FROM cs_runs WHERE n = g)) FROM generate_series(1, 3) g
 
 WITH c AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int) SELECT set_config('cs.run', g::text, true), (SELECT sum(k) + 0 * g FROM c) BETWEEN (SELECT max(k) FROM cs_runs WHERE n = g) AND (SELECT max(k) FROM cs_runs WHERE n = g) FROM generate_series(1, 3) g
+
+WITH c AS (SELECT k FROM cs_runs WHERE n = current_setting('cs.run')::int) SELECT set_config('cs.run', g::text, true), g BETWEEN SYMMETRIC 0 AND (SELECT sum(k) + 0 * g FROM c) FROM generate_series(1, 3) g

@@ -47,6 +47,23 @@ UPDATE paged SET c = 'found' WHERE (a, b) IN ((0, 1), (0, 2))
 
 SELECT a, b FROM paged WHERE c = 'found' ORDER BY b
 
+# BETWEEN compares rows field by field.
+SELECT (1, NULL::int) BETWEEN (1, 1) AND (2, 1), (1, NULL::int) NOT BETWEEN (1, 1) AND (2, 1), (1::bigint, 1) BETWEEN (1, 1) AND (2, 1)
+
+SELECT (1, 5) BETWEEN SYMMETRIC (2, 1) AND (1, 1), (1, 5) NOT BETWEEN SYMMETRIC (2, 1) AND (1, 1), (1, 'b') BETWEEN (SELECT 1, 'a') AND (SELECT 1, 'c')
+
+SELECT (1, 2) BETWEEN (1, 1) AND (2, 1, 0)
+
+SELECT (1, 2) BETWEEN 1 AND 2
+
+SELECT a, b FROM paged WHERE (a, b) BETWEEN (1, 2) AND (2, 1) ORDER BY a, b
+
+CREATE VIEW paged_range AS SELECT a, b FROM paged WHERE (a, b) NOT BETWEEN (1, 2) AND (2, 1)
+
+SELECT count(*) FROM paged_range
+
+DROP VIEW paged_range
+
 DELETE FROM paged WHERE (a, b) < (2, 0)
 
 SELECT count(*) FROM paged

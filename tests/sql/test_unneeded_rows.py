@@ -13,7 +13,9 @@ CREATE TABLE unparsed (k int PRIMARY KEY, s text);
 INSERT INTO unparsed
 SELECT k, CASE k WHEN 40 THEN 'forty' ELSE k::text END FROM generate_series(1, 60) k;
 CREATE TABLE vacant (k int PRIMARY KEY);
-ANALYZE unparsed, vacant
+CREATE TABLE large (k int PRIMARY KEY, s text);
+INSERT INTO large SELECT g, g FROM generate_series(1, 4000) g;
+ANALYZE unparsed, vacant, large
 """
 PARSED = "WITH w AS MATERIALIZED (SELECT k, s::int AS n FROM unparsed)"
 FILTERED = "WITH w AS MATERIALIZED (SELECT k FROM unparsed WHERE s::int > 0)"
@@ -67,6 +69,10 @@ STATEMENTS = {
     "empty join": [
         f"{PARSED} SELECT * FROM vacant JOIN w USING (k)",
         f"{PARSED} SELECT * FROM vacant LEFT JOIN w USING (k)",
+        f"{PARSED} SELECT * FROM large JOIN w USING (k) WHERE length(large.s) > 9",
+        """CREATE FUNCTION counted(int) RETURNS bigint STABLE LANGUAGE plpgsql
+        AS $$ BEGIN RETURN (SELECT count(*) FROM vacant); END $$""",
+        f"{PARSED} SELECT counted(k) FROM large JOIN w USING (k) WHERE length(large.s) > 9",
         f"{PARSED} SELECT * FROM (SELECT k FROM unparsed WHERE s <> s) a LEFT JOIN w USING (k)",
         f"{PARSED} SELECT sum(n) FROM unparsed a LEFT JOIN w USING (k)",
     ],
@@ -83,10 +89,6 @@ def test_only_needed_rows_fail(oracle, node, name):
 def test_a_failed_side_of_a_join_leaves_no_writes(node):
     with fresh_database(node.pg.port) as made, made.connect() as db:
         db.execute(TABLES)
-        db.execute("""
-            CREATE TABLE large (k int PRIMARY KEY, s text);
-            INSERT INTO large SELECT g, g FROM generate_series(1, 4000) g;
-            ANALYZE large""")
         db.execute("""
             CREATE FUNCTION logged(k int) RETURNS int LANGUAGE plpgsql
             AS $$ BEGIN INSERT INTO vacant VALUES (k); RETURN k; END $$""")

@@ -9,7 +9,7 @@ RUST = Path(__file__).parents[2] / "rust_core"
 METHODS_MAX = 160
 #: The largest types. Lower a figure when its type shrinks, and never raise it.
 LARGEST = {
-    "binder::Binder": 368,
+    "binder::Binder": 366,
     "node::Sessions": 139,
     "txn::GroupLeader": 147,
     "wire::PgSession": 149,

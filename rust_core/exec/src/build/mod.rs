@@ -475,7 +475,7 @@ impl Builder<'_> {
             is_turned: join.is_turned,
             // Keys are evaluated again after a spill.
             can_spill: !keys.is_empty() && !keys.iter().any(|(a, b)| a.draws() || b.draws()),
-            has_effects: self.inputs.statement.pauses(),
+            has_effects: self.inputs.statement.pauses_for_effects(),
             order: join.order.clone(),
             feeds: join.feeds.clone(),
             left_keys: self.compiler().compile_all(left_keys.clone(), &left_shape)?,

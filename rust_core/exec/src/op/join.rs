@@ -50,7 +50,7 @@ pub(crate) struct JoinParts {
     pub is_turned: bool,
     /// Whether partitions by key are possible.
     pub can_spill: bool,
-    /// Whether the sides may call routines. Only a failure of the statement undoes the writes of a failed side.
+    /// Whether the sides may call routines with effects. Only a failure of the statement undoes the writes of a failed side.
     pub has_effects: bool,
     /// Set if the output must keep the order of the left side. A spill withdraws that order.
     pub order: Option<Presorted>,

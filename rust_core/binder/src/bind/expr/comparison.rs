@@ -1,4 +1,4 @@
-//! Comparisons with their own syntax: IN, BETWEEN, IS DISTINCT FROM, and equality of two operands.
+//! Comparisons with their own syntax: IN, IS DISTINCT FROM, and equality of two operands.
 //!
 //! An operand that appears in several comparisons is bound once. If it is a parameter, each
 //! comparison sees the type inferred so far, as if the parameter were written there.
@@ -155,59 +155,4 @@ impl Binder<'_> {
         });
         Ok(if negated { not(found) } else { found })
     }
-
-    pub(super) fn between(&mut self, expr: &protobuf::AExpr) -> Result<Expr> {
-        let Some(Node::List(bounds)) = inner(expr.rexpr.as_deref()) else {
-            return Err(self.unsupported(expr.location, words::of(inner(expr.rexpr.as_deref()))));
-        };
-        let [low, high] = bounds.items.as_slice() else {
-            unreachable!("BETWEEN has two bounds");
-        };
-        let negated =
-            matches!(expr.kind(), AExprKind::AexprNotBetween | AExprKind::AexprNotBetweenSym);
-        let symmetric =
-            matches!(expr.kind(), AExprKind::AexprBetweenSym | AExprKind::AexprNotBetweenSym);
-        let (from, to) = if negated { ("<", ">") } else { (">=", "<=") };
-        let within = |pair: Vec<Expr>| {
-            Expr::condition(if negated { ExprKind::Or(pair) } else { ExprKind::And(pair) })
-        };
-        let value = self.child(expr.lexpr.as_deref())?;
-        let low = self.child(Some(low))?;
-        let low_again = symmetric.then(|| low.clone());
-        let first = self.copy(&value)?;
-        let above = self.binary_operator(from, first, low, expr.location)?;
-        // Bind the second use of the value here, before the upper bound.
-        let mut second = self.again(&value)?;
-        if value.any(&mut is_reader_of_common) {
-            // As in PostgreSQL, this is a second reference, so the WITH query is materialized.
-            second = self.child(expr.lexpr.as_deref())?;
-        }
-        let high = self.child(Some(high))?;
-        let high_again = symmetric.then(|| high.clone());
-        let below = self.binary_operator(to, second, high, expr.location)?;
-        let straight = within(vec![above, below]);
-        let (Some(low), Some(high)) = (low_again, high_again) else {
-            return Ok(straight);
-        };
-        let above = self.compared_again(from, (&value, &high), expr.location)?;
-        let below = self.compared_again(to, (&value, &low), expr.location)?;
-        let both = vec![straight, within(vec![above, below])];
-        Ok(Expr::condition(if negated { ExprKind::And(both) } else { ExprKind::Or(both) }))
-    }
-
-    /// Compares operands that other comparisons also use.
-    fn compared_again(
-        &mut self,
-        name: &str,
-        (left, right): (&Expr, &Expr),
-        location: i32,
-    ) -> Result<Expr> {
-        let (left, right) = (self.again(left)?, self.again(right)?);
-        self.binary_operator(name, left, right, location)
-    }
-}
-
-/// Whether an expression is a subquery that reads a WITH query.
-fn is_reader_of_common(expr: &Expr) -> bool {
-    matches!(&expr.kind, ExprKind::Subquery(it) if it.nested.query.reads_common())
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod aggregate;
 pub(super) mod array;
+mod between;
 mod citext;
 pub mod coerce;
 pub mod collation;
@@ -273,7 +274,7 @@ impl Binder<'_> {
             AExprKind::AexprBetween
             | AExprKind::AexprNotBetween
             | AExprKind::AexprBetweenSym
-            | AExprKind::AexprNotBetweenSym => self.between(expr),
+            | AExprKind::AexprNotBetweenSym => between::between(self, expr),
             AExprKind::AexprDistinct | AExprKind::AexprNotDistinct => self.distinct(expr),
             AExprKind::AexprNullif => {
                 let (equal, left, right) = self.equality(expr)?;
