@@ -13,7 +13,7 @@ use super::coerce::{Context, can_coerce};
 use super::domain_arrays::DomainArray;
 use super::domains::domain_of;
 use super::{is_null_test, not};
-use crate::bind::{Binder, inner, words};
+use crate::bind::{Binder, inner};
 
 impl Binder<'_> {
     pub(in crate::bind) fn distinct(&mut self, expr: &protobuf::AExpr) -> Result<Expr> {
