@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from kit import search_options, search_requests, search_routing, search_types, search_vectors
 from kit.opensearch import VECTOR_PLUGINS, has_opensearch, opensearch
-from kit.search import WORDS, client_of, corpus, load, send
+from kit.search import WORDS, client_of, corpus, load, ok, send
 from kit.search_corpus import BODIES, QUERIES, aggregation
 from kit.search_replies import differences
 
@@ -25,6 +25,7 @@ SESSIONS |= search_routing.SESSIONS
 
 @pytest.fixture(scope="module")
 def servers(search_node):
+    earlier = set(ok(search_node, "GET", "/_alias"))
     with opensearch("-XX:TieredStopAtLevel=1", plugins=VECTOR_PLUGINS) as peer:
         for server in (search_node, peer):
             with client_of(server) as client:
@@ -35,6 +36,10 @@ def servers(search_node):
             search_types.create(server)
             search_types.create(server, indexes=search_vectors.INDEXES)
         yield search_node, peer
+
+    # The node is shared, and other files use some of these names.
+    for name in set(ok(search_node, "GET", "/_alias")) - earlier:
+        ok(search_node, "DELETE", f"/{name}")
 
 
 def compare(servers, method, path, body=None):
