@@ -154,6 +154,8 @@ def test_a_disconnected_pause_leaves_no_rows_or_locks(node):
         with Frontend.connect(database.port, database=database.name) as client:
             client.send(query(HALF_WRITTEN))
             wait_for_waiters(node, db, 1)
+        # Until the node has seen the disconnection, the next statement would be a deadlock.
+        wait_for_waiters(node, db, 0)
         db.execute("SET lock_timeout = '30s'; INSERT INTO item VALUES (4, 40); COMMIT")
         assert result(db, ITEMS) == [(10,), (20,), (30,), (40,)]
         assert result(db, LOG) == []

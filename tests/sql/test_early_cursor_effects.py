@@ -5,10 +5,11 @@ from kit.databases import fresh_database
 from kit.frontend import SYNC, Frontend, bind, execute, parse
 from psycopg.errors import FeatureNotSupported
 
-SCHEMA = """
+FILL = "INSERT INTO t SELECT g, 0, g FROM generate_series(1, 20) g"
+SCHEMA = f"""
 CREATE TABLE t (k int PRIMARY KEY, plain int DEFAULT 0, indexed int);
 CREATE INDEX ON t (indexed);
-INSERT INTO t SELECT g, 0, g FROM generate_series(1, 20) g;
+{FILL};
 CREATE TABLE log (k int);
 CREATE TABLE notes (id serial, k int);
 CREATE SEQUENCE s;
@@ -141,6 +142,8 @@ def databases(oracle, shared_node):
 def test_a_cursor_that_commits_has_had_the_effects_of_postgresql(databases, script):
     def effects(database):
         with database.connect() as db:
+            # The updates of earlier scripts have changed the order in which PostgreSQL scans.
+            db.execute(f"TRUNCATE t; {FILL}")
             db.execute(script)
             return db.execute(EFFECTS).fetchone()
 
