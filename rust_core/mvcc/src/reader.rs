@@ -1,7 +1,7 @@
 //! Reads a group's rows at one timestamp from one engine snapshot.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Timestamp, sqlstate};
+use phantom_base::{Timestamp, mutant, sqlstate};
 use phantom_lsm::{
     Cached, Direction, Engine, Keyspace, PlannedRead, Slice, Snapshot, Span, VersionIter,
     Visibility,
@@ -117,13 +117,29 @@ impl Reader {
         others: &[Timestamp],
     ) -> Result<Option<Timestamp>, phantom_base::Error> {
         for key in keys {
-            let newest = self.engine.newest(&self.pinned.snapshot, Keyspace(DATA), key);
-            let newest = newest.map_err(|error| self.pinned.answer(&error))?.map(Timestamp);
-            if let Some(newest) = newest.filter(|newest| others.binary_search(newest).is_ok()) {
-                return Ok(Some(newest));
+            let mut version = self.newest_version(key, u64::MAX)?;
+            while let Some(at) = version {
+                if others.binary_search(&at).is_ok() {
+                    return Ok(Some(at));
+                }
+                // An intent that its transaction has undone may lie above one that is still pending.
+                if self.sight.sees(at.0) || mutant!("undone_intent_hides_a_pending_one") {
+                    break;
+                }
+                let Some(below) = at.0.checked_sub(1) else { break };
+                version = self.newest_version(key, below)?;
             }
         }
         Ok(None)
+    }
+
+    fn newest_version(
+        &self,
+        key: &[u8],
+        upto: u64,
+    ) -> Result<Option<Timestamp>, phantom_base::Error> {
+        let newest = self.engine.newest(&self.pinned.snapshot, Keyspace(DATA), key, upto);
+        Ok(newest.map_err(|error| self.pinned.answer(&error))?.map(Timestamp))
     }
 
     /// Estimates the bytes in `start..end`, including versions that this reader does not see.

@@ -144,13 +144,13 @@ impl Engine {
         self.inner.injected_misses.store(pattern, Ordering::Relaxed);
     }
 
-    /// The timestamp of a key's newest version, tombstones included; for write conflict checks.
-    pub fn newest(&self, at: &Snapshot, k: Keyspace, key: &[u8]) -> Result<Option<u64>> {
-        let found = self.inner.version(at, k, key, u64::MAX, Access::Fill)?.hit();
+    /// The timestamp of a key's newest version up to `upto`, tombstones included; for write conflict checks.
+    pub fn newest(&self, at: &Snapshot, k: Keyspace, key: &[u8], upto: u64) -> Result<Option<u64>> {
+        let found = self.inner.version(at, k, key, upto, Access::Fill)?.hit();
         Ok(found.map(|(ts, _)| ts))
     }
 
-    /// As `newest`, without waiting for a disk.
+    /// As `newest` of all versions, without waiting for a disk.
     pub fn newest_cached(
         &self,
         at: &Snapshot,

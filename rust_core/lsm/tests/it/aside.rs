@@ -132,7 +132,7 @@ fn a_tombstone_is_kept_only_for_a_key_of_the_table() {
     engine.run_jobs().unwrap();
 
     assert!(!(0..100).any(|row| has_row(&engine, 2, row)));
-    let newest = |row| engine.newest(&engine.snapshot(), DATA, &key(2, row)).unwrap();
+    let newest = |row| engine.newest(&engine.snapshot(), DATA, &key(2, row), u64::MAX).unwrap();
     assert!((50..55).contains(&(0..100).filter_map(newest).count()));
     assert!(engine.may_hold_void(DATA, (&key(2, 0), &key(3, 0)), 1, 1).unwrap());
 }

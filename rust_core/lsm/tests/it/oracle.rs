@@ -224,7 +224,7 @@ fn compare_versions(
         let found = engine.get_at(at, VERSIONED[i], &key, &sight).unwrap();
         let wanted = oracle.version(i, &key, &sight).and_then(|(ts, v)| Some((ts, v.as_deref()?)));
         assert_eq!(found.as_ref().map(|(ts, v)| (*ts, &**v)), wanted, "{key:?} {sight:?}");
-        let newest = engine.newest(at, VERSIONED[i], &key).unwrap();
+        let newest = engine.newest(at, VERSIONED[i], &key, u64::MAX).unwrap();
         assert_eq!(newest, oracle.version(i, &key, &Visibility::up_to(u64::MAX)).map(|(ts, _)| ts));
     }
 }

@@ -386,6 +386,13 @@ impl GroupLeader {
         at: Timestamp,
     ) {
         let active = &mut self.active[request];
+        let is_open =
+            self.admissions.is_taken(active.scope.owner, &key_of_intents(at), Mode::KeyShare);
+        if !is_open && active.latched_in.is_some() {
+            // The intents were decided during the lookup. Or their transaction has ended before the
+            // request that wrote them, which will abort them.
+            return self.latched(context, request);
+        }
         if let Some(table) = active.nowait_table() {
             return self.fail(context, request, not_available(&table));
         }
@@ -407,7 +414,6 @@ impl GroupLeader {
         let mut keys: Vec<Vec<u8>> = locked.into_iter().map(|(key, _)| key).collect();
         keys.sort_unstable();
         self.freed.extend(self.admissions.release(owner, mark, &keys));
-        // The lock is free if the intents have been committed or aborted meanwhile.
         self.wait_for(context, request, vec![(key_of_intents(at), Mode::KeyShare)]);
     }
 

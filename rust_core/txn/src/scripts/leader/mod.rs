@@ -29,6 +29,7 @@
 //! turns R                                 like `work`, and prints the number of worker turns
 //! drive R                                 repeats `work` while R has a task
 //! commit R  superseded R  unknown R       the outcome of R's entry; a committed one is applied
+//! apply R  committed R                    the two halves of `commit`: apply, then report
 //! credit FLOW BYTES [peer=N]  cancel FLOW [peer=N]  gone N
 //! clock stuck|runs  stamps                the clock stops or runs; requests for timestamps are retried
 //! pressure free|large|all                 sets the writes that must wait for compactions, and polls their queue
@@ -241,6 +242,7 @@ impl Scene for LeaderScene {
                 self.catalog.show(self.catalog_version, super::table().oid, table);
             }
             "intents" => self.shared.intents_from_bytes = number(words, 1) as usize,
+            "apply" => self.apply(number(words, 1)),
             "drive" => self.drive(number(words, 1), seen),
             "take" => {
                 let task = self.tasks.remove(&number(words, 1)).expect("it was given");
@@ -356,6 +358,7 @@ impl LeaderScene {
                 self.apply(request());
                 Input::Ended(request(), Outcome::Committed)
             }
+            "committed" => Input::Ended(request(), Outcome::Committed),
             "superseded" => Input::Ended(request(), Outcome::Superseded),
             "unknown" => Input::Ended(request(), Outcome::Unknown),
             "credit" => Input::Credit(origin(), number(words, 2)),
