@@ -75,7 +75,11 @@ def compared_fields(fields: Fields) -> Fields:
 
 def shown(answer: Answer, *, ordered: bool) -> dict[str, object]:
     """Return the compared parts of an answer."""
-    rows = [tuple(map(_comparable, row, answer.columns)) for row in answer.rows]
+    # A text of several statements has the columns of its last result, but the rows of all.
+    rows = [
+        tuple(map(_comparable, row, answer.columns) if len(row) == len(answer.columns) else row)
+        for row in answer.rows
+    ]
     if not ordered:
         rows.sort(key=repr)
     return {
