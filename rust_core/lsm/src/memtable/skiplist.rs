@@ -171,6 +171,12 @@ impl SkipList {
         }
         if let Some(heads) = &self.heads {
             let logical = key::split(key).0;
+            debug_assert!(
+                [previous, self.link(node, 0).load(Ordering::Relaxed)]
+                    .into_iter()
+                    .all(|neighbour| !self.is_prefix_or_extension(neighbour, logical)),
+                "{logical:02x?} begins another key, or begins with one"
+            );
             if previous.is_null() || !self.has_key(previous, logical) {
                 heads.set(key::filter_hash(logical), |it| self.has_key(it, logical), node);
             }
@@ -179,6 +185,15 @@ impl SkipList {
 
     fn has_key(&self, node: *mut Node, logical: &[u8]) -> bool {
         key::split(self.read(node).key).0 == logical
+    }
+
+    /// Whether one of two logical keys is a proper prefix of the other. Lookups in tables would miss them.
+    fn is_prefix_or_extension(&self, node: *mut Node, logical: &[u8]) -> bool {
+        if node.is_null() {
+            return false;
+        }
+        let other = key::split(self.read(node).key).0;
+        other.len() != logical.len() && (other.starts_with(logical) || logical.starts_with(other))
     }
 
     /// Turns the predecessors of the last insert into those of a key. For a later key, the search climbs
@@ -432,6 +447,16 @@ mod tests {
             at = list.next(at);
         }
         out
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "begins another key")]
+    fn a_test_build_refuses_a_key_that_is_a_prefix_of_another() {
+        let list = SkipList::versioned(1 << 20);
+        for (tag, logical) in [(1, &b"row 1"[..]), (2, b"row")] {
+            list.insert(key::Target::versioned(logical, 7).as_bytes(), tag, b"");
+        }
     }
 
     #[test]

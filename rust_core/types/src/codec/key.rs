@@ -44,6 +44,9 @@ pub const FORMAT: u8 = 1;
 /// The maximum length of a key, in bytes.
 pub const KEY_BYTES_MAX: usize = 8 * 1024;
 
+/// A byte with which no column begins.
+pub const NO_COLUMN: u8 = 0xFE;
+
 const NULL: u8 = 0xFF;
 const TEXT_END: u8 = 0x00;
 const FLOAT: u8 = 0x01;
@@ -431,6 +434,7 @@ mod tests {
 
     fn assert_ordered(values: &[Datum]) {
         for a in values {
+            assert_ne!(key(a)[0], NO_COLUMN, "{a:?}");
             for b in values {
                 assert_eq!(key(a).cmp(&key(b)), a.compare(b), "{a:?} and {b:?}");
                 let prefix = key(a) != key(b) && key(b).starts_with(&key(a));

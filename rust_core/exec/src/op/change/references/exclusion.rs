@@ -79,14 +79,14 @@ impl<'a> ExclusionIndex<'a> {
         Some(Self { rows, at, kept, exclusion: kept.index.exclusion.as_ref()?, cx })
     }
 
-    /// The guard of a row's group. It has NULL for the other keys, so it is never empty.
-    pub fn guard(&self, of: &Member) -> Vec<u8> {
+    /// The encoded values that stand for a row's group: its equal keys, and NULL for the others.
+    pub fn group_values(&self, of: &Member) -> Vec<u8> {
         let (equal, others) = of.encoded.split_at(self.exclusion.equal_keys());
-        let mut guard = equal.concat();
+        let mut values = equal.concat();
         for _ in others {
-            encode_key_column(&Datum::Null, None, &mut guard);
+            encode_key_column(&Datum::Null, None, &mut values);
         }
-        guard
+        values
     }
 
     /// Fails if a written row conflicts with another. If a transaction is removing that one, returns a lock instead,

@@ -1,13 +1,14 @@
 //! Checks deferrable UNIQUE and PRIMARY KEY constraints, and EXCLUDE constraints.
 //!
 //! Their indexes allow duplicates, so two writers of a value do not meet under one key. A check therefore deletes the
-//! value's *guard*: the prefix of its entries, under which nothing is stored. That locks the value. As after a search
+//! value's *guard*: a key beside its entries, under which nothing is stored. That locks the value. As after a search
 //! for children, the statement then runs again if it may have missed a commit.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result};
 use phantom_query::catalog::{Index, Table};
 use phantom_types::Datum;
+use phantom_types::codec::key::NO_COLUMN;
 use phantom_types::encode_key_column;
 
 use super::due::PendingCheck;
@@ -40,11 +41,11 @@ impl UniqueCheck {
     ) -> Result<Option<Vec<u8>>> {
         let kept = rows.entries.indexes.get(at);
         let Some(index) = ExclusionIndex::at(rows, at, cx) else {
-            return match guard_of(&rows.table, &kept.index, &self.row) {
-                Some(guard) if rows.entries.has_several(at, &guard, cx.newest())? => {
+            return match prefix_of(&rows.table, &kept.index, &self.row) {
+                Some(prefix) if rows.entries.has_several(at, &prefix, cx.newest())? => {
                     Err(kept.duplicate(&rows.table, &self.row, cx.eval))
                 }
-                guard => Ok(guard),
+                prefix => Ok(prefix.map(guard_of)),
             };
         };
 
@@ -57,7 +58,7 @@ impl UniqueCheck {
             locked.note(awaited);
             return Ok(None);
         }
-        Ok(Some(index.guard(&new)))
+        Ok(Some(guard_of(index.group_values(&new))))
     }
 
     /// The entries that the check reads.
@@ -65,20 +66,27 @@ impl UniqueCheck {
         let rows = written.get(&self.table)?;
         let mut indexes = rows.entries.indexes.iter();
         let kept = indexes.find(|it| it.index.oid == self.index && it.index.exclusion.is_none())?;
-        let guard = guard_of(&rows.table, &kept.index, &self.row)?;
-        Some((Arc::clone(&kept.relation), Place::Span(Span::under(&guard))))
+        let prefix = prefix_of(&rows.table, &kept.index, &self.row)?;
+        Some((Arc::clone(&kept.relation), Place::Span(Span::under(&prefix))))
     }
 }
 
-/// The guard of a row's value; `None` if a NULL exempts the row.
-fn guard_of(table: &Table, index: &Index, row: &[Datum]) -> Option<Vec<u8>> {
-    let mut guard = Vec::new();
+/// The guard of encoded values. It ends in a byte with which no row key begins, because storage requires that no key
+/// is a prefix of another.
+fn guard_of(mut values: Vec<u8>) -> Vec<u8> {
+    values.push(NO_COLUMN);
+    values
+}
+
+/// The prefix of the entries with a row's value; `None` if a NULL exempts the row.
+fn prefix_of(table: &Table, index: &Index, row: &[Datum]) -> Option<Vec<u8>> {
+    let mut prefix = Vec::new();
     for (column, collator) in index.columns().zip(index.collators(table)) {
         let value =
             row.get(usize::from(column) - 1).filter(|it| index.nulls_are_equal || !it.is_null())?;
-        encode_key_column(value, collator, &mut guard);
+        encode_key_column(value, collator, &mut prefix);
     }
-    Some(guard)
+    Some(prefix)
 }
 
 /// A row with NULL for the columns that an index does not read.
@@ -98,7 +106,8 @@ impl References {
         for index in table.checked_keys().filter(|it| !self.deferred.contains(&it.oid)) {
             let old = changed.old.as_deref();
             if index.exclusion.is_none()
-                && old.and_then(|old| guard_of(&table, index, old)) == guard_of(&table, index, new)
+                && old.and_then(|old| prefix_of(&table, index, old))
+                    == prefix_of(&table, index, new)
             {
                 continue;
             }
