@@ -7,7 +7,9 @@ import psycopg
 import pytest
 from kit.backups import restored
 from kit.cluster import leader_of, running_cluster, session, wait_until
+from kit.damage import verify
 from kit.steady import settled
+from upgrade import record_moved_rows
 from upgrade.archives import unpack
 from upgrade.record_corrections import DEFINITIONS, FOLDER, HEAD
 from upgrade.test_mixed_functions import START
@@ -97,6 +99,20 @@ def test_a_restored_backup_is_migrated_once_in_spite_of_a_failure_and_a_restart(
         [last] = logged(cluster, "rebuilt")[earlier:]
         assert "stale_clash" in last
         check_migrated(node)
+
+
+@pytest.mark.smoke
+def test_partitions_lose_the_entries_that_moved_rows_have_left(tmp_path):
+    unpack(record_moved_rows.FOLDER / "nodes.tar.xz", tmp_path)
+    with running_cluster(tmp_path) as cluster:
+        wait_logged(cluster, "all indexes")
+        assert len(logged(cluster, "rebuilt")) == 3
+        assert verify(cluster.nodes[0]) == (0, [])
+        with session(cluster.nodes[0]) as db:
+            rebuilt = dict(db.execute(IS_REBUILT))
+            assert rebuilt == {name: name.startswith("jobs") for name in rebuilt}
+            db.execute("INSERT INTO jobs VALUES (3, 0, 3)")
+            assert db.execute("SELECT state FROM jobs WHERE tags && '{tag 3}'").fetchall() == [(1,)]
 
 
 @pytest.mark.slow

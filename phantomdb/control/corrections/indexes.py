@@ -24,11 +24,12 @@ _DEFINITION = "SELECT quote_ident(relname), pg_get_indexdef(oid) FROM pg_class W
 
 
 def with_marks(decision: Decision, numbers: Sequence[int]) -> Decision:
-    """Mark a decision's new expression and partial indexes, which have OIDs among `numbers`."""
+    """Mark the new indexes that would otherwise count as outdated. Their OIDs are in `numbers`."""
     objects = dict(decision.objects)
     for oid, table in decision.objects.items():
         if isinstance(table, Table):
-            new = (it.oid for it in table.indexes if it.oid in numbers and not it.is_plain)
+            doubtful = (it for it in table.indexes if table.partition or not it.is_plain)
+            new = (it.oid for it in doubtful if it.oid in numbers)
             marks = (it for it in map(current_mark, new) if it not in table.hints)
             objects[oid] = replace(table, hints=(*table.hints, *marks))
     return replace(decision, objects=objects)

@@ -47,6 +47,8 @@ _TRANSIENT = ("08", "40", "53", "55", "57")
 _RENAMED = ("3F000", "42703", "42704", "42883", "42P01")
 #: The settings under which older expressions are stored, and in which no user's name is visible.
 _SETTINGS = ("search_path = ''", "TimeZone = UTC", "DateStyle = 'ISO, MDY'")
+_CORRECTED_CALL = "calls a corrected function"
+_MOVED_ROWS = "may have entries of rows that have moved to other partitions"
 _OWNER = "SELECT pg_get_userbyid(relowner)::text FROM pg_class WHERE oid = $1"
 
 
@@ -58,6 +60,7 @@ class _Task:
     target: Index | int
     database: str = field(compare=False)
     description: str = field(compare=False)
+    reason: str = field(compare=False, default=_CORRECTED_CALL)
 
 
 class Migration:
@@ -131,9 +134,10 @@ class Migration:
             await trio.lowlevel.checkpoint()
         routines = {it.oid: it for it in objects if isinstance(it, Routine)}
         databases = {str(it.oid): it.name for it in objects if isinstance(it, Database)}
+        tables = {it.oid: it for it in objects if isinstance(it, Table)}
 
         tasks = []
-        for table in (it for it in objects if isinstance(it, Table)):
+        for table in tables.values():
             await trio.lowlevel.checkpoint()
             # Outside the first database, a schema's stored name ends in its database's OID.
             schema, _, database_oid = table.schema.partition("\1")
@@ -147,9 +151,11 @@ class Migration:
             # A partitioned table has no rows, and only its own session can use a temporary one.
             if table.partitioning or schema.startswith("pg_temp_"):
                 continue
-            for index in stale.stale_indexes(table, routines):
+            indexes = dict.fromkeys(stale.indexes_of_moved_rows(table, tables), _MOVED_ROWS)
+            indexes |= dict.fromkeys(stale.stale_indexes(table, routines), _CORRECTED_CALL)
+            for index, reason in indexes.items():
                 description = f"index {quote_identifier(index.name)} of {name}"
-                tasks.append(_Task(table.oid, index, database, description))
+                tasks.append(_Task(table.oid, index, database, description, reason))
             for number in stale.stale_columns(table, routines):
                 description = f"column {quote_identifier(table.columns[number - 1].name)} of {name}"
                 tasks.append(_Task(table.oid, number, database, description))
@@ -186,13 +192,13 @@ class Migration:
                 raise Conflict("the table was dropped concurrently")
             table = Table.decode(rows[0].value)
             if isinstance(task.target, Index):
-                logger.info("rebuilding %s, which calls a corrected function", task.description)
+                logger.info("rebuilding %s, which %s", task.description, task.reason)
                 await self._rebuilder.rebuild(db, table, task.target)
                 logger.info("rebuilt %s", task.description)
                 return
 
         async with self._session(task.database, role=owners[0][0]) as db:
-            logger.info("recomputing %s, which calls a corrected function", task.description)
+            logger.info("recomputing %s, which %s", task.description, task.reason)
             changed = await columns.recompute(db, table, task.target)
             logger.info("recomputed %d rows of %s", changed, task.description)
 

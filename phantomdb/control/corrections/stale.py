@@ -1,4 +1,4 @@
-"""Finds the stored expressions that can reach a corrected function. Pure.
+"""Finds the stored expressions that can reach a corrected function, and damaged indexes. Pure.
 
 The search reads texts, since a routine's body records no dependencies. It errs towards a match,
 which only costs a rebuild.
@@ -42,6 +42,21 @@ def stale_indexes(table: Table, routines: Mapping[int, Routine]) -> list[Index]:
     """Return the indexes whose entries may differ from those that their rows have today."""
     older = (it for it in table.indexes if current_mark(it.oid) not in table.hints)
     return [it for it in older if _is_stale(table, list(it.formulas), routines)]
+
+
+def indexes_of_moved_rows(table: Table, tables: Mapping[int, Table]) -> list[Index]:
+    """Return the indexes in which an earlier release may have kept the entries of moved rows.
+
+    It removed them all only if the update assigned a column of the primary key. The root's primary
+    key contains every partition key.
+    """
+    root = table
+    while root.partition and root.partition[0] in tables:
+        root = tables[root.partition[0]]
+    if not table.partition or root.primary_key:
+        return []
+    older = (it for it in table.indexes if current_mark(it.oid) not in table.hints)
+    return [it for it in older if it.method is None or it.is_inverted]
 
 
 def stale_columns(table: Table, routines: Mapping[int, Routine]) -> list[int]:

@@ -338,7 +338,12 @@ impl Builder<'_> {
             None => (Change::Delete, Indexes::of(table, formulas, |_| true)),
             Some(of) => {
                 let change = Change::Update(self.assignments(table, of, &shape)?);
-                (change, Indexes::changed_by(table, formulas, is_assigned))
+                // A row that leaves its partition loses all its entries there.
+                let indexes = match queue {
+                    Some(_) => Indexes::of(table, formulas, |_| true),
+                    None => Indexes::changed_by(table, formulas, is_assigned),
+                };
+                (change, indexes)
             }
         };
 
