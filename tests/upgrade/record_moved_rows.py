@@ -19,6 +19,13 @@ CREATE INDEX jobs_sum ON jobs_early ((id + rank));
 INSERT INTO jobs SELECT n, 0, n, ARRAY['tag ' || n] FROM generate_series(1, 5) n;
 UPDATE jobs SET state = 1 WHERE id = 3;
 
+CREATE TABLE half_keyed (id int NOT NULL, state int NOT NULL, rank int) PARTITION BY LIST (state);
+CREATE TABLE jobs_unkeyed PARTITION OF half_keyed (UNIQUE (rank)) FOR VALUES IN (0);
+CREATE TABLE other_unkeyed PARTITION OF half_keyed DEFAULT;
+ALTER TABLE ONLY half_keyed ADD PRIMARY KEY (id, state);
+INSERT INTO half_keyed VALUES (1, 0, 1);
+UPDATE half_keyed SET state = 1;
+
 CREATE TABLE keyed (id int, state int, rank int, PRIMARY KEY (id, state)) PARTITION BY LIST (state);
 CREATE TABLE keyed_open PARTITION OF keyed FOR VALUES IN (0);
 CREATE TABLE keyed_done PARTITION OF keyed DEFAULT;

@@ -106,7 +106,7 @@ def test_partitions_lose_the_entries_that_moved_rows_have_left(tmp_path):
     unpack(record_moved_rows.FOLDER / "nodes.tar.xz", tmp_path)
     with running_cluster(tmp_path) as cluster:
         wait_logged(cluster, "all indexes")
-        assert len(logged(cluster, "rebuilt")) == 3
+        assert len(logged(cluster, "rebuilt")) == 4
         assert verify(cluster.nodes[0]) == (0, [])
         with session(cluster.nodes[0]) as db:
             rebuilt = dict(db.execute(IS_REBUILT))

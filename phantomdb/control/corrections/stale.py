@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterable, Mapping
 
 from phantomdb.control.catalog.descriptors import Hint, Index, Table
-from phantomdb.control.catalog.formulas import Formula
+from phantomdb.control.catalog.formulas import Formula, columns_in
 from phantomdb.control.catalog.routines.descriptor import Routine, named_in
 
 _NAME_OID = 19
@@ -47,13 +47,16 @@ def stale_indexes(table: Table, routines: Mapping[int, Routine]) -> list[Index]:
 def indexes_of_moved_rows(table: Table, tables: Mapping[int, Table]) -> list[Index]:
     """Return the indexes in which an earlier release may have kept the entries of moved rows.
 
-    It removed them all only if the update assigned a column of the primary key. The root's primary
-    key contains every partition key.
+    It removed them all only if the update assigned a column of the partition's primary key.
     """
-    root = table
-    while root.partition and root.partition[0] in tables:
-        root = tables[root.partition[0]]
-    if not table.partition or root.primary_key:
+    routing: set[str] = set()
+    parent = table
+    while parent.partition:
+        parent = tables[parent.partition[0]]
+        keys = parent.partitioning.keys if parent.partitioning else ()
+        numbers = (number for key in keys for number in columns_in(key.formula.text))
+        routing |= {parent.columns[number - 1].name for number in numbers}
+    if routing <= {table.columns[number - 1].name for number in table.primary_key}:
         return []
     older = (it for it in table.indexes if current_mark(it.oid) not in table.hints)
     return [it for it in older if it.method is None or it.is_inverted]
