@@ -176,7 +176,7 @@ class Migration:
                 hint = "Drop the unique index, remove the duplicates, and create the index again."
             self._retries[task] = trio.current_time() + delay_s, delay_s
             logger.warning(
-                "cannot migrate %s, so query results may be wrong: %s: %s. %s Next attempt in %d s.",
+                "cannot migrate %s, so results may be wrong: %s: %s. %s Next attempt in %d s.",
                 *(task.description, error.sqlstate, error.message, hint, delay_s),
             )
         else:
