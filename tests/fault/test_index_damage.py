@@ -8,7 +8,7 @@ import struct
 import pytest
 from kit import damage
 from kit.cluster import running_cluster, session, wait_until
-from kit.damage import flip, verify
+from kit.damage import flip, index_file, verify
 from kit.gauges import metric
 from kit.members import wait_said
 from kit.search import ok
@@ -24,14 +24,8 @@ def alone(tmp_path):
 
 def next_file(node, folder, former=None):
     """Wait for the one file of an index, which is large enough to be saved at once."""
-
-    def files():
-        return [it for it in node.directory.glob(f"{folder}/*") if it != former]
-
-    wait_until(
-        node, "the index has a new file", lambda: files() and not (former and former.exists())
-    )
-    return files()[0]
+    wait_until(node, "the former file is gone", lambda: not (former and former.exists()))
+    return index_file(node, folder)
 
 
 def scramble(path, part, parts):

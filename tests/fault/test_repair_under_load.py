@@ -15,6 +15,7 @@ from kit.damage import (
     SUM,
     fill,
     flip,
+    index_file,
     log_segment,
     needle_of,
     record_of,
@@ -51,16 +52,15 @@ def add_indexes(nodes):
         db.execute("CREATE INDEX ON points USING hnsw (v vector_l2_ops)")
 
 
-def file_of(node, pattern):
-    wait_until(node, pattern, lambda: any(node.directory.glob(pattern)), seconds=90)
-    return max(node.directory.glob(pattern))
+def manifest_of(node):
+    return max(node.directory.glob("manifest-*"))
 
 
 #: Where a byte is flipped in each kind of file, and the log line that ends its repair.
 KINDS = [
-    (lambda it: (file_of(it, "indexes/*"), 40), "damage found"),
-    (lambda it: (file_of(it, "vectors/*"), 40), "damage found"),
-    (lambda it: (file_of(it, "manifest-*"), 100), "damage found"),
+    (lambda it: (index_file(it, "indexes"), 40), "damage found"),
+    (lambda it: (index_file(it, "vectors"), 40), "damage found"),
+    (lambda it: (manifest_of(it), 100), "damage found"),
     (lambda it: (it.directory / "CURRENT", 20), "damage found"),
     (needle_of, "the repair has ended"),
     (lambda it: (log_segment(it), 70), "rejoined as node"),
@@ -124,8 +124,7 @@ def flip_accounts(nodes, node, *, leads):
 
 
 def flip_in_index(node, folder, text):
-    path = file_of(node, f"{folder}/*")
-    wait_until(node, "the file is written", lambda: text in path.read_bytes())
+    path = index_file(node, folder)
     flip(path, path.read_bytes().index(text))
     return path
 
@@ -159,7 +158,7 @@ def test_transfers_go_on_while_each_kind_of_file_is_damaged_where_it_is_read(tmp
             wait_metric(node, "repairs_total", 1)
             for place in (
                 lambda it: (log_segment(it), 70),
-                lambda it: (max(it.directory.glob("manifest-*")), 100),
+                lambda it: (manifest_of(it), 100),
             ):
                 wait_healthy(nodes)
                 books.wait_for(3, through=nodes)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from kit.backups import attempt
 from kit.cluster import LOOK_S, running_cluster, session, wait_until
+from kit.descriptors import open_descriptors
 from kit.gauges import metric
 from kit.steady import settled
 from kit.table_files import crc32c, indexed, unpacked
@@ -74,6 +75,22 @@ def table_files(node):
             if (data := path.read_bytes())[-64:].startswith(b"PHANTTBL"):
                 found[path] = data
     return found
+
+
+def index_file(node, folder):
+    """Wait until the node has saved a file of an index, and return it.
+
+    A file exists before it is written. The node maps and verifies it, and only then closes it.
+    """
+
+    def saved():
+        maps = Path(f"/proc/{node.pid}/maps").read_text()
+        unfinished = open_descriptors(node.pid).values()
+        files = {str(it.resolve()): it for it in node.directory.glob(f"{folder}/*")}
+        return [it for name, it in files.items() if name in maps and name not in unfinished]
+
+    wait_until(node, f"a file in {folder} is saved", saved, seconds=90)
+    return max(saved())
 
 
 def needle_of(node, needle=NEEDLE):

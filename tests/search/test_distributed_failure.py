@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 from kit.cluster import SYSTEM_GROUP, leader_of, running_cluster, wait_until
+from kit.damage import index_file
 from kit.far import Between, far_places, near_places
 from kit.search import (
     client_of,
@@ -268,10 +269,7 @@ def test_an_index_survives_a_crash_and_the_damage_of_its_files(tmp_path):
             index = load(client, corpus(15_000))
         body = {"query": {"match": {"title": "oldfox"}}, "sort": "n", "aggs": EVERYTHING["aggs"]}
         expected = send(node.search, "POST", f"/{index}/_search", body)[1] | {"took": 0}
-        folder = node.directory / "indexes"
-        wait_until(
-            node, "a segment has a file", lambda: any(it.is_file() for it in folder.rglob("*"))
-        )
+        folder = index_file(node, "indexes").parent
         for damages in (False, True):
             node.kill()
             for file in filter(Path.is_file, folder.rglob("*")) if damages else ():
