@@ -42,6 +42,18 @@ def pair(threaded):
         yield by_thread[1], by_thread[2]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("undo", ["ROLLBACK", "ROLLBACK TO s", "SELECT 1 / 0"])
+def test_locks_are_free_once_their_rollback_is_answered(pair, undo):
+    pair[0].execute("CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t VALUES (1)")
+    lock = "SELECT k FROM t WHERE k = 1 FOR UPDATE NOWAIT"
+    for holder, other in [pair, pair[::-1]] * 2_500:
+        holder.execute(f"BEGIN; SAVEPOINT s; {lock}")
+        result(holder, undo)
+        assert result(other, lock) == [(1,)]
+        result(holder, "ROLLBACK")
+
+
 def test_clients_are_spread_evenly(threaded):
     assert metric(threaded, "phantomdb_session_threads") == 2
     with ExitStack() as stack:

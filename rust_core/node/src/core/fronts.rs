@@ -70,9 +70,10 @@ impl Fronts {
             FrontId::all(settings.session_threads).zip(&runtimes).map(new).collect();
         let (own, mut threads, mut of_threads) =
             (states.remove(0), SessionThreads::default(), Vec::new());
+        let to_core = core_runtime.mailbox();
         for state in states {
             let runtime = Arc::clone(&state.resources.runtime);
-            let (inbound, outbound) = (runtime.mailbox(), core_runtime.mailbox());
+            let (inbound, outbound) = (runtime.mailbox(), to_core.clone());
             let counts = Arc::new(Mutex::new(Counts::of(&state)));
             let mailboxes = Mailboxes { runtime, inbound, outbound, view: Arc::default(), counts };
             threads.add(mailboxes.clone());
@@ -115,16 +116,14 @@ impl NodeCore {
 
     /// Handles the messages of the session threads. Returns whether there were any.
     pub(super) fn take_from_threads(&mut self, now: Nanos) -> bool {
-        let (mut messages, mut moved) = (std::mem::take(&mut self.from_thread), false);
-        for front in 1..=self.threads.len() {
-            self.threads.take(front, &mut messages);
-            for message in messages.drain(..) {
-                moved = true;
-                self.on_front_message(now, front, message);
-                self.perform_effects(now);
-            }
+        let mut messages = std::mem::take(&mut self.from_threads);
+        self.threads.take(&mut messages);
+        let moved = !messages.is_empty();
+        for (front, message) in messages.drain(..) {
+            self.on_front_message(now, front, message);
+            self.perform_effects(now);
         }
-        self.from_thread = messages;
+        self.from_threads = messages;
         moved
     }
 

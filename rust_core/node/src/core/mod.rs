@@ -92,8 +92,8 @@ pub struct NodeCore {
     threads: threads::SessionThreads,
     /// The fronts of the session threads, until the caller takes them.
     thread_fronts: Vec<ThreadFront>,
-    /// A buffer for one thread's messages.
-    from_thread: Vec<Outbound>,
+    /// A buffer for the threads' messages.
+    from_threads: Vec<(usize, Outbound)>,
     /// Sessions that wait for vector indexes.
     build_waits: Vec<BuildWait>,
     references: ReferenceReads,
@@ -245,7 +245,7 @@ impl NodeCore {
             directory,
             threads,
             thread_fronts: of_threads,
-            from_thread: Vec::new(),
+            from_threads: Vec::new(),
             build_waits: Vec::new(),
             references: ReferenceReads::default(),
             indexes,

@@ -3,6 +3,9 @@
 //! A request must not reach a peer over another link than the one that its gateway meant: the gateway
 //! settles it when it learns that this link has closed, and would never release its locks. So the core
 //! drops a thread's messages for a peer until the thread has confirmed each such loss.
+//!
+//! The threads share one mailbox for the core. A rollback is answered once its message is posted, and a
+//! request that another client sends afterwards must not overtake it: it would find the locks still held.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Map, Nanos, NodeId, mutant};
@@ -72,10 +75,13 @@ impl SessionThreads {
         }
     }
 
-    /// Moves a front's messages into an empty buffer.
-    pub fn take(&mut self, front: usize, buffer: &mut Vec<Outbound>) {
-        if let Some(thread) = self.of(front) {
-            thread.mailboxes.outbound.take_into(buffer);
+    /// Moves the messages of all threads into an empty buffer, in the order in which they were posted.
+    pub fn take(&self, buffer: &mut Vec<(usize, Outbound)>) {
+        if let Some(any) = self.threads.first() {
+            any.mailboxes.outbound.take_into(buffer);
+        }
+        if mutant!("threads_heard_one_by_one") {
+            buffer.sort_by_key(|(front, _)| *front);
         }
     }
 

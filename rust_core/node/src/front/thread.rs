@@ -24,7 +24,8 @@ pub struct Mailboxes {
     /// The front's handle to the workers. Its waker wakes the session thread.
     pub runtime: Arc<Runtime>,
     pub inbound: Mailbox<Inbound>,
-    pub outbound: Mailbox<Outbound>,
+    /// The messages of all threads for the core, each with the number of its front.
+    pub outbound: Mailbox<(usize, Outbound)>,
     /// A view that the front has not taken yet. It is at least as new as all inbound messages.
     pub view: Arc<Mutex<Option<ClusterView>>>,
     pub counts: Arc<Mutex<Counts>>,
@@ -38,7 +39,7 @@ pub struct ThreadFront {
     mailboxes: Mailboxes,
     /// Buffers for one batch of messages.
     received: Vec<Inbound>,
-    unsent: Vec<Outbound>,
+    unsent: Vec<(usize, Outbound)>,
     watch: Watch,
     /// When the core was last woken for counts, and whether there are newer ones.
     counted: (Nanos, bool),
@@ -87,7 +88,9 @@ impl ThreadFront {
         for message in received.drain(..) {
             let gone = if let Inbound::PeerGone(peer) = message { Some(peer) } else { None };
             self.front().receive(now, message);
-            self.unsent.extend(gone.map(Outbound::PeerGoneSeen));
+            if let Some(peer) = gone {
+                self.queue(Outbound::PeerGoneSeen(peer));
+            }
         }
         self.received = received;
         if has_rung {
@@ -118,6 +121,19 @@ impl ThreadFront {
         effects
     }
 
+    /// Posts the messages that release locks, ahead of the next `poll`. Call before writing to a client,
+    /// who may tell others that the locks are free. Returns whether there were any.
+    #[inline]
+    pub fn post_releases(&mut self) -> bool {
+        let has_releases = self.state.gateway.take_has_releases();
+        if has_releases {
+            let now = self.front().now();
+            self.perform_effects(now);
+            self.mailboxes.outbound.post_all(&mut self.unsent);
+        }
+        has_releases
+    }
+
     /// Ends a turn of the event loop, in which anything `moved` or not. Returns the longest time until the
     /// next one.
     pub fn end_turn(&mut self, moved: bool) -> Nanos {
@@ -129,7 +145,7 @@ impl ThreadFront {
         }
         if *is_newer && now >= *woken_at + COUNTED_EVERY_NS {
             (*woken_at, *is_newer) = (now, false);
-            self.mailboxes.outbound.post(Outbound::Counted);
+            self.mailboxes.outbound.post((self.state.id.index(), Outbound::Counted));
         }
         if *is_newer { *woken_at + COUNTED_EVERY_NS - now } else { Nanos::MAX }
     }
@@ -142,13 +158,21 @@ impl ThreadFront {
         moved |= self.perform_effects(now);
         self.front().poll_jobs(now);
         self.state.queue_job_messages(now);
-        self.unsent.extend(self.state.outbox.drain(..));
+        while let Some(message) = self.state.outbox.pop_front() {
+            self.queue(message);
+        }
         let routes = self.state.gateway.next_look().is_some();
         let watch = Watch { routes, progress: self.state.spans.awaits_cluster() };
         if std::mem::replace(&mut self.watch, watch) != watch {
-            self.unsent.push(Outbound::Watch(watch));
+            self.queue(Outbound::Watch(watch));
         }
         moved
+    }
+
+    /// Queues a message for the core, until the round ends.
+    #[inline]
+    fn queue(&mut self, message: Outbound) {
+        self.unsent.push((self.state.id.index(), message));
     }
 
     fn sleep_ns(&self, now: Nanos) -> Nanos {
@@ -170,7 +194,7 @@ impl ThreadFront {
                         _ => false,
                     };
                     if !is_answered {
-                        self.unsent.push(Outbound::Gateway(effect));
+                        self.queue(Outbound::Gateway(effect));
                     }
                 }
             }

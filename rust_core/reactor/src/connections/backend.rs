@@ -22,6 +22,12 @@ impl Backend {
         if let Self::Core(core) = self { Some(core) } else { None }
     }
 
+    /// On a session thread, posts the messages that release locks. Returns whether there were any.
+    #[inline]
+    pub fn post_releases(&mut self) -> bool {
+        if let Self::Thread(thread) = self { thread.post_releases() } else { false }
+    }
+
     /// The front that has this thread's sessions.
     #[inline]
     pub fn front(&mut self) -> Option<Front<'_>> {

@@ -194,8 +194,9 @@ impl Client {
                 break;
             }
             let Some(out) = front.take_session_out(self.session, TAKE_BYTES) else { break };
-            context.stirred |= out.goes_on;
+            context.stirred |= out.goes_on | context.backend.post_releases();
             socket.push(out.bytes);
+            front = context.backend.front().expect("the backend has not changed");
         }
 
         // The login deadline ends with the startup phase.

@@ -39,6 +39,12 @@ impl Gateway {
         self.holders(txn).filter(|(_, holder)| holder.receipt.is_some()).map(|(group, _)| group)
     }
 
+    /// Whether the effects may include a message that releases locks. The caller must then perform them.
+    #[inline]
+    pub fn take_has_releases(&mut self) -> bool {
+        std::mem::take(&mut self.has_releases) && self.has_effects()
+    }
+
     /// Ends a transaction in the groups that `is_over` selects.
     pub(super) fn end(&mut self, txn: TxnId, is_over: impl Fn(GroupId) -> bool) {
         for (group, holder) in self.holders(txn).filter(|(of, _)| is_over(*of)).collect::<Vec<_>>()
@@ -68,6 +74,8 @@ impl Gateway {
 
     /// Sends a message that needs no reply, unless `leader` is `NONE`.
     pub(super) fn notify_leader(&mut self, leader: NodeId, group: GroupId, message: ToLeader) {
+        self.has_releases |=
+            matches!(message, ToLeader::End(..) | ToLeader::Undo(..) | ToLeader::Leave(..));
         if leader == self.node {
             self.effects.push_back(Effect::Here(group, message));
         } else if leader != NodeId::NONE {

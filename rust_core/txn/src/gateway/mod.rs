@@ -85,6 +85,8 @@ pub struct Gateway {
     /// Plans that a peer has been sent since its link came up.
     sent_plans: Map<NodeId, Set<u128>>,
     effects: VecDeque<Effect>,
+    /// Whether a message that releases locks was queued since `take_has_releases`.
+    has_releases: bool,
     look_again: Nanos,
     /// When sent flows next check that their leader still leads.
     check_leaders: Nanos,
@@ -107,6 +109,7 @@ impl Gateway {
             transactions: Map::new(),
             sent_plans: Map::new(),
             effects: VecDeque::new(),
+            has_releases: false,
             look_again: 0,
             check_leaders: 0,
             memory,
