@@ -82,15 +82,17 @@ def index_file(node, folder):
 
     A file exists before it is written. The node maps and verifies it, and only then closes it.
     """
+    saved = []
 
-    def saved():
+    def has_one():
         maps = Path(f"/proc/{node.pid}/maps").read_text()
         unfinished = open_descriptors(node.pid).values()
         files = {str(it.resolve()): it for it in node.directory.glob(f"{folder}/*")}
-        return [it for name, it in files.items() if name in maps and name not in unfinished]
+        saved.extend(it for name, it in files.items() if name in maps and name not in unfinished)
+        return bool(saved)
 
-    wait_until(node, f"a file in {folder} is saved", saved, seconds=90)
-    return max(saved())
+    wait_until(node, f"a file in {folder} is saved", has_one, seconds=90)
+    return max(saved)
 
 
 def needle_of(node, needle=NEEDLE):
