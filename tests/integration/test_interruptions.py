@@ -1,8 +1,10 @@
-"""Timeouts of transactions, and sessions that signal themselves."""
+"""Timeouts of transactions, and signals to sessions."""
 
 import time
+from uuid import uuid4
 
 import pytest
+from kit.cluster import session, wait_until
 from kit.frontend import SYNC, Frontend, bind, execute, parse, query
 
 
@@ -40,6 +42,27 @@ def test_a_signal_to_its_own_session_ends_the_statement(node, oracle, source):
             frontend.send(query(f"SELECT pg_terminate_backend(pg_backend_pid()) {source}"))
             rest = frontend.rest()
             assert (rest.sqlstate, rest.tags) == ("57P01", [])
+
+
+@pytest.mark.parametrize("ending", ["terminated", "timed out"])
+def test_an_ended_session_holds_no_locks_while_its_client_does_not_read(node, ending):
+    table = f'"held {uuid4()}"'
+    locks = f"SELECT pg_advisory_lock(hashtext('{table}')); UPDATE {table} SET v = v + 1"
+    with session(node) as db, Frontend.connect(node.pg.port) as stalled:
+        db.execute(f"CREATE TABLE {table} (v int); INSERT INTO {table} VALUES (0)")
+        [(pid,)] = stalled.query("SELECT pg_backend_pid()").values()
+        if ending == "timed out":
+            stalled.query("SET transaction_timeout = 2000")
+        assert stalled.query(f"BEGIN; {locks}").errors == []
+        stalled.send(query("SELECT repeat('x', 10000) FROM generate_series(1, 5000)"))
+        if ending == "terminated":
+            waits = f"SELECT FROM pg_stat_activity WHERE pid = {pid} AND wait_event = 'client'"
+            wait_until(node, "the socket is full", lambda: db.execute(waits).fetchall())
+            db.execute(f"SELECT pg_terminate_backend({pid})")
+
+        db.execute(f"SET lock_timeout = '10s'; {locks}")
+        assert db.execute(f"TABLE {table}").fetchall() == [(1,)]
+        db.execute(f"DROP TABLE {table}")
 
 
 def test_a_failed_transaction_refuses_its_portals(node, oracle):

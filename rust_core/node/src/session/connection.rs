@@ -115,16 +115,24 @@ impl Sessions {
         }
     }
 
+    /// Stops the statement of a session that has ended, rolls back its transaction and releases its locks.
+    /// This cannot wait until the connection closes, since a client may never read the last output.
+    pub(super) fn end_work(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+        self.stop(services, id);
+        if let Some(session) = self.live.get_mut(id) {
+            session.roll_back(services, &self.catalog);
+            self.temporary.adopt_locks(session, services.now);
+            session.leave_locks(services);
+        }
+    }
+
     /// Closes a session of any kind.
     pub(super) fn remove(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         if let Some(session) = self.live.get_mut(id) {
             session.timing.fail(sqlstate::CONNECTION_FAILURE);
         }
-        self.stop(services, id);
+        self.end_work(services, id);
         if let Some(mut session) = self.live.remove(id) {
-            session.roll_back(services, &self.catalog);
-            self.temporary.adopt_locks(&mut session, services.now);
-            session.leave_locks(services);
             let pending_login = session.pending_login.as_ref().and_then(PendingLogin::waits_until);
             let of_transaction = session.transaction_deadline.map(|it| it.at);
             for end in session.idle_until.into_iter().chain(pending_login).chain(of_transaction) {

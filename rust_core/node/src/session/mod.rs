@@ -359,7 +359,9 @@ impl Sessions {
                     return;
                 }
                 Progress::Closing => {
-                    session.closing = true;
+                    if !std::mem::replace(&mut session.closing, true) {
+                        self.end_work(services, id);
+                    }
                     self.notify.insert(id);
                     return;
                 }
