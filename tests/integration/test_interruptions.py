@@ -53,6 +53,7 @@ def test_an_ended_session_holds_no_locks_while_its_client_does_not_read(node, en
         [(pid,)] = stalled.query("SELECT pg_backend_pid()").values()
         if ending == "timed out":
             stalled.query("SET transaction_timeout = 2000")
+        stalled.query(f"CREATE TEMP TABLE left_by_{pid} ()")
         assert stalled.query(f"BEGIN; {locks}").errors == []
         stalled.send(query("SELECT repeat('x', 10000) FROM generate_series(1, 5000)"))
         if ending == "terminated":
@@ -62,6 +63,8 @@ def test_an_ended_session_holds_no_locks_while_its_client_does_not_read(node, en
 
         db.execute(f"SET lock_timeout = '10s'; {locks}")
         assert db.execute(f"TABLE {table}").fetchall() == [(1,)]
+        assert not db.execute(f"SELECT FROM pg_class WHERE relname = 'left_by_{pid}'").fetchall()
+        assert not db.execute(f"SELECT FROM pg_stat_activity WHERE pid = {pid}").fetchall()
         db.execute(f"DROP TABLE {table}")
 
 

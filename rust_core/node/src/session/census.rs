@@ -20,7 +20,6 @@ pub struct CountedSession {
     pub role: String,
     pub database: Arc<str>,
     /// The OID of its database, unless that is the first.
-    /// `None` too once the client has said goodbye, though its connection may linger.
     other_database: Option<u32>,
     pub progress: Option<Progress>,
     inbox_bytes: usize,
@@ -49,7 +48,7 @@ impl CountedSession {
             pid: pg.identity().pid,
             role: pg.role().to_owned(),
             database: Arc::clone(pg.settings().database()),
-            other_database: pg.settings().other_database().filter(|_| !session.closing),
+            other_database: pg.settings().other_database(),
             progress: progress.cloned(),
             inbox_bytes: phantom_wire::pg::inbox_bytes(pg),
             usage: pg.usage(),
@@ -188,9 +187,17 @@ impl Sessions {
     }
 
     fn own_census(&self) -> Census {
-        let sessions = self.live.values().filter(|it| !it.pg.role().is_empty());
         let closed = self.usage.iter().map(|(database, usage)| (*database, *usage));
-        Census { sessions: sessions.map(CountedSession::of).collect(), closed: closed.collect() }
+        let mut census = Census { sessions: Vec::new(), closed: closed.collect() };
+        for session in self.live.values().filter(|it| !it.pg.role().is_empty()) {
+            if !session.closing {
+                census.sessions.push(CountedSession::of(session));
+            } else if let Some(database) = self.snapshot().database_named(session.pg.database()) {
+                // It has ended, and only its connection lingers.
+                census.closed.push((database.oid, Usage { open: 0, ..session.pg.usage() }));
+            }
+        }
+        census
     }
 
     /// Answers the requests of the turn before. Call once a turn. Returns whether the next turn has some.

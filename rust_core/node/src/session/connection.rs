@@ -115,23 +115,12 @@ impl Sessions {
         }
     }
 
-    /// Stops the statement of a session that has ended, rolls back its transaction and releases its locks.
-    /// This cannot wait until the connection closes, since a client may never read the last output.
-    pub(super) fn end_work(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        self.stop(services, id);
-        if let Some(session) = self.live.get_mut(id) {
-            session.roll_back(services, &self.catalog);
-            self.temporary.adopt_locks(session, services.now);
-            session.leave_locks(services);
-        }
-    }
-
     /// Closes a session of any kind.
     pub(super) fn remove(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         if let Some(session) = self.live.get_mut(id) {
             session.timing.fail(sqlstate::CONNECTION_FAILURE);
         }
-        self.end_work(services, id);
+        end_session(self, services, id);
         if let Some(mut session) = self.live.remove(id) {
             let pending_login = session.pending_login.as_ref().and_then(PendingLogin::waits_until);
             let of_transaction = session.transaction_deadline.map(|it| it.at);
@@ -139,7 +128,7 @@ impl Sessions {
                 self.deadlines.remove(&(end, id));
             }
 
-            // Keep its counters, and remove it from the directory.
+            // Keep its counters.
             session.pg.give_up();
             self.metrics.tally.follow(&mut session.pg, &mut session.counted);
             if let Some(database) = self.snapshot().database_named(session.pg.database())
@@ -148,11 +137,26 @@ impl Sessions {
                 *self.usage.entry(database.oid).or_default() +=
                     Usage { open: 0, ..session.pg.usage() };
             }
-            self.temporary.on_session_closed(&session);
-            self.directory.listed.lock().remove(&session.pg.identity().pid);
         }
         self.ready.remove(&id);
         self.notify.remove(&id);
         self.listeners.set(id, false);
     }
+}
+
+/// Ends a session, unless it has ended: stops its statement, rolls back its transaction, and gives up its
+/// locks and its temporary schema. This cannot wait until the connection closes, since a client may never
+/// read the last output.
+pub(super) fn end_session(sessions: &mut Sessions, services: &mut TxnServices<'_>, id: SessionId) {
+    if sessions.live.get(id).is_none_or(|session| session.closing) {
+        return;
+    }
+    sessions.stop(services, id);
+    let session = &mut sessions.live[id];
+    session.closing = true;
+    session.roll_back(services, &sessions.catalog);
+    sessions.temporary.adopt_locks(session, services.now);
+    session.leave_locks(services);
+    sessions.temporary.on_session_closed(session);
+    sessions.directory.listed.lock().remove(&session.pg.identity().pid);
 }

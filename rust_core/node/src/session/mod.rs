@@ -359,9 +359,7 @@ impl Sessions {
                     return;
                 }
                 Progress::Closing => {
-                    if !std::mem::replace(&mut session.closing, true) {
-                        self.end_work(services, id);
-                    }
+                    connection::end_session(self, services, id);
                     self.notify.insert(id);
                     return;
                 }
