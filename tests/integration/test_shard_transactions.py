@@ -2,6 +2,7 @@
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from itertools import permutations
 
 import psycopg
 import pytest
@@ -311,3 +312,13 @@ def test_a_commit_may_hold_more_locks_than_fit_into_an_entry(sessions):
     urls = "lpad(g::text, 1000, 'x') FROM generate_series(1, 5000) g"
     db.execute(f"INSERT INTO page SELECT {urls}")
     assert result(db, f"INSERT INTO visit SELECT g, {urls}") == "INSERT 0 5000"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("undo", ["ROLLBACK", "ROLLBACK TO s", "SELECT 1 / 0"])
+def test_locks_are_free_on_every_node_once_their_rollback_is_answered(sessions, undo):
+    for holder, other in list(permutations(sessions, 2)) * 50:
+        holder.execute("BEGIN; SAVEPOINT s; UPDATE account SET balance = 0")
+        result(holder, undo)
+        assert result(other, "SELECT id FROM account WHERE id = 1 FOR UPDATE SKIP LOCKED") == [(1,)]
+        result(holder, "ROLLBACK")

@@ -4,7 +4,7 @@ use phantom_base::{Error, Random};
 use phantom_wire::pg::{Admission, Identity, PgSession};
 
 use super::Front;
-use crate::session::{Protocol, SessionEvent, SessionId, SessionOut};
+use crate::session::{Protocol, SessionEvent, SessionId, SessionOut, withholds_out};
 
 impl Front<'_> {
     /// Opens a session of the given protocol for a client at address `from`.
@@ -45,12 +45,17 @@ impl Front<'_> {
 
     /// Bytes for a client.
     pub fn take_session_out(&mut self, id: SessionId, max: usize) -> Option<SessionOut> {
-        let out = self.state.sessions.take_out(id, max)?;
+        let out = self.state.sessions.take_out(&self.state.gateway, id, max)?;
         if out.goes_on {
             let (sessions, mut services) = self.split(self.now());
             sessions.go_on(&mut services, id);
         }
         Some(out)
+    }
+
+    /// Whether a session has output that `take_session_out` does not return yet.
+    pub fn session_withholds_out(&self, id: SessionId) -> bool {
+        withholds_out(&self.state.sessions, &self.state.gateway, id)
     }
 
     /// Whether a connection is to be closed once its output is sent.

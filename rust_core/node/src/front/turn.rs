@@ -6,6 +6,7 @@ use phantom_txn::gateway::{self, FlowEvent, Owner};
 use super::{Front, FrontState, Host, Inbound, Outbound};
 use crate::control;
 use crate::effects::Effects;
+use crate::session::on_locks_released;
 
 /// The result of `Front::step`.
 #[expect(clippy::large_enum_variant, reason = "it is returned, and never stored")]
@@ -48,6 +49,7 @@ impl Front<'_> {
                 let (sessions, mut services) = self.split(now);
                 sessions.on_values(&mut services, number, event);
             }
+            Owner::Releases(pid) => on_locks_released(&mut self.state.sessions, pid),
             Owner::Span(job, group) => spans.answered(job, group, event),
             Owner::Peer(peer, task) => {
                 spans.reply_to_peer(peer, task, event, self.host.cluster().common_features());

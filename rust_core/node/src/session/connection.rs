@@ -3,6 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Severity, sqlstate};
 use phantom_system::{Transport, Usage};
+use phantom_txn::gateway::Gateway;
 use phantom_types::CatalogView;
 use phantom_wire::pg::{Admission, Identity, PgSession};
 
@@ -72,7 +73,10 @@ impl Sessions {
     }
 
     /// Takes up to `max` bytes of output for the client.
-    pub fn take_out(&mut self, id: SessionId, max: usize) -> Option<SessionOut> {
+    pub fn take_out(&mut self, gateway: &Gateway, id: SessionId, max: usize) -> Option<SessionOut> {
+        if withholds_out(self, gateway, id) {
+            return None;
+        }
         let session = self.live.get_mut(id)?;
         let bytes = session.pg.take_out(max)?;
         let goes_on = std::mem::take(&mut session.is_flooded);
@@ -142,6 +146,21 @@ impl Sessions {
         self.notify.remove(&id);
         self.listeners.set(id, false);
     }
+}
+
+/// Whether a session's output waits until other nodes have released its locks. A client that has read
+/// the end of its transaction expects them to be free for everyone.
+#[inline]
+pub fn withholds_out(sessions: &Sessions, gateway: &Gateway, id: SessionId) -> bool {
+    let releases = gateway.releases();
+    let is_waiting =
+        |it: &Session| it.pg.has_out() && releases.has_unconfirmed(it.pg.identity().pid);
+    !releases.is_empty() && sessions.live.get(id).is_some_and(is_waiting)
+}
+
+/// Lets a session's connection take the output that was withheld.
+pub fn on_locks_released(sessions: &mut Sessions, pid: u32) {
+    sessions.notify.extend(sessions.live.id_of_pid(pid));
 }
 
 /// Ends a session, unless it has ended: stops its statement, rolls back its transaction, and gives up its

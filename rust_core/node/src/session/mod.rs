@@ -108,6 +108,7 @@ pub enum Protocol {
     PgRead,
 }
 
+pub(crate) use connection::{on_locks_released, withholds_out};
 pub use decisions::SessionEvent;
 pub use decisions::builds::BuildWait;
 pub use directory::Directory;

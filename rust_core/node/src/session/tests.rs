@@ -103,7 +103,7 @@ impl Connection {
         let id = self.id;
         self.with(|sessions, services| {
             let take = || {
-                let out = sessions.take_out(id, 1 << 20)?;
+                let out = sessions.take_out(services.gateway, id, 1 << 20)?;
                 if out.goes_on {
                     sessions.go_on(services, id);
                 }

@@ -114,27 +114,37 @@ fn a_request_for_a_link_that_has_closed_meanwhile_leaves_no_lock() {
 fn a_request_does_not_overtake_a_rollback_that_another_thread_has_answered() {
     let (mut cluster, leader) = started(3);
     let lock = format!("{READ} FOR UPDATE NOWAIT");
-    for node in [leader, (leader + 1) % 3] {
-        let [mut holder, mut other] = [(); 2].map(|()| connected(&mut cluster, node));
-        for rollback in ["ROLLBACK", "ROLLBACK", "ROLLBACK TO s", "ROLLBACK TO s"] {
-            // Each thread takes each role.
-            std::mem::swap(&mut holder, &mut other);
-            assert_eq!(value(&run(&mut cluster, &mut other, &lock)), "10");
-            let begin = format!("BEGIN; SAVEPOINT s; {WRITE}");
-            assert_eq!(run(&mut cluster, &mut holder, &begin).error, None);
+    let [mut holder, mut other] = [(); 2].map(|()| connected(&mut cluster, leader));
+    for rollback in ["ROLLBACK", "ROLLBACK", "ROLLBACK TO s", "ROLLBACK TO s"] {
+        // Each thread takes each role.
+        std::mem::swap(&mut holder, &mut other);
+        assert_eq!(value(&run(&mut cluster, &mut other, &lock)), "10");
+        let begin = format!("BEGIN; SAVEPOINT s; {WRITE}");
+        assert_eq!(run(&mut cluster, &mut holder, &begin).error, None);
 
-            cluster.hosts[node].core_waits_until = u64::MAX;
-            holder.query(rollback);
-            assert_eq!(small_steps(&mut cluster, &mut holder, 20).map(|it| it.error), Some(None));
-            other.query(&lock);
-            assert_eq!(small_steps(&mut cluster, &mut other, 20), None);
-            cluster.hosts[node].core_waits_until = 0;
+        cluster.hosts[leader].core_waits_until = u64::MAX;
+        holder.query(rollback);
+        assert_eq!(small_steps(&mut cluster, &mut holder, 20).map(|it| it.error), Some(None));
+        other.query(&lock);
+        assert_eq!(small_steps(&mut cluster, &mut other, 20), None);
+        cluster.hosts[leader].core_waits_until = 0;
 
-            let answer = cluster.calm_until("an answer", |it| answered(it, &mut other));
-            assert_eq!(value(&answer), "10");
-            run(&mut cluster, &mut holder, "ROLLBACK");
-        }
+        let answer = cluster.calm_until("an answer", |it| answered(it, &mut other));
+        assert_eq!(value(&answer), "10");
+        run(&mut cluster, &mut holder, "ROLLBACK");
     }
+}
+
+#[test]
+fn a_thread_answers_a_rollback_once_another_node_has_released_its_locks() {
+    let (mut cluster, leader) = started(3);
+    let mut holder = connected(&mut cluster, (leader + 1) % 3);
+    assert_eq!(run(&mut cluster, &mut holder, &format!("BEGIN; {WRITE}")).error, None);
+    cluster.hosts[leader].core_waits_until = u64::MAX;
+    holder.query("ROLLBACK");
+    assert_eq!(small_steps(&mut cluster, &mut holder, 50), None);
+    cluster.hosts[leader].core_waits_until = 0;
+    assert_eq!(small_steps(&mut cluster, &mut holder, 50).map(|it| it.error), Some(None));
 }
 
 #[test]

@@ -132,6 +132,11 @@ impl Flow {
         self.sent.is_some_and(|sent| sent.to == node)
     }
 
+    /// The pid of the flow's session, if it has one and the request may take locks.
+    pub fn locking_pid(&self) -> Option<u32> {
+        Some(self.fragment.pid).filter(|pid| *pid > 0 && self.fragment.work.may_lock())
+    }
+
     /// Whether the next leader can determine if the flow has committed.
     pub fn can_be_asked_for(&self) -> bool {
         let is_bound =
@@ -257,7 +262,9 @@ impl Gateway {
         let mut has = None;
         if !flow.fragment.is_autocommit() {
             let holder = self.transactions.entry((flow.fragment.txn, flow.fragment.group));
-            let holder = holder.or_insert(Holder { leader, has: None, receipt: None });
+            let holder =
+                holder.or_insert(Holder { leader, has: None, receipt: None, locking_pid: None });
+            holder.locking_pid = holder.locking_pid.or_else(|| flow.locking_pid());
             if std::mem::replace(&mut holder.leader, leader) != leader {
                 holder.has = None;
             }
@@ -347,8 +354,10 @@ impl Gateway {
 
     /// Handles a leader's reply.
     pub(super) fn reply(&mut self, context: Context<'_>, from: NodeId, id: FlowId, reply: Reply) {
-        // Ignore replies to flows that were cancelled or retried.
-        let Some(flow) = self.live.get_mut(&id) else { return };
+        // Any other id is a confirmation's, or that of a flow that was cancelled or retried.
+        let Some(flow) = self.live.get_mut(&id) else {
+            return self.effects.extend(self.releases.confirm(from, id));
+        };
         if !flow.is_at(from) {
             return;
         }

@@ -1,10 +1,11 @@
 //! The leaders that may hold locks of this node's transactions, and the messages that release them.
 
-use phantom_base::{GroupId, NodeId};
+use phantom_base::release::ReleaseLevel;
+use phantom_base::{GroupId, NodeId, mutant};
 use phantom_replication::entry::TxnId;
 use phantom_replication::frame::Section;
 
-use super::{Context, Effect, Gateway, wire};
+use super::{Context, Effect, Gateway, SILENCE_NS, wire};
 use crate::leader::work::{FlowId, Grant, ToLeader};
 
 /// The leader that was given a transaction's last request in one group.
@@ -16,6 +17,8 @@ pub(super) struct Holder {
     pub has: Option<u64>,
     /// The last receipt from this group.
     pub receipt: Option<Grant>,
+    /// The pid of the transaction's session, once a request may have taken locks in this group.
+    pub locking_pid: Option<u32>,
 }
 
 impl Gateway {
@@ -50,8 +53,15 @@ impl Gateway {
         for (group, holder) in self.holders(txn).filter(|(of, _)| is_over(*of)).collect::<Vec<_>>()
         {
             self.transactions.remove(&(txn, group));
-            self.notify_leader(holder.leader, group, ToLeader::End(group, txn));
+            self.release(holder, group, ToLeader::End(group, txn));
         }
+    }
+
+    /// Ends a transaction that holds no lock, so that nothing needs a confirmation.
+    pub(super) fn end_unlocked(&mut self, txn: TxnId) {
+        let all = self.transactions.range_mut((txn, GroupId(0))..=(txn, GroupId(u64::MAX)));
+        all.for_each(|(_, holder)| holder.locking_pid = None);
+        self.end(txn, |_| true);
     }
 
     /// Rolls a transaction back to a savepoint at its leaders. If a member's release lacks
@@ -59,7 +69,32 @@ impl Gateway {
     pub(super) fn undo(&mut self, context: Context<'_>, txn: TxnId, from: FlowId) {
         if context.leaders.common_features() & phantom_replication::features::SAVEPOINTS != 0 {
             for (group, holder) in self.holders(txn).collect::<Vec<_>>() {
-                self.notify_leader(holder.leader, group, ToLeader::Undo(group, txn, from));
+                self.release(holder, group, ToLeader::Undo(group, txn, from));
+            }
+        }
+    }
+
+    /// Sends a message that releases locks. A peer is to confirm it.
+    pub(super) fn release(&mut self, holder: Holder, group: GroupId, message: ToLeader) {
+        self.has_releases = true;
+        self.notify_leader(holder.leader, group, message);
+        if let Some(pid) = holder.locking_pid
+            && ![self.node, NodeId::NONE].contains(&holder.leader)
+        {
+            self.releases.note(pid, holder.leader);
+        }
+    }
+
+    /// Sends one `Confirm` to each peer that was just sent releases. Older nodes do not know that message.
+    pub(super) fn ask_for_confirmations(&mut self, context: Context<'_>) {
+        let is_known = ReleaseLevel::of(context.leaders.common_features()) >= ReleaseLevel(1)
+            && !mutant!("release_not_confirmed");
+        for (pid, peer) in self.releases.take_unasked() {
+            if is_known && context.leaders.hears(peer, SILENCE_NS) {
+                let id = self.front.take(&mut self.next_flow);
+                self.releases.await_reply(id, pid, peer, context.now);
+                let bytes = wire::encode_to_leader(&ToLeader::Confirm(id), false);
+                self.effects.push_back(Effect::Send(peer, Section::Requests, bytes));
             }
         }
     }
@@ -73,9 +108,7 @@ impl Gateway {
     }
 
     /// Sends a message that needs no reply, unless `leader` is `NONE`.
-    pub(super) fn notify_leader(&mut self, leader: NodeId, group: GroupId, message: ToLeader) {
-        self.has_releases |=
-            matches!(message, ToLeader::End(..) | ToLeader::Undo(..) | ToLeader::Leave(..));
+    fn notify_leader(&mut self, leader: NodeId, group: GroupId, message: ToLeader) {
         if leader == self.node {
             self.effects.push_back(Effect::Here(group, message));
         } else if leader != NodeId::NONE {

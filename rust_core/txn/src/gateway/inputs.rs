@@ -36,6 +36,8 @@ pub enum Owner {
     Values(u64),
     /// The statements in this node's shards that wait for local and reference tables.
     References,
+    /// A session whose output waits until peers have released its locks, by its pid.
+    Releases(u32),
 }
 
 /// A task's id on its gateway: the job, and a number that the node uses once.
@@ -198,6 +200,8 @@ pub enum Input {
     AskToCancel(Owner),
     /// A transaction has ended without a commit, in all groups.
     End(TxnId),
+    /// Like `End`, for a transaction whose leaders have reported that it holds no lock.
+    EndUnlocked(TxnId),
     /// A transaction has ended in all groups except these, which commit it.
     EndExcept(TxnId, Vec<GroupId>),
     /// The outcome of a commit across groups may be deleted in this group.

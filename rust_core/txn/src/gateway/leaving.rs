@@ -29,6 +29,7 @@ impl Gateway {
             Effect::Send(to, ..) | Effect::SendLazily(to, _) => *to != peer,
             Effect::Here(..) | Effect::Notify(..) => true,
         });
+        self.effects.extend(self.releases.peer_gone(peer));
         let there = self.live.iter_mut().filter(|(_, flow)| flow.is_at(peer)).map(|(id, flow)| {
             // A query for its outcome does not run the request.
             flow.breaks += u32::from(flow.in_doubt_term.is_none());

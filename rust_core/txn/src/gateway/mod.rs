@@ -22,7 +22,7 @@
 //! flows    sending requests, handling replies   wire     messages between nodes
 //! leaving  the loss of leaders                  parts    splitting messages into frames
 //! inputs   inputs and effects                   holders  leaders that hold transactions' locks
-//! rounds   the rows of a bulk load between its steps
+//! rounds   a bulk load's rows between steps     releases confirmations that peers have released locks
 //! ```
 
 mod flows;
@@ -30,6 +30,7 @@ mod holders;
 mod inputs;
 mod leaving;
 mod parts;
+mod releases;
 mod rounds;
 pub mod wire;
 
@@ -49,6 +50,7 @@ pub use self::inputs::{
 };
 pub use self::leaving::SILENCE_NS;
 pub use self::parts::{LARGE_BYTES, Links, Parts, message_bytes_max};
+pub use self::releases::Releases;
 pub(crate) use self::rounds::RoundPart;
 pub use self::rounds::{Loaded, Round};
 
@@ -87,6 +89,7 @@ pub struct Gateway {
     effects: VecDeque<Effect>,
     /// Whether a message that releases locks was queued since `take_has_releases`.
     has_releases: bool,
+    releases: Releases,
     look_again: Nanos,
     /// When sent flows next check that their leader still leads.
     check_leaders: Nanos,
@@ -110,6 +113,7 @@ impl Gateway {
             sent_plans: Map::new(),
             effects: VecDeque::new(),
             has_releases: false,
+            releases: Releases::default(),
             look_again: 0,
             check_leaders: 0,
             memory,
@@ -138,10 +142,16 @@ impl Gateway {
         self.live.len()
     }
 
-    /// Whether all flows have finished.
+    /// Whether all flows have finished, and all releases are confirmed.
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.live.is_empty()
+        self.live.is_empty() && self.releases.is_empty()
+    }
+
+    /// The releases of locks that peers have yet to confirm.
+    #[inline]
+    pub fn releases(&self) -> &Releases {
+        &self.releases
     }
 
     /// The memory limits and accounting for queries.
@@ -187,17 +197,21 @@ impl Gateway {
             Input::Cancel(owner) => self.cancel(owner),
             Input::AskToCancel(owner) => self.ask_to_cancel(owner),
             Input::End(txn) => self.end(txn, |_| true),
+            Input::EndUnlocked(txn) => self.end_unlocked(txn),
             Input::EndExcept(txn, groups) => self.end(txn, |group| !groups.contains(&group)),
             Input::Forget(group, txn) => self.notify(context, group, ToLeader::Forget(group, txn)),
             Input::Hurry(group) => self.notify(context, group, ToLeader::Hurry(group)),
             Input::Leave(group, txn, locks) => {
                 if let Some(holder) = self.transactions.get(&(txn, group)) {
-                    self.notify_leader(holder.leader, group, ToLeader::Leave(group, txn, locks));
+                    self.release(*holder, group, ToLeader::Leave(group, txn, locks));
                 }
             }
             Input::Undo(txn, from) => self.undo(context, txn, from),
             Input::PeerGone(peer) => self.peer_gone(context, peer),
             Input::Time => self.look(context),
+        }
+        if self.releases.has_unasked() {
+            self.ask_for_confirmations(context);
         }
     }
 
@@ -274,6 +288,7 @@ impl Gateway {
         if now >= self.check_leaders {
             self.check_leaders = now + LOOK_AGAIN_NS;
             self.leave_former_leaders(context);
+            self.effects.extend(self.releases.expire(context));
         }
         if self.waiting.is_empty() || now < self.look_again {
             return;
@@ -303,6 +318,13 @@ impl Gateway {
             self.send_to_leader(id, ToLeader::Cancel(id));
             self.waiting.remove(&id);
             let flow = self.live.remove(&id).expect("owners have live flows");
+            // Outside a transaction, no later message releases its locks.
+            if let Some(sent) = flow.sent.filter(|it| it.to != self.node)
+                && flow.fragment.is_autocommit()
+                && let Some(pid) = flow.locking_pid()
+            {
+                self.releases.note(pid, sent.to);
+            }
             if flow.fragment.work.ends_transaction() {
                 self.end(flow.fragment.txn, |group| group == flow.fragment.group);
             }

@@ -73,6 +73,7 @@ impl Input {
             ToLeader::Undo(_, txn, from) => Self::Undo(txn, from),
             ToLeader::Forget(_, txn) => Self::Forget(txn),
             ToLeader::Hurry(_) => Self::Hurry,
+            ToLeader::Confirm(_) => unreachable!("the node answers a confirmation"),
         }
     }
 }

@@ -4,7 +4,7 @@
 //! leader N                         node N leads the group; 0 means no leader
 //! link N  break N                  the link to a peer comes up, or breaks
 //! silent N  heard N                peer N stops or resumes responding
-//! read S  write S  [in=TXN]        session S starts a SELECT or an UPDATE
+//! read S  write S  [in=TXN] [pid=P]   session S starts a SELECT or an UPDATE
 //! commit S in=TXN  end TXN         a transaction commits, or ends without a commit
 //! from N FLOW rows|finished|failed|need-plan|not-leader [N]     a leader replies
 //! taken S BYTES  cancel S  ask S   the session consumes rows, abandons its flow, or requests cancellation
@@ -149,7 +149,8 @@ impl GatewayScene {
         });
         let owner = self.owner(session);
         let lock_timeout_ms = 0;
-        let (catalog_version, pid, held) = (1, 0, None);
+        let (catalog_version, pid, held) =
+            (1, named(words, "pid").unwrap_or_default() as u32, None);
         let group = GROUP;
         Input::Start(Start {
             owner,
@@ -209,6 +210,7 @@ fn shown(effect: Effect) -> String {
         Effect::Notify(Owner::Session(session, _), event) => {
             format!("tell {session}: {}", show_event(event))
         }
+        Effect::Notify(Owner::Releases(pid), _) => format!("the locks of pid {pid} are free"),
         Effect::Notify(Owner::Control(token), event) => {
             format!("tell control {token}: {}", show_event(event))
         }
@@ -238,6 +240,7 @@ fn show_message(message: &ToLeader) -> String {
         }
         ToLeader::Credit(flow, bytes) => format!("credit {flow}, {bytes} bytes"),
         ToLeader::Hurry(group) => format!("hurry in group {}", group.0),
+        ToLeader::Confirm(flow) => format!("confirm as {flow}"),
         ToLeader::Cancel(flow) => format!("cancel {flow}"),
         ToLeader::End(group, txn) => format!("end of transaction {} in group {}", txn[0], group.0),
         ToLeader::Forget(_, txn) => format!("forget transaction {}", txn[0]),

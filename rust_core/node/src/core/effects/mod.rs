@@ -10,7 +10,7 @@ mod entry_hashes;
 mod notifications;
 mod shards;
 
-use phantom_base::{GroupId, Nanos, NodeId};
+use phantom_base::{GroupId, Nanos, NodeId, Timestamp};
 use phantom_raft::{BarrierOutcome, Done, Event};
 use phantom_replication::frame::Section;
 use phantom_replication::{Received, Refused};
@@ -249,6 +249,11 @@ impl NodeCore {
             ToLeader::Credit(flow, _) | ToLeader::Cancel(flow) => {
                 // No group is found if the request has already ended.
                 self.leaders.group_of(Origin { gateway, flow: *flow })
+            }
+            ToLeader::Confirm(flow) => {
+                let (now, origin) = (self.clock.monotonic_ns(), Origin { gateway, flow: *flow });
+                let done = Reply::Finished { count: 0, commit: Timestamp::MIN };
+                return self.send_reply(now, origin, done);
             }
         };
         if let Some(group) = group {

@@ -286,7 +286,9 @@ impl Session {
             let count = locks.taken.entry(key).or_default().count(is_shared);
             *count += u32::from(!is_repeated || *count == 0);
         }
-        self.forget_no_locks(services);
+        if let Some(locks) = self.locks.take_if(|locks| locks.taken.is_empty()) {
+            services.send(Input::EndUnlocked(locks.txn));
+        }
         Ok(())
     }
 

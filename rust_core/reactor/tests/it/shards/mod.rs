@@ -9,6 +9,7 @@
 //! homes         a schema that moves into a home and out of it, with its sequence
 //! idle          the visits of idle shards that a turn or a status call may cost
 //! references    pinned statements that read a reference table
+//! releases      locks that must be free once a client has read the end of its transaction
 //! splits        shards that are split beside writers, older snapshots and faults
 //! transactions  the coordinator and the deadlock detector of these tests
 //! ```
@@ -23,6 +24,7 @@ pub mod homes;
 mod idle;
 mod read_sets;
 mod references;
+mod releases;
 mod replica_reads;
 pub mod splits;
 pub mod transactions;

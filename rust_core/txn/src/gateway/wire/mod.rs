@@ -15,6 +15,7 @@
 //!               [7, group, txn, flow]                          undo that flow and all later ones
 //!               [8, group, txn]                                the outcome may be deleted
 //!               [9, group]                                     a reader waits for the prepared parts
+//!               [10, flow]                                     confirm the earlier messages, as finished
 //! work          [0, is point, hash, tree | null, [value | null..], eval]   a query, then its [values..] of sequences
 //!               [1, [[relation, key | null]..]]                            read system rows
 //!               [2, [[relation, key, value | null, seen | null]..]]        write system rows
@@ -114,6 +115,7 @@ pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
             out.array(3).and_then(|out| out.u8(8)?.u64(group.0)?.bytes(txn)).map(|_| ())
         }
         ToLeader::Hurry(group) => out.array(2).and_then(|out| out.u8(9)?.u64(group.0)).map(drop),
+        ToLeader::Confirm(flow) => out.array(2).and_then(|out| out.u8(10)?.u64(*flow)).map(drop),
         ToLeader::Undo(group, txn, from) => {
             out.array(4).and_then(|out| out.u8(7)?.u64(group.0)?.bytes(txn)?.u64(*from)).map(|_| ())
         }
@@ -220,6 +222,7 @@ pub fn decode_to_leader(bytes: &[u8]) -> Read<ToLeader> {
         }
         (8, 3) => ToLeader::Forget(GroupId(input.u64()?), read_txn(&mut input)?),
         (9, 2) => ToLeader::Hurry(GroupId(input.u64()?)),
+        (10, 2) => ToLeader::Confirm(input.u64()?),
         (2, 3) => ToLeader::Credit(input.u64()?, input.u64()?),
         (3, 2) => ToLeader::Cancel(input.u64()?),
         (tag, _) => {

@@ -37,7 +37,7 @@ fn read(section: Section, input: &mut Decoder<'_>) -> Option<Vec<Subject>> {
     Some(match input.u8().ok()? {
         _ if section == Section::Replies => vec![Subject::Reply(input.u64().ok()?)],
         1 | 4 => vec![Subject::Request(input.u64().ok()?), transaction(input)?],
-        2 | 3 => vec![Subject::Request(input.u64().ok()?)],
+        2 | 3 | 10 => vec![Subject::Request(input.u64().ok()?)],
         5..=8 => vec![transaction(input)?],
         _ => return None,
     })

@@ -36,7 +36,7 @@ fn own(row: Option<&[u8]>) -> Own {
 }
 
 /// Advisory lock messages of a session that already holds some.
-fn advisory() -> [ToLeader; 5] {
+fn advisory() -> [ToLeader; 6] {
     let left = vec![(vec![1], None), (vec![2], Some(Mode::Share))];
     let take = AdvisoryAsk::Take { key: vec![1], mode: Mode::Update, waits: true };
     let run = |beside, ask| {
@@ -55,6 +55,7 @@ fn advisory() -> [ToLeader; 5] {
         leave,
         ToLeader::Leave(GroupId(2), [3; 16], left),
         ToLeader::Undo(GroupId(2), [3; 16], 9),
+        ToLeader::Confirm(9),
     ]
 }
 

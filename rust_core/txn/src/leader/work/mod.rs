@@ -333,6 +333,23 @@ impl Work {
         matches!(self, Self::Commit(_) | Self::Shard(ShardWork::Prepare(_)))
     }
 
+    /// Whether a gateway's request may take locks.
+    pub(crate) fn may_lock(&self) -> bool {
+        match self {
+            Self::Query(query) => match &query.call {
+                Call::Local { planned, .. } => planned.takes_locks(),
+                Call::Remote { .. } => true,
+            },
+            Self::ReadRows(_)
+            | Self::Locks
+            | Self::Ask(_)
+            | Self::Shard(ShardWork::Fence(_) | ShardWork::Newest(..) | ShardWork::Read(_)) => {
+                false
+            }
+            Self::WriteRows(_) | Self::Commit(_) | Self::Advisory(_) | Self::Shard(_) => true,
+        }
+    }
+
     /// The memory to reserve while the request is active. Only queries count: the node's own requests are
     /// small, and must proceed even when statements have used up the budget.
     pub fn size_bytes(&self) -> usize {
@@ -463,4 +480,7 @@ pub enum ToLeader {
     Forget(GroupId, TxnId),
     /// A reader of a replica waits for the parts that are prepared now.
     Hurry(GroupId),
+    /// Asks for `Reply::Finished` under this id, once the earlier messages are handled. It names no
+    /// group, so the node itself answers it.
+    Confirm(FlowId),
 }
