@@ -2,7 +2,7 @@
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from itertools import permutations
+from itertools import pairwise, permutations
 
 import psycopg
 import pytest
@@ -322,3 +322,24 @@ def test_locks_are_free_on_every_node_once_their_rollback_is_answered(sessions, 
         result(holder, undo)
         assert result(other, "SELECT id FROM account WHERE id = 1 FOR UPDATE SKIP LOCKED") == [(1,)]
         result(holder, "ROLLBACK")
+
+
+@pytest.mark.slow
+def test_notices_arrive_while_a_routine_keeps_releasing_locks(sessions):
+    until_noticed = """DO $$ BEGIN
+        FOR i IN 1..1000 LOOP
+            BEGIN
+                UPDATE account SET balance = 2 WHERE id = 1 AND balance = 1;
+                EXIT WHEN NOT FOUND;
+                RAISE 'undone';
+            EXCEPTION WHEN raise_exception THEN
+                RAISE NOTICE 'again';
+            END;
+            ASSERT i < 1000, 'no notice has arrived';
+        END LOOP;
+    END $$"""
+    for db, other in pairwise([*sessions, sessions[0]]):
+        other.execute("UPDATE account SET balance = 1 WHERE id = 1")
+        stop = "UPDATE account SET balance = 0 WHERE id = 1"
+        db.add_notice_handler(lambda _, other=other, stop=stop: other.execute(stop))
+        db.execute(until_noticed)

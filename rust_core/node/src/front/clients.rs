@@ -4,7 +4,7 @@ use phantom_base::{Error, Random};
 use phantom_wire::pg::{Admission, Identity, PgSession};
 
 use super::Front;
-use crate::session::{Protocol, SessionEvent, SessionId, SessionOut, withholds_out};
+use crate::session::{Protocol, SessionEvent, SessionId, SessionOut, awaits_releases};
 
 impl Front<'_> {
     /// Opens a session of the given protocol for a client at address `from`.
@@ -53,9 +53,9 @@ impl Front<'_> {
         Some(out)
     }
 
-    /// Whether a session has output that `take_session_out` does not return yet.
-    pub fn session_withholds_out(&self, id: SessionId) -> bool {
-        withholds_out(&self.state.sessions, &self.state.gateway, id)
+    /// Whether a session's connection must stay open until other nodes have released its locks.
+    pub fn session_awaits_releases(&self, id: SessionId) -> bool {
+        awaits_releases(&self.state.sessions, &self.state.gateway, id)
     }
 
     /// Whether a connection is to be closed once its output is sent.

@@ -61,6 +61,9 @@ impl Sessions {
     pub fn drain(&mut self, services: &mut TxnServices<'_>, id: SessionId, is_grace_over: bool) {
         let Some(session) = self.live.get_mut(id) else { return };
         session.is_leaving = true;
+        if is_grace_over {
+            session.withheld.stop_waiting();
+        }
         let is_streaming = session.pg.replication == ReplicationMode::Streaming;
         if is_grace_over || is_streaming || session.pg.is_idle() && !session.pg.is_in_block() {
             let message = "terminating connection due to administrator command";

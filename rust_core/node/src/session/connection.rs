@@ -74,13 +74,10 @@ impl Sessions {
 
     /// Takes up to `max` bytes of output for the client.
     pub fn take_out(&mut self, gateway: &Gateway, id: SessionId, max: usize) -> Option<SessionOut> {
-        if withholds_out(self, gateway, id) {
-            return None;
-        }
-        let session = self.live.get_mut(id)?;
-        let bytes = session.pg.take_out(max)?;
-        let goes_on = std::mem::take(&mut session.is_flooded);
-        Some(SessionOut { bytes, goes_on })
+        let Session { pg, withheld, is_flooded, .. } = self.live.get_mut(id)?;
+        withheld.take(gateway, pg.identity().pid, || {
+            Some(SessionOut { bytes: pg.take_out(max)?, goes_on: std::mem::take(is_flooded) })
+        })
     }
 
     /// Resumes a session that had paused because its output buffer was full.
@@ -146,21 +143,6 @@ impl Sessions {
         self.notify.remove(&id);
         self.listeners.set(id, false);
     }
-}
-
-/// Whether a session's output waits until other nodes have released its locks. A client that has read
-/// the end of its transaction expects them to be free for everyone.
-#[inline]
-pub fn withholds_out(sessions: &Sessions, gateway: &Gateway, id: SessionId) -> bool {
-    let releases = gateway.releases();
-    let is_waiting =
-        |it: &Session| it.pg.has_out() && releases.has_unconfirmed(it.pg.identity().pid);
-    !releases.is_empty() && sessions.live.get(id).is_some_and(is_waiting)
-}
-
-/// Lets a session's connection take the output that was withheld.
-pub fn on_locks_released(sessions: &mut Sessions, pid: u32) {
-    sessions.notify.extend(sessions.live.id_of_pid(pid));
 }
 
 /// Ends a session, unless it has ended: stops its statement, rolls back its transaction, and gives up its

@@ -13,6 +13,7 @@
 //! plans              preparation of statements
 //! plan_cache         bound statements, by their text
 //! connection         input, output, open and close
+//! withheld           output that waits for the release of locks
 //! texts              parsing and binding on the parse pool
 //! run                execution of statements
 //! decisions          requests to the control plane
@@ -57,6 +58,7 @@ mod temporary;
 mod tests;
 mod texts;
 mod transaction;
+mod withheld;
 
 use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::{Arc, Ordering};
@@ -108,7 +110,6 @@ pub enum Protocol {
     PgRead,
 }
 
-pub(crate) use connection::{on_locks_released, withholds_out};
 pub use decisions::SessionEvent;
 pub use decisions::builds::BuildWait;
 pub use directory::Directory;
@@ -116,6 +117,7 @@ pub use own::{OwnOutput, Recipient};
 pub use plans::CatalogWait;
 pub use roles::logins::Logins;
 pub use state::SessionOut;
+pub(crate) use withheld::{awaits_releases, on_locks_released};
 
 /// The services of `phantom_txn` that sessions use during a turn, and the time of that turn.
 pub struct TxnServices<'a> {
@@ -355,7 +357,10 @@ impl Sessions {
                 // An answer may have come at once.
                 Progress::Waiting if asked || self.ready.remove(&id) => {}
                 Progress::Waiting | Progress::Idle | Progress::Flooded => {
-                    self.watch_idleness(services.now, id);
+                    let pid = session.pg.identity().pid;
+                    if services.gateway.releases().oldest_unconfirmed(pid).is_none() {
+                        self.watch_idleness(services.now, id);
+                    }
                     self.notify.insert(id);
                     return;
                 }

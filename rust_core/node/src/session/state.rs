@@ -29,6 +29,7 @@ use super::sequences::Setting;
 use super::slow::{Timing, Wait, cut};
 use super::transaction::two_phase::TwoPhase;
 use super::transaction::{Snapshot, Transaction, ViewRead};
+use super::withheld::Withheld;
 use super::{Protocol, SessionEvent, SessionId};
 
 /// One session.
@@ -84,6 +85,7 @@ pub struct Session {
     pub is_leaving: bool,
     /// Whether the session has paused because its output buffer is full.
     pub is_flooded: bool,
+    pub withheld: Withheld,
     /// Memory for a large message that is still arriving.
     pub arriving: Share,
     /// Memory for the buffered rows of portals.
@@ -403,6 +405,7 @@ impl Session {
             leaves_input: false,
             is_leaving: false,
             is_flooded: false,
+            withheld: Withheld::default(),
             arriving: Share::default(),
             kept: Share::default(),
             from: from.into(),
@@ -459,7 +462,8 @@ impl Session {
     /// Whether the session needs its connection's attention.
     pub fn needs_attention(&self) -> bool {
         let is_awaited = self.leaves_input || self.is_leaving;
-        self.pg.has_out() || self.event.is_some() || self.closing || is_awaited
+        let has_out = self.pg.has_out() || self.withheld.has_out();
+        has_out || self.event.is_some() || self.closing || is_awaited
     }
 
     /// Reserves memory for a large incoming message. Ends the session if that fails, because the

@@ -208,7 +208,7 @@ impl Client {
         // Close a finished session. After bad input, linger so that the client can read the error.
         let is_over = socket.has_sent_all()
             && front.session_is_closing(self.session)
-            && !front.session_withholds_out(self.session);
+            && !front.session_awaits_releases(self.session);
         if is_over && !matches!(self.phase, Phase::Lingering(_)) {
             // A bad message may have waited behind a statement, and so ended the session after it was fed.
             let has_misspoken = self.phase == Phase::Misspoken

@@ -86,6 +86,8 @@ struct Open {
     /// Whether its parts are only to be held.
     is_hold: bool,
     client: Option<Owner>,
+    /// Whether the client is answered as soon as no Prepare is in flight.
+    is_answer_due: bool,
     /// The groups with a request in flight, and whether that is their Prepare.
     in_flight: Map<GroupId, bool>,
     /// Replies that the coordinator has not seen.
@@ -266,6 +268,18 @@ impl Commits {
                 self.answer(number);
             }
         }
+        self.answer_if_due(number);
+    }
+
+    /// Answers the client if the coordinator has asked for that, and every part has voted or refused. A
+    /// client that is told of an abort expects its locks to be free, and NOWAIT waits only for a part with a vote.
+    fn answer_if_due(&mut self, number: u64) {
+        let is_due = |open: &Open| {
+            open.is_answer_due && !open.in_flight.values().any(|is_prepare| *is_prepare)
+        };
+        if self.open.get(&number).is_some_and(is_due) {
+            self.answer(number);
+        }
     }
 
     /// Announces a commit that has all its votes, or adds it to the batch once it is resolved.
@@ -329,7 +343,8 @@ impl Commits {
                     None
                 }
                 "answer" => {
-                    self.answer(number);
+                    open.is_answer_due = true;
+                    self.answer_if_due(number);
                     continue;
                 }
                 "close" => {
@@ -468,6 +483,7 @@ impl Open {
             is_strict: false,
             is_hold: false,
             client: None,
+            is_answer_due: false,
             in_flight: Map::new(),
             unreported: Vec::new(),
             is_smooth: false,

@@ -33,10 +33,10 @@ impl Releases {
         self.awaited.is_empty()
     }
 
-    /// Whether a peer may still hold locks that the session with this pid has released.
+    /// The id of the first confirmation that the session with this pid still waits for.
     #[inline]
-    pub fn has_unconfirmed(&self, pid: u32) -> bool {
-        !self.is_empty() && self.by_pid.range((pid, 0)..=(pid, FlowId::MAX)).next().is_some()
+    pub fn oldest_unconfirmed(&self, pid: u32) -> Option<FlowId> {
+        self.by_pid.range((pid, 0)..=(pid, FlowId::MAX)).next().map(|(_, id)| *id)
     }
 
     /// Records that a peer was sent a message that releases locks of a session.
@@ -58,14 +58,14 @@ impl Releases {
         self.by_pid.insert((pid, id));
     }
 
-    /// Takes a peer's reply. Returns the session's notification, if that was its last confirmation.
+    /// Takes a peer's reply. Returns the notification of its session, if it is a confirmation.
     pub(super) fn confirm(&mut self, from: NodeId, id: FlowId) -> Option<Effect> {
         self.awaited.get(&id).filter(|it| it.peer == from)?;
         self.remove(id)
     }
 
     /// Stops waiting for a peer whose link has closed, which releases all of this node's locks there.
-    /// Returns the notifications of the sessions that no longer wait.
+    /// Returns the notifications of the sessions concerned.
     pub(super) fn peer_gone(&mut self, peer: NodeId) -> Vec<Effect> {
         self.remove_if(|it| it.peer == peer)
     }
@@ -87,7 +87,6 @@ impl Releases {
     fn remove(&mut self, id: FlowId) -> Option<Effect> {
         let Awaited { pid, .. } = self.awaited.remove(&id)?;
         self.by_pid.remove(&(pid, id));
-        let done = || Effect::Notify(Owner::Releases(pid), FlowEvent::Finished(0, Timestamp::MIN));
-        (!self.has_unconfirmed(pid)).then(done)
+        Some(Effect::Notify(Owner::Releases(pid), FlowEvent::Finished(0, Timestamp::MIN)))
     }
 }

@@ -16,7 +16,7 @@ use phantom_query::catalog::{FIRST_DATABASE, POSTGRES};
 use phantom_types::CatalogView;
 use phantom_wire::caller::{CallOutcome, Caller};
 
-use super::{Protocol, SessionEvent, SessionId, Sessions, TxnServices, withholds_out};
+use super::{Protocol, SessionEvent, SessionId, Sessions, TxnServices, awaits_releases};
 
 /// The default statement timeout. An endless wait would hold the statement's locks and block its caller.
 const TIMEOUT_MS: u64 = 10_000;
@@ -197,7 +197,7 @@ impl Sessions {
 
         // A call ends with its reply, or when the session closes.
         output.asked.extend(self.next_event(id).map(|event| (id, event)));
-        let is_closing = self.is_closing(id) && !withholds_out(self, services.gateway, id);
+        let is_closing = self.is_closing(id) && !awaits_releases(self, services.gateway, id);
         let own = self.own.open.get_mut(&id).expect("the session is open");
         let called = called.or_else(|| is_closing.then(|| own.caller.abandon()));
         let Some(called) = called else { return };

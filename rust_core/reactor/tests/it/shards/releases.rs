@@ -1,12 +1,15 @@
 //! Once a client has read the end of its transaction, its locks are free on every node.
 
+use phantom_base::NodeId;
 use phantom_base::release::ReleaseLevel;
-use phantom_sim::MS;
+use phantom_reactor::traffic::Command;
+use phantom_sim::{MS, Simulation};
 use phantom_txn::gateway::SILENCE_NS;
 
 use super::bank::{Bank, GATEWAY, WAIT_STEPS, balances};
+use crate::client::{Client as Connection, message, query};
 use crate::cluster::Cluster;
-use crate::statements::client::{Answer, Client};
+use crate::statements::client::{Answer, Client, Progress};
 use crate::statements::resets::{connected, small_steps};
 
 /// The node that leads the first account's shard.
@@ -115,4 +118,68 @@ fn skip_locked_does_not_skip_a_row_whose_holder_has_been_told_of_its_commit() {
         assert_eq!(bank.run(&mut other, "ROLLBACK"), None);
         bank.until_all_count("prepared_parts", 0);
     }
+}
+
+#[test]
+fn a_failed_commit_is_answered_once_all_its_parts_have_arrived() {
+    let mut bank = bank();
+    let begin = format!("BEGIN; {}; {}", bank.add(0, 1), bank.add(1, 1));
+    let mut holder = bank.session(GATEWAY, &begin);
+    // The second shard loses the transaction's locks, and so refuses its part.
+    bank.cluster.core(LEADER + 1).disconnected(NodeId(GATEWAY as u32 + 1));
+    bank.cluster.steps(3_000);
+    delay_gateway(&mut bank, true);
+    assert_eq!(promptly(&mut bank, &mut holder, "COMMIT"), None);
+
+    delay_gateway(&mut bank, false);
+    assert_eq!(bank.answer(&mut holder).error.unwrap().0, "40001");
+    let lock = format!("{} FOR UPDATE NOWAIT", bank.read(0));
+    assert_eq!(balances(&bank.cluster.ask(LEADER, &lock)), [100]);
+}
+
+#[test]
+fn a_client_is_not_idle_while_its_answer_is_withheld() {
+    let mut bank = bank();
+    let begin = "SET idle_in_transaction_session_timeout = 300; BEGIN; SAVEPOINT s";
+    let mut holder = bank.session(GATEWAY, &format!("{begin}; {}", bank.add(0, 1)));
+    delay_gateway(&mut bank, true);
+    holder.query("ROLLBACK TO s");
+    assert_eq!(small_steps(&mut bank.cluster, &mut holder, 400), None);
+    delay_gateway(&mut bank, false);
+    assert_eq!(bank.answer(&mut holder).error, None);
+    assert_eq!(bank.run(&mut holder, "ROLLBACK TO s"), None);
+
+    // The timeout starts with the answer.
+    bank.cluster.until("the session ends", |it| holder.pump(it) == Progress::Lost);
+}
+
+/// A connection to the gateway whose transaction has locked the first account.
+fn locking_connection(bank: &mut Bank) -> Connection {
+    let mut connection = Connection::connect(&bank.cluster, GATEWAY);
+    connection.say(&query(&format!("BEGIN; {}", bank.add(0, 1))));
+    bank.cluster.until_ready(&mut connection, 2);
+    connection
+}
+
+#[test]
+fn a_connection_closes_once_the_leader_has_released_its_locks() {
+    let mut bank = bank();
+    let mut connection = locking_connection(&mut bank);
+    delay_gateway(&mut bank, true);
+    connection.say(&message(b'X', &[]));
+    bank.cluster.steps(PROMPT_STEPS);
+    connection.pump();
+    assert!(!connection.has_ended);
+
+    delay_gateway(&mut bank, false);
+    bank.cluster.until_ended(&mut connection);
+}
+
+#[test]
+fn a_node_that_stops_does_not_withhold_its_last_error() {
+    let mut bank = bank();
+    let mut connection = locking_connection(&mut bank);
+    bank.cluster.post(GATEWAY, Command::Drain(100 * MS));
+    bank.cluster.until_ended(&mut connection);
+    assert_eq!(connection.errors(), ["57P01"]);
 }
