@@ -169,8 +169,12 @@ impl Sessions {
                 continue;
             }
             let running = self.live.running(id);
-            if let Some(why) = running.and_then(|running| running.cancelled.clone()) {
-                self.fail_with_unknown_outcome(services, id, &why);
+            if let Some(running) = running
+                && let Some(why) = running.cancelled.clone()
+            {
+                if !services.commits.hurry_answer(Owner::Session(id, running.number)) {
+                    self.fail_with_unknown_outcome(services, id, &why);
+                }
                 continue;
             }
             let message = "canceling statement due to statement timeout";

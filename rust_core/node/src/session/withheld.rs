@@ -2,7 +2,7 @@
 //!
 //! A client that has read the end of its transaction, or of its connection, expects them to be free for
 //! everyone. Output waits only for the releases that came before it, so a routine that keeps releasing
-//! locks still delivers its notices.
+//! locks still delivers its notices. No connection waits for the advisory locks that `temporary` keeps.
 
 use phantom_txn::gateway::Gateway;
 use phantom_txn::leader::work::FlowId;

@@ -8,7 +8,7 @@ use phantom_base::{GroupId, Nanos, sqlstate};
 use phantom_replication::entry::TxnId;
 
 use super::ledger::Ledger;
-use super::{Commits, Open, never_prepared};
+use super::{Client, Commits, Open, never_prepared};
 use crate::gateway::{Context, FlowEvent, Gateway, Owner};
 use crate::leader::work::{PartState, ShardReply};
 
@@ -41,7 +41,7 @@ impl Commits {
     /// participant knows of a commit.
     pub fn commit_held(&mut self, client: Owner, txn: TxnId, participants: &[GroupId], now: Nanos) {
         let recovery = Open::new(txn, Ledger::new(participants, None), "prepared", now);
-        let mut open = Open { client: Some(client), is_strict: true, ..recovery };
+        let mut open = Open { client: Some(Client::new(client)), is_strict: true, ..recovery };
         self.events.push(open.report(self.next));
         self.add(open);
     }

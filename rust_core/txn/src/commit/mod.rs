@@ -76,6 +76,19 @@ pub struct Commit {
     pub memory: Share,
 }
 
+/// The session that waits for a commit's outcome.
+struct Client {
+    owner: Owner,
+    /// Whether it is answered as soon as no Prepare is in flight.
+    is_answer_due: bool,
+}
+
+impl Client {
+    fn new(owner: Owner) -> Self {
+        Self { owner, is_answer_due: false }
+    }
+}
+
 /// One commit that is being coordinated or recovered.
 struct Open {
     txn: TxnId,
@@ -85,9 +98,7 @@ struct Open {
     is_strict: bool,
     /// Whether its parts are only to be held.
     is_hold: bool,
-    client: Option<Owner>,
-    /// Whether the client is answered as soon as no Prepare is in flight.
-    is_answer_due: bool,
+    client: Option<Client>,
     /// The groups with a request in flight, and whether that is their Prepare.
     in_flight: Map<GroupId, bool>,
     /// Replies that the coordinator has not seen.
@@ -177,7 +188,17 @@ impl Commits {
 
     /// Whether a client waits for the outcome of a commit.
     pub fn has_client(&self, client: Owner) -> bool {
-        self.open.values().any(|open| open.client == Some(client))
+        self.open.values().flat_map(|open| &open.client).any(|it| it.owner == client)
+    }
+
+    /// Answers a client at once if its outcome is known, and only Prepares in flight delay the answer.
+    /// Returns whether it did.
+    pub fn hurry_answer(&mut self, client: Owner) -> bool {
+        let is_due = |it: &Client| it.owner == client && it.is_answer_due;
+        let found = self.open.iter().find(|(_, open)| open.client.as_ref().is_some_and(is_due));
+        let Some((&number, _)) = found else { return false };
+        self.answer(number);
+        true
     }
 
     /// Sends the Prepare requests of a transaction.
@@ -188,7 +209,7 @@ impl Commits {
         let number = self.add(Open {
             is_strict,
             is_hold: prepares.iter().filter_map(|it| it.work.as_prepare()).any(|it| it.is_held),
-            client: Some(client),
+            client: Some(Client::new(client)),
             in_flight: groups.iter().map(|group| (*group, true)).collect(),
             is_smooth: !is_strict && context.leaders.common_features() & DECISIONS != 0,
             memory,
@@ -275,7 +296,8 @@ impl Commits {
     /// client that is told of an abort expects its locks to be free, and NOWAIT waits only for a part with a vote.
     fn answer_if_due(&mut self, number: u64) {
         let is_due = |open: &Open| {
-            open.is_answer_due && !open.in_flight.values().any(|is_prepare| *is_prepare)
+            open.client.as_ref().is_some_and(|it| it.is_answer_due)
+                && !open.in_flight.values().any(|is_prepare| *is_prepare)
         };
         if self.open.get(&number).is_some_and(is_due) {
             self.answer(number);
@@ -343,7 +365,9 @@ impl Commits {
                     None
                 }
                 "answer" => {
-                    open.is_answer_due = true;
+                    if let Some(client) = &mut open.client {
+                        client.is_answer_due = true;
+                    }
                     self.answer_if_due(number);
                     continue;
                 }
@@ -380,7 +404,7 @@ impl Commits {
             }
             None => FlowEvent::Failed(in_doubt()),
         };
-        self.answers.push_back((client, result));
+        self.answers.push_back((client.owner, result));
     }
 
     fn close(&mut self, number: u64, gateway: &mut Gateway, context: Context<'_>) {
@@ -483,7 +507,6 @@ impl Open {
             is_strict: false,
             is_hold: false,
             client: None,
-            is_answer_due: false,
             in_flight: Map::new(),
             unreported: Vec::new(),
             is_smooth: false,

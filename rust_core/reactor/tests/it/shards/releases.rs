@@ -120,17 +120,30 @@ fn skip_locked_does_not_skip_a_row_whose_holder_has_been_told_of_its_commit() {
     }
 }
 
-#[test]
-fn a_failed_commit_is_answered_once_all_its_parts_have_arrived() {
-    let mut bank = bank();
-    let begin = format!("BEGIN; {}; {}", bank.add(0, 1), bank.add(1, 1));
-    let mut holder = bank.session(GATEWAY, &begin);
-    // The second shard loses the transaction's locks, and so refuses its part.
+/// A session whose commit the second shard has refused, while its part for the first one is delayed.
+fn refused_commit(bank: &mut Bank) -> Client {
+    let mut holder = bank.transfer();
+    // The second shard loses the transaction's locks.
     bank.cluster.core(LEADER + 1).disconnected(NodeId(GATEWAY as u32 + 1));
     bank.cluster.steps(3_000);
-    delay_gateway(&mut bank, true);
-    assert_eq!(promptly(&mut bank, &mut holder, "COMMIT"), None);
+    delay_gateway(bank, true);
+    assert_eq!(promptly(bank, &mut holder, "COMMIT"), None);
+    holder
+}
 
+#[test]
+fn a_refused_commit_that_is_cancelled_still_has_a_known_outcome() {
+    let mut bank = bank();
+    let mut holder = refused_commit(&mut bank);
+    holder.cancel(&mut bank.cluster);
+    let answer = small_steps(&mut bank.cluster, &mut holder, 3_000).expect("the wait is limited");
+    assert_eq!(answer.error.unwrap().0, "40001");
+}
+
+#[test]
+fn a_refused_commit_is_answered_once_all_its_parts_have_arrived() {
+    let mut bank = bank();
+    let mut holder = refused_commit(&mut bank);
     delay_gateway(&mut bank, false);
     assert_eq!(bank.answer(&mut holder).error.unwrap().0, "40001");
     let lock = format!("{} FOR UPDATE NOWAIT", bank.read(0));
