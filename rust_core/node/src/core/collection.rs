@@ -73,6 +73,11 @@ impl Collection {
         Self { keep_ns, next: 0, holds, catalog, dropped, search, found, unflushed, void }
     }
 
+    /// Whether it is time for the next collection.
+    pub fn is_due(&self, now: Nanos) -> bool {
+        now >= self.next
+    }
+
     /// Takes the outcome of the barrier in the catalog's group.
     pub fn holds_are_current(&mut self, are_current: bool) {
         self.holds = if are_current { HoldsState::Current } else { HoldsState::Stale };
@@ -80,11 +85,8 @@ impl Collection {
 }
 
 impl NodeCore {
-    /// Advances the garbage collection horizon, if that is due.
+    /// Advances the garbage collection horizon.
     pub(super) fn collect(&mut self, now: Nanos) {
-        if now < self.collection.next {
-            return;
-        }
         self.collection.next = now + self.collection.keep_ns / MOVES;
         if self.replication.disk().is_short() {
             // Deletes free space only once flushed, and no other writes fill the memtable now.
@@ -101,7 +103,7 @@ impl NodeCore {
 
     /// Before a collection that is due, requests a barrier if this node may have missed a retention hold.
     pub(super) fn look_for_holds(&mut self, now: Nanos) {
-        if now < self.collection.next {
+        if !self.collection.is_due(now) {
             return;
         }
         let (group, replication) = (self.catalog.group(), &self.replication);

@@ -278,8 +278,12 @@ impl NodeCore {
     pub fn poll(&mut self) -> Result<Effects, Error> {
         let now = self.clock.monotonic_ns();
         self.look_for_holds(now);
-        let (moved, sleep_ns) = self.turn()?;
-        self.collect(now);
+        let (moved, mut sleep_ns) = self.turn()?;
+        if self.collection.is_due(now) {
+            self.collect(now);
+            // A collection may have given replication new work.
+            sleep_ns = sleep_ns.min(self.replication.sleep_ns());
+        }
         self.disk.pacer.set_log_sync(self.replication.recent_sync_ns());
         if self.memory.has_fallen_by(TRIMMED_BYTES) {
             self.runtime.submit(Pool::Sql, Box::new(trim));

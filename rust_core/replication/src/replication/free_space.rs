@@ -214,9 +214,11 @@ impl Replication {
     }
 
     /// Starts a flush of the memtable, however little it holds.
-    pub fn flush(&self) {
+    pub fn flush(&mut self) {
         self.engine.freeze();
         self.engine_worker.ring();
+        // The frozen memtable may raise the pressure, and the caller may sleep before the next turn.
+        self.watch_pressure(self.clock.monotonic_ns());
     }
 
     fn hand_over(&mut self, now: Nanos) {

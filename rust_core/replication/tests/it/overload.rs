@@ -1,7 +1,7 @@
 //! Steady overload: clients write as fast as the leader admits, and some nodes compact slowly.
 
 use phantom_base::Random;
-use phantom_lsm::{Job, Keyspace};
+use phantom_lsm::{Job, Keyspace, WritePressure};
 use phantom_replication::entry::NewEntry;
 use phantom_replication::write_queue::{Admission, WriteQueue};
 use phantom_sim::{MS, Simulation};
@@ -162,4 +162,22 @@ fn one_slow_follower_sets_the_pace_only_while_the_majority_needs_it() {
     check_paced(&overload(&[1], Some(2), STEPS));
     let outcome = overload(&[1], None, STEPS / 3);
     assert!(outcome.depth_max > 10 && outcome.waits == [0; CLIENT_ROWS.len()], "{outcome:?}");
+}
+
+#[test]
+fn the_pressure_of_a_requested_flush_is_reported_without_another_turn() {
+    let mut world = World::new(1, 3);
+    (0..3).for_each(|n| world.start(n));
+    settle(&mut world, 5_000);
+    let leader = leader(&world, ROWS);
+    world.up(leader).runtime.let_service_wait("flush", true);
+    let mut queue = WriteQueue::new(world.up(leader).replication.engine().large_write_bytes());
+    while world.up(leader).replication.write_pressure(ROWS) == WritePressure::Free {
+        let admission = queue.request(ROWS, 0, ROW_BYTES, WritePressure::Free, world.now());
+        propose(&mut world, leader, 1, admission);
+        (0..100).for_each(|_| world.calm_step(MS));
+        assert_eq!(world.up(leader).replication.outgoing(), []);
+        world.up(leader).replication.flush();
+    }
+    assert_eq!(world.up(leader).replication.outgoing().len(), 2);
 }
