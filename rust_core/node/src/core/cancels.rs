@@ -13,6 +13,7 @@
 //! secret, and never forwards the message again.
 
 use minicbor::{Decoder, Encoder};
+use phantom_base::NodeId;
 use phantom_txn::cbor::WRITES;
 use phantom_wire::pg::Identity;
 
@@ -35,8 +36,7 @@ impl NodeCore {
 
     /// Sends a message to the node whose pids begin with `pid_node`, if there is one.
     fn send_to_owner(&mut self, pid_node: u32, message: Vec<u8>) {
-        let owner = self.replication.nodes().find(|node| node.0 % PID_NODES == pid_node);
-        if let Some(peer) = owner {
+        if let Some(peer) = owner_of_pids(self, pid_node) {
             self.send_control(peer, message);
         }
     }
@@ -50,6 +50,11 @@ impl NodeCore {
         }
         true
     }
+}
+
+/// The node whose pids begin with `pid_node`.
+pub(super) fn owner_of_pids(core: &NodeCore, pid_node: u32) -> Option<NodeId> {
+    core.replication.nodes().find(|node| node.0 % PID_NODES == pid_node)
 }
 
 fn encode(session: Identity) -> Vec<u8> {

@@ -12,6 +12,7 @@
 //! - `threads`: the mailboxes of the session threads
 //! - `barriers`: the core's own read barriers
 //! - `cancels`: query cancellations between nodes
+//! - `terminations`: waits for the end of another node's session
 //! - `collection`: garbage collection of old versions
 //! - `departures`: planned transfers of leadership
 //! - `pacing`: bulk writes yield to the log
@@ -36,6 +37,7 @@ mod replicas;
 mod role_status;
 mod spill;
 mod status;
+mod terminations;
 mod threads;
 mod unflushed;
 

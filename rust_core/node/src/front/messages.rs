@@ -9,7 +9,7 @@ use phantom_txn::leader::work::{FlowId, Reply};
 use phantom_wire::pg::{Identity, Notified};
 
 use crate::health::Profile;
-use crate::session::{BuildWait, CatalogWait, SessionId};
+use crate::session::{BuildWait, CatalogWait, SessionId, TerminationMessage};
 
 /// A message for the core.
 #[expect(clippy::large_enum_variant, reason = "nearly every message is the large one")]
@@ -28,6 +28,8 @@ pub enum Outbound {
     Cancel(u32, Identity),
     /// A signal for such a node: the pid, and whether to terminate its session.
     Signal(u32, u32, bool),
+    /// A message of a termination with a timeout, for the node that it names.
+    Termination(TerminationMessage),
     /// Notifications for all peers.
     Notified(Arc<Notified>),
     /// A peer's message does not decode, so its link must close.

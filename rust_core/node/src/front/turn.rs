@@ -139,6 +139,7 @@ impl Front<'_> {
         outbox.extend(cancels.into_iter().map(|(node, session)| Outbound::Cancel(node, session)));
         outbox
             .extend(signals.into_iter().map(|(node, pid, ends)| Outbound::Signal(node, pid, ends)));
+        outbox.extend(sessions.signals.take_terminations().into_iter().map(Outbound::Termination));
         outbox.extend(sessions.take_notifications().into_iter().map(Outbound::Notified));
         outbox.extend(sessions.take_catalog_waits().into_iter().map(Outbound::AwaitCatalog));
         outbox.extend(sessions.take_build_waits().into_iter().map(Outbound::AwaitBuilds));

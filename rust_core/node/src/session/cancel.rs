@@ -102,7 +102,8 @@ impl Sessions {
     pub fn next_deadline(&self) -> Option<Nanos> {
         let deadline = self.deadlines.first().map(|(deadline, _)| *deadline);
         let wakes = self.wakes.first().map(|(at, _)| *at);
-        [deadline, wakes, self.metrics.slow.wakes_at(), self.temporary.wakes_at]
+        let slow = self.metrics.slow.wakes_at();
+        [deadline, wakes, slow, self.temporary.wakes_at, self.terminations.wakes_at]
             .into_iter()
             .flatten()
             .min()
@@ -144,6 +145,7 @@ impl Sessions {
     pub(super) fn pass_deadlines(&mut self, services: &mut TxnServices<'_>) {
         self.metrics.slow.pass(services.now);
         self.temporary.release_locks(services);
+        super::terminations::report_ended(self, services);
         self.wake(services);
         while let Some((deadline, id)) = self.deadlines.first().copied() {
             if deadline > services.now {

@@ -12,6 +12,7 @@ use phantom_wire::pg::{Identity, Notified};
 
 use super::census::{Census, CensusWaiter};
 use super::statistics::Statistics;
+use super::terminations::{self, TerminationMessage};
 use super::transaction::Exports;
 use super::{SessionId, Sessions, TxnServices};
 
@@ -21,6 +22,8 @@ pub(super) enum FrontMessage {
     Cancel(Identity),
     /// A signal for the session with this pid, and whether it terminates the session.
     Signal(u32, bool),
+    /// A request to terminate a session and report its end, or that report.
+    Termination(TerminationMessage),
     /// Notifications, and the session of this node that sent them.
     Notified(Arc<Notified>, Option<SessionId>),
     /// Notifications of another node were lost.
@@ -121,6 +124,7 @@ impl Sessions {
             match letter {
                 FrontMessage::Cancel(session) => self.cancel_by_key(services, session),
                 FrontMessage::Signal(pid, ends) => self.signal(services, pid, ends),
+                FrontMessage::Termination(message) => terminations::receive(self, services, message),
                 FrontMessage::Notified(notified, from) => self.deliver_here(&notified, from),
                 FrontMessage::Missed => self.warn_listeners(),
                 FrontMessage::Count(questioner) => self.censuses.note_request(questioner),

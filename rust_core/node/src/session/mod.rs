@@ -20,6 +20,7 @@
 //! calls              the requests of routines
 //! cancel             cancellation and timeouts
 //! signals            routing of cancel requests and signals by pid
+//! terminations       the wait of `pg_terminate_backend`
 //! slow               statement timing, the slow statement log
 //! progress           `pg_stat_progress_*`
 //! statistics         `pg_stat_statements`
@@ -54,6 +55,7 @@ mod state;
 mod statistics;
 mod table;
 mod temporary;
+mod terminations;
 #[cfg(test)]
 mod tests;
 mod texts;
@@ -86,6 +88,7 @@ use slow::StatementMetrics;
 use state::{PendingStatement, Stage};
 use table::SessionTable;
 use temporary::TemporarySchemas;
+use terminations::Terminations;
 use transaction::two_phase;
 
 /// The low bits of a pid, which identify the session. The rest identifies the node.
@@ -116,7 +119,9 @@ pub use directory::Directory;
 pub use own::{OwnOutput, Recipient};
 pub use plans::CatalogWait;
 pub use roles::logins::Logins;
+pub(crate) use signals::node_part;
 pub use state::SessionOut;
+pub use terminations::{TerminationCall, TerminationMessage, TerminationOutcome};
 pub(crate) use withheld::{awaits_releases, on_locks_released};
 
 /// The services of `phantom_txn` that sessions use during a turn, and the time of that turn.
@@ -181,6 +186,7 @@ pub struct Sessions {
     /// The times at which sleeping sessions wake.
     wakes: Set<(Nanos, SessionId)>,
     pub(crate) signals: Signals,
+    terminations: Terminations,
     listeners: Listeners,
     /// The source of relation sizes.
     sizes: Arc<dyn Sizes>,
@@ -221,6 +227,7 @@ impl Sessions {
         Self {
             node,
             front,
+            terminations: Terminations::default(),
             signals: Signals::new(node, front, Arc::clone(&directory)),
             metrics: StatementMetrics::new(front, Arc::clone(&directory), catalog.clone()),
             temporary: TemporarySchemas::new(node, Arc::clone(&directory), catalog.clone()),

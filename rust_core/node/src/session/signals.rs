@@ -9,12 +9,23 @@ use phantom_wire::pg::Identity;
 
 use super::directory::{Directory, FrontMessage};
 use super::state::Session;
+use super::terminations::TerminationMessage;
 use super::{PID_NODES, SLOT_BITS, SessionId};
 
 /// The pid of a node's session.
 pub(super) fn pid_of(node: u32, id: SessionId) -> u32 {
     let slot = (id & ((1 << SLOT_BITS) - 1)) as u32;
     (node % PID_NODES) << SLOT_BITS | slot
+}
+
+/// The part of a pid that names its node.
+pub fn node_part(pid: u32) -> u32 {
+    pid >> SLOT_BITS
+}
+
+/// Tells a session that its signal has found no target.
+pub(super) fn warn_of_no_session(sender: &mut Session, pid: u32) {
+    sender.warn(format!("PID {} is not a PostgreSQL backend process", pid.cast_signed()));
 }
 
 /// The error with which a signal ends a session, or else only its statement.
@@ -38,6 +49,8 @@ pub struct Signals {
     cancels: Vec<(u32, Identity)>,
     /// Signals to forward to other nodes: node, pid, and whether to terminate.
     forwarded: Vec<(u32, u32, bool)>,
+    /// The messages of terminations with a timeout, for other nodes.
+    terminations: Vec<TerminationMessage>,
 }
 
 impl Signals {
@@ -48,6 +61,7 @@ impl Signals {
             directory,
             cancels: Vec::new(),
             forwarded: Vec::new(),
+            terminations: Vec::new(),
         }
     }
 
@@ -58,7 +72,7 @@ impl Signals {
 
     /// Passes a request to cancel a statement to the node and the front that its pid names.
     pub(super) fn cancel_anywhere(&mut self, session: Identity) {
-        let node = session.pid >> SLOT_BITS;
+        let node = node_part(session.pid);
         if node == self.pid_node {
             self.post_cancel(session);
         } else {
@@ -82,21 +96,21 @@ impl Signals {
     /// `57014` if the statement has cancelled itself.
     pub(super) fn send(&mut self, sender: &mut Session, signals: &[(u32, bool)]) -> Result<()> {
         for (pid, ends) in signals {
+            let node = node_part(*pid);
             if *pid == sender.pg.identity().pid {
                 if *ends {
                     sender.cancel(interruption(true));
                     self.post_signal(*pid, true);
                 }
                 return Err(interruption(false));
-            } else if pid >> SLOT_BITS == self.pid_node
+            } else if node == self.pid_node
                 && self.directory.listed.lock().contains_key(pid)
             {
                 self.post_signal(*pid, *ends);
-            } else if pid >> SLOT_BITS != self.pid_node && pid >> SLOT_BITS > 0 {
-                self.forwarded.push((pid >> SLOT_BITS, *pid, *ends));
+            } else if node != self.pid_node && node > 0 {
+                self.forwarded.push((node, *pid, *ends));
             } else {
-                let pid = pid.cast_signed();
-                sender.warn(format!("PID {pid} is not a PostgreSQL backend process"));
+                warn_of_no_session(sender, *pid);
             }
         }
         Ok(())
@@ -110,6 +124,25 @@ impl Signals {
     /// Takes the signals to forward to other nodes: node, pid, and whether to terminate.
     pub fn take_far_signals(&mut self) -> Vec<(u32, u32, bool)> {
         std::mem::take(&mut self.forwarded)
+    }
+
+    /// Passes a termination's message to the node and the front that it names.
+    pub(super) fn send_termination(&mut self, message: TerminationMessage) {
+        if node_part(message.addressee()) == self.pid_node {
+            self.post_termination(message);
+        } else {
+            self.terminations.push(message);
+        }
+    }
+
+    /// Passes a termination's message to a front of this node.
+    pub fn post_termination(&self, message: TerminationMessage) {
+        self.post_to_pid(message.addressee(), FrontMessage::Termination(message));
+    }
+
+    /// Takes the messages of terminations to forward to other nodes.
+    pub fn take_terminations(&mut self) -> Vec<TerminationMessage> {
+        std::mem::take(&mut self.terminations)
     }
 
     /// Posts a letter to the front of a pid of this node.

@@ -166,7 +166,7 @@ pub struct Running {
 pub enum Stage {
     /// No request is outstanding. The statement may wait for the binder, the catalog or the control plane.
     Local,
-    /// A call of `pg_sleep` lasts until this time.
+    /// A call of `pg_sleep`, or the wait of `pg_terminate_backend`, lasts until this time.
     Sleeping(Nanos),
     /// An internal request, such as an advisory lock call, is at a leader.
     InternalRequest,

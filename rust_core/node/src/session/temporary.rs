@@ -125,6 +125,13 @@ impl TemporarySchemas {
         self.wakes_at = (!self.lingering.is_empty()).then_some(now + LOOK_AGAIN_NS);
     }
 
+    /// Whether the schema of an ended session, or the locks that wait for its drop, still exist.
+    pub(super) fn has_remains_of(&self, session: SessionId) -> bool {
+        let schema = self.schema_of(session);
+        self.lingering.iter().any(|it| it.schema == schema)
+            || self.catalog.snapshot().has_schema(&schema)
+    }
+
     pub(super) fn on_session_closed(&mut self, session: &Session) {
         self.has_orphans |= session.pg.settings().uses_temporary();
     }

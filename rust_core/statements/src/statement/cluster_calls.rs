@@ -174,6 +174,11 @@ pub struct ClusterCall {
 }
 
 impl ClusterCall {
+    /// Whether it only reads one of `VIEWS`, so that a statement may make it late, or not at all.
+    pub fn is_view(&self) -> bool {
+        self.arguments.is_empty() && VIEWS.contains(&self.function.name)
+    }
+
     /// The arguments that are not NULL, as names and texts.
     ///
     /// # Errors

@@ -59,6 +59,13 @@ pub enum InternalRequest {
     Sleep(u64),
     /// Store a message for replication slots.
     Emit(LogicalMessage),
+    /// Terminate a session, and wait for its end.
+    Terminate {
+        /// The session's pid.
+        pid: u32,
+        /// The longest wait; 0 means none.
+        timeout_ms: i64,
+    },
 }
 
 /// The arguments of `pg_logical_emit_message`.
@@ -87,6 +94,7 @@ static LOCKS: [([u32; 2], InternalRequest); 10] = [
 ];
 const UNLOCK_ALL: u32 = 2892;
 const SLEEP: u32 = 2626;
+const TERMINATE: u32 = 2096;
 const EMIT_TEXT: u32 = 3577;
 const EMIT_BYTES: u32 = 3578;
 /// A placeholder until the arguments supply the key.
@@ -101,6 +109,7 @@ fn of_call(oid: u32) -> Option<InternalRequest> {
     match oid {
         UNLOCK_ALL => Some(InternalRequest::UnlockAll),
         SLEEP => Some(InternalRequest::Sleep(0)),
+        TERMINATE => Some(InternalRequest::Terminate { pid: 0, timeout_ms: 0 }),
         EMIT_TEXT | EMIT_BYTES => Some(InternalRequest::Emit(LogicalMessage::default())),
         _ => LOCKS
             .iter()
@@ -156,6 +165,9 @@ impl InternalRequest {
                 }));
             }
             [Datum::Float8(seconds)] => return Some(Self::Sleep(micros(*seconds))),
+            [Datum::Int4(pid), Datum::Int8(timeout_ms)] => {
+                return Some(Self::Terminate { pid: pid.cast_unsigned(), timeout_ms: *timeout_ms });
+            }
             [Datum::Int8(number)] => {
                 let number = number.cast_unsigned();
                 let (class, object) = ((number >> 32) as u32, (number & 0xFFFF_FFFF) as u32);
@@ -172,7 +184,7 @@ impl InternalRequest {
                 Self::Lock { key: about, is_shared, waits, is_transactions }
             }
             Self::Unlock { is_shared, .. } => Self::Unlock { key: about, is_shared },
-            Self::UnlockAll | Self::Sleep(_) | Self::Emit(_) => self,
+            Self::UnlockAll | Self::Sleep(_) | Self::Emit(_) | Self::Terminate { .. } => self,
         })
     }
 
@@ -180,7 +192,7 @@ impl InternalRequest {
     pub fn value(&self, is_done: bool) -> Datum {
         match self {
             Self::Lock { waits: true, .. } | Self::UnlockAll | Self::Sleep(_) => Datum::text(""),
-            Self::Lock { .. } | Self::Unlock { .. } => Datum::Bool(is_done),
+            Self::Lock { .. } | Self::Unlock { .. } | Self::Terminate { .. } => Datum::Bool(is_done),
             // A message gets its position only after its commit.
             Self::Emit(_) => Datum::Null,
         }

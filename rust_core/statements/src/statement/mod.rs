@@ -58,8 +58,8 @@ pub use utility::{
 
 /// The OID of `pg_blocking_pids`, which needs the holders of locks.
 const BLOCKING: u32 = 2561;
-/// `pg_cancel_backend` and `pg_terminate_backend`.
-const SIGNALS: [u32; 3] = [2171, 2096, 9064];
+/// `pg_cancel_backend`, and `pg_terminate_backend` without a timeout.
+const SIGNALS: [u32; 2] = [2171, 9064];
 
 /// A statement that was parsed and bound. Immutable and shared.
 #[derive(Clone, Debug)]

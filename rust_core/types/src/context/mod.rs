@@ -7,7 +7,7 @@ mod locales;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
-use phantom_base::{Clock, Map, Random, SecureRandom, Set};
+use phantom_base::{Clock, Error, Map, Random, Result, SecureRandom, Set, sqlstate};
 
 use crate::quoting;
 use crate::sequences::{SequenceValues, Sequences, SideEffects};
@@ -89,6 +89,24 @@ impl SignalTargets {
     pub fn has(&self, pid: u32) -> bool {
         self.live.contains(&pid) || pid >= self.own.end - self.own.start && !self.own.contains(&pid)
     }
+
+    /// Checks that the current role may cancel a session's statement, or terminate the session if `ends`.
+    ///
+    /// # Errors
+    /// `42501` if the session exists and the role may not.
+    pub fn check_permission(&self, pid: u32, ends: bool) -> Result<()> {
+        if !self.has(pid) || self.permitted.as_ref().is_none_or(|all| all.contains(&pid)) {
+            return Ok(());
+        }
+        let (whose, routine) = if ends {
+            ("process is being terminated", "pg_terminate_backend")
+        } else {
+            ("query is being canceled", "pg_cancel_backend")
+        };
+        let message =
+            format!("must be a member of the role whose {whose} or member of pg_signal_backend");
+        Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message).with_routine(routine))
+    }
 }
 
 impl VolatileState {
@@ -131,19 +149,14 @@ impl VolatileState {
         Self { sessions, ..self }
     }
 
-    /// Whether the session exists and the current role may not signal it.
-    pub(crate) fn is_barred_from(&self, pid: u32) -> bool {
-        let permits =
-            |reach: &SignalTargets| reach.permitted.as_ref().is_none_or(|all| all.contains(&pid));
-        self.sessions.as_ref().is_some_and(|reach| reach.has(pid) && !permits(reach))
-    }
-
-    /// Records a signal, and returns whether the session exists. `None` if signalling is
-    /// unavailable.
-    pub(crate) fn signal(&self, pid: u32, ends: bool) -> Option<bool> {
-        let is_there = self.sessions.as_ref()?.has(pid);
+    /// Records a signal, and returns whether the session exists.
+    pub(crate) fn signal(&self, pid: u32, ends: bool) -> Result<bool> {
+        let unavailable =
+            || Error::unsupported("canceling or terminating a session in this context");
+        let sessions = self.sessions.as_ref().ok_or_else(unavailable)?;
+        sessions.check_permission(pid, ends)?;
         self.sequences.signal(pid, ends);
-        Some(is_there)
+        Ok(sessions.has(pid))
     }
 
     /// The sessions that block `pid`; `None` if session information is unavailable.
@@ -171,7 +184,7 @@ impl VolatileState {
     ///
     /// # Errors
     /// `54000` if the statement's events exceed their limit.
-    pub fn report(&self, event: crate::RowEvent) -> phantom_base::Result<()> {
+    pub fn report(&self, event: crate::RowEvent) -> Result<()> {
         self.sequences.report(event)
     }
 

@@ -17,6 +17,7 @@ use crate::routine::field;
 use crate::routine::staged::{Callable, Event, Part, Staged, Verb, Watched};
 use crate::schema::{SchemaChange, Truncate};
 use crate::simplify::fold;
+use crate::statement::cluster_calls::ClusterCall;
 use crate::statement::{Body, Prepared};
 
 /// The calls of a plan under construction.
@@ -64,11 +65,16 @@ fn part(binder: &mut Binder<'_>, query: Query, inputs: Vec<u16>) -> Result<Part>
     let column = |it: &Target| field(&it.name, it.expr.ty, it.expr.typmod);
     let columns = query.visible_targets().map(column).collect();
     let (planned, plan_error) = binder.planned(query)?;
+    let reads_view = |call: &Arc<ClusterCall>| {
+        planned.tables.iter().any(|it| it.schema == "pg_catalog" && it.name == call.function.name)
+    };
+    let cluster_call = binder.cluster_call.clone().filter(reads_view);
     let body = Body::Query(Arc::new(planned));
     names::refuse_system_writes(binder, &body)?;
     temporary::refuse_others(&body, binder.context)?;
     let statement = Prepared {
         plan_error,
+        cluster_call,
         exemptions: binder.exemptions.clone(),
         nested: Some(Arc::default()),
         ..Prepared::new(binder.text, body, parameters, columns)
@@ -226,10 +232,11 @@ impl Binder<'_> {
             let (planned, error) = self.planned(query)?;
             return Ok((Body::Query(Arc::new(planned)), error));
         }
-        if self.cluster_call.is_some() {
-            return Err(Error::unsupported(
-                "combining a cluster function with a user-defined routine",
-            ));
+        if let Some(call) = self.cluster_call.as_ref().filter(|call| !call.is_view()) {
+            let name = call.function.shown();
+            return Err(Error::unsupported(format!(
+                "combining {name} with a user-defined routine, or with a call that waits or locks"
+            )));
         }
 
         // Folding removes the calls that no row can reach.

@@ -191,7 +191,10 @@ impl NodeCore {
     pub(super) fn receive(&mut self, received: Received) {
         let Received { from, section, bytes } = received;
         if section == Section::Control {
-            if !self.take_cancel(&bytes) && !self.take_notifications(from, &bytes) {
+            let is_taken = self.take_cancel(&bytes)
+                || super::terminations::take(self, &bytes)
+                || self.take_notifications(from, &bytes);
+            if !is_taken {
                 self.pending.control.push((from, bytes));
             }
             return;

@@ -78,14 +78,11 @@ impl Sessions {
         planned: &Planned,
         census: &Census,
     ) -> Result<EvalContext> {
+        let targets = planned.signals_sessions.then(|| signal_targets(self, id));
         let session = &mut self.live[id];
         let catalog = self.catalogs.of(session);
-        // A superuser sees and signals all sessions; other roles only those of roles that they may assume.
         let asks = || role_of(&catalog, session.pg.settings().role());
-        let is_open = |other: &str| {
-            let (asks, role) = (asks(), role_of(&catalog, other));
-            catalog.is_superuser(asks) || asks == role || catalog.may_become(asks, role)
-        };
+        let is_open = |other: &str| may_reach(&catalog, asks(), other);
 
         // Supply the rows of the system views that show this node's live state.
         let mut eval = session.pg.eval();
@@ -140,16 +137,7 @@ impl Sessions {
         }
         format.names = names;
 
-        // List the sessions that the statement may signal.
-        let reach = planned.signals_sessions.then(|| {
-            let own = self.signals.own_pids();
-            let listed = self.directory.listed.lock();
-            let live = listed.keys().copied().collect();
-            let open = listed.iter().filter(|(_, session)| is_open(&session.role));
-            let permitted =
-                (!catalog.is_superuser(asks())).then(|| open.map(|(pid, _)| *pid).collect());
-            Arc::new(SignalTargets { own, live, blocking: blocking(locks), permitted })
-        });
+        let reach = targets.map(|it| Arc::new(SignalTargets { blocking: blocking(locks), ..it }));
         let draws = VolatileState::of(&mut self.random).at(self.clock_ms);
         eval.draws = draws.with_clock(self.clock.clone()).reaching(reach);
         Ok(eval)
@@ -205,6 +193,28 @@ impl Sessions {
     ) {
         let Some(id) = self.live.id_of_pid(pid) else { return };
         self.cancel(services, id, interruption(ends));
+    }
+}
+
+/// Whether a role sees and may signal the sessions of the role named `other`. A superuser does for all, and
+/// another role for those that it may assume.
+fn may_reach(catalog: &CatalogSnapshot, role: u32, other: &str) -> bool {
+    let other = role_of(catalog, other);
+    catalog.is_superuser(role) || role == other || catalog.may_become(role, other)
+}
+
+/// The sessions that a session may signal, without their lock waits.
+pub(in crate::session) fn signal_targets(sessions: &mut Sessions, id: SessionId) -> SignalTargets {
+    let session = &mut sessions.live[id];
+    let catalog = sessions.catalogs.of(session);
+    let role = role_of(&catalog, session.pg.settings().role());
+    let listed = sessions.directory.listed.lock();
+    let reached = listed.iter().filter(|(_, other)| may_reach(&catalog, role, &other.role));
+    SignalTargets {
+        own: sessions.signals.own_pids(),
+        live: listed.keys().copied().collect(),
+        blocking: Map::new(),
+        permitted: (!catalog.is_superuser(role)).then(|| reached.map(|(pid, _)| *pid).collect()),
     }
 }
 

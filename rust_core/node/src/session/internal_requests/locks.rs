@@ -174,7 +174,7 @@ impl Session {
                     return Some(internal_request.value(false));
                 }
             },
-            InternalRequest::Sleep(_) | InternalRequest::Emit(_) => {
+            InternalRequest::Sleep(_) | InternalRequest::Emit(_) | InternalRequest::Terminate { .. } => {
                 return Some(internal_request.value(true));
             }
             InternalRequest::UnlockAll => {

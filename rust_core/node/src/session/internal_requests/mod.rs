@@ -21,7 +21,7 @@ pub mod notifications;
 pub mod tables;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Severity, sqlstate};
+use phantom_base::{Error, Nanos, Severity, sqlstate};
 use phantom_query::catalog::NO_COLOCATION;
 use phantom_sql::statement::internal_requests::InternalRequest;
 use phantom_sql::statement::{Body, Prepared};
@@ -29,7 +29,7 @@ use phantom_txn::leader::work::UncommittedResult;
 use phantom_types::Datum;
 
 use super::state::{Procedure, Running, Session, Stage};
-use super::{SessionId, Sessions, TxnServices};
+use super::{SessionId, Sessions, TxnServices, terminations};
 
 /// The internal requests of a running statement.
 pub struct InternalRequests {
@@ -45,7 +45,7 @@ pub struct InternalRequests {
 
 impl Running {
     /// The internal request that is next or in progress, unless it is a call with a NULL argument.
-    fn internal_request(&self) -> Option<&InternalRequest> {
+    pub(super) fn internal_request(&self) -> Option<&InternalRequest> {
         let requests = self.procedure.internal_requests()?;
         requests.all.get(requests.values.len())?.as_ref()
     }
@@ -54,6 +54,7 @@ impl Running {
     pub(super) fn internal_wait(&self) -> Option<(&'static str, &'static str)> {
         match (self.internal_request()?, &self.stage) {
             (InternalRequest::Sleep(_), _) => Some(("Timeout", "PgSleep")),
+            (InternalRequest::Terminate { .. }, _) => Some(("IPC", "BackendTermination")),
             (_, Stage::InternalRequest) => Some(("Lock", "advisory")),
             _ => None,
         }
@@ -140,7 +141,13 @@ impl Sessions {
                 Some(InternalRequest::Emit(message)) => {
                     return messages::emit(self, services, id, &message);
                 }
-                Some(InternalRequest::Sleep(us)) if us > 0 => return self.sleep(services, id, us),
+                Some(InternalRequest::Sleep(us)) if us > 0 => {
+                    let until = services.now.saturating_add(us.saturating_mul(1_000));
+                    return self.sleep_until(id, until);
+                }
+                Some(InternalRequest::Terminate { pid, timeout_ms }) => {
+                    terminations::begin(self, services, id, pid, timeout_ms)
+                }
                 Some(internal_request @ InternalRequest::Sleep(_)) => {
                     Some(internal_request.value(true))
                 }
@@ -148,7 +155,7 @@ impl Sessions {
                     session.run_internal_request(services, &self.catalog, &internal_request)
                 }
             };
-            let running = session.running.as_mut();
+            let running = self.live.running_mut(id);
             let internal_requests =
                 running.and_then(|running| running.procedure.internal_requests_mut());
             match (value, internal_requests) {
@@ -174,9 +181,8 @@ impl Sessions {
         self.go_on_internal_requests(services, id);
     }
 
-    /// Suspends a session for `us` microseconds, without blocking others.
-    fn sleep(&mut self, services: &TxnServices<'_>, id: SessionId, us: u64) {
-        let at = services.now.saturating_add(us.saturating_mul(1_000));
+    /// Suspends a session, without blocking others.
+    pub(super) fn sleep_until(&mut self, id: SessionId, at: Nanos) {
         let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Sleeping(at);
@@ -188,17 +194,16 @@ impl Sessions {
         while let Some((at, id)) = self.wakes.first().copied().filter(|(at, _)| *at <= services.now)
         {
             self.wakes.remove(&(at, id));
-            let running = self.live.running_mut(id);
             // A cancelled session may be running its next statement by now.
-            if let Some(running) = running
-                && matches!(running.stage, Stage::Sleeping(until) if until == at)
-            {
-                running.stage = Stage::Local;
-                let internal_requests =
-                    running.procedure.internal_requests_mut().expect("a sleep is pending");
-                internal_requests.values.push(InternalRequest::Sleep(0).value(true));
-                self.go_on_internal_requests(services, id);
-            }
+            let is_asleep = |it: &&Running| matches!(it.stage, Stage::Sleeping(end) if end == at);
+            let Some(running) = self.live.running(id).filter(is_asleep) else { continue };
+            let result = match running.internal_request() {
+                Some(&InternalRequest::Terminate { pid, timeout_ms }) => {
+                    terminations::time_out(&mut self.live[id], pid, timeout_ms)
+                }
+                _ => InternalRequest::Sleep(0).value(true),
+            };
+            end_sleep(self, services, id, result);
         }
     }
 
@@ -251,4 +256,18 @@ impl Sessions {
         };
         self.begin_query(services, id, planned, &parameters);
     }
+}
+
+/// Completes the request for which a session sleeps, and resumes its statement.
+pub(super) fn end_sleep(
+    sessions: &mut Sessions,
+    services: &mut TxnServices<'_>,
+    id: SessionId,
+    result: Datum,
+) {
+    let running = sessions.live.running_mut(id).expect("a statement is running");
+    running.stage = Stage::Local;
+    let internal_requests = running.procedure.internal_requests_mut().expect("a sleep is pending");
+    internal_requests.values.push(result);
+    sessions.go_on_internal_requests(services, id);
 }

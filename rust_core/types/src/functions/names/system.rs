@@ -148,7 +148,7 @@ const IS_PUBLISHABLE: Kernel = Kernel::scalar(|arguments, cx| {
 /// The fallback for a function that the session must run before the statement, if it has not done
 /// so.
 const INTERNAL_REQUEST: Kernel = Kernel::scalar(|_, _| {
-    Err(Error::unsupported("calling a sleep or lock function in this context"))
+    Err(Error::unsupported("calling a function that waits or locks in this context"))
 });
 
 /// `pg_cancel_backend(pid)` and `pg_terminate_backend(pid)`. They take effect when the statement
@@ -167,20 +167,7 @@ const BLOCKING: Kernel = Kernel::scalar(|arguments, cx| {
 
 fn signal(arguments: &[Datum], cx: &EvalContext, ends: bool) -> Result<Datum> {
     let pid = Int4::of(&arguments[0]).cast_unsigned();
-    if cx.draws.is_barred_from(pid) {
-        let whose = if ends { "process is being terminated" } else { "query is being canceled" };
-        let message =
-            format!("must be a member of the role whose {whose} or member of pg_signal_backend");
-        return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message).with_routine(if ends {
-            "pg_terminate_backend"
-        } else {
-            "pg_cancel_backend"
-        }));
-    }
-    let is_there = cx.draws.signal(pid, ends);
-    let is_there = is_there
-        .ok_or_else(|| Error::unsupported("canceling or terminating a session in this context"));
-    is_there.map(Datum::Bool)
+    cx.draws.signal(pid, ends).map(Datum::Bool)
 }
 
 fn sizes(cx: &EvalContext) -> Result<&dyn Sizes> {
@@ -355,7 +342,7 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_type_is_visible(oid)", TYPE_IS_VISIBLE).reads_catalog(),
     function("pg_opclass_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
     function("pg_conversion_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
-    function("pg_terminate_backend(int4, int8)", END_SESSION),
+    function("pg_terminate_backend(int4, int8)", INTERNAL_REQUEST),
     function("pg_database_size(name)", DATABASE_SIZE),
     function("pg_cancel_backend(int4)", CANCEL_SESSION),
     function("pg_total_relation_size(regclass)", TOTAL_SIZE),

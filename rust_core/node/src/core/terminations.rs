@@ -1,0 +1,91 @@
+//! Carries the messages of `pg_terminate_backend` with a timeout between nodes. They are control messages:
+//!
+//! ```text
+//! [76, target, caller, until, null]     the request
+//! [76, target, caller, until, ended]    the reply; `ended` is false if no session has that pid
+//! ```
+//!
+//! A lost message leaves the caller to its timeout. A node below release level 1 gets a plain signal instead.
+
+use minicbor::data::Type;
+use minicbor::{Decoder, Encoder};
+use phantom_base::release::ReleaseLevel;
+use phantom_txn::cbor::WRITES;
+
+use super::NodeCore;
+use super::cancels::owner_of_pids;
+use crate::session::{TerminationCall, TerminationMessage, TerminationOutcome, node_part};
+
+const TAG: u8 = 76;
+
+/// Sends a message to the node that it names. A request that no node will answer is answered here.
+pub(super) fn send(core: &mut NodeCore, message: TerminationMessage) {
+    let pid_node = node_part(message.addressee());
+    let (call, outcome) = match (owner_of_pids(core, pid_node), message) {
+        (None, TerminationMessage::Reply(..)) => return,
+        (None, TerminationMessage::Request(call)) => (call, TerminationOutcome::NoSession),
+        (Some(peer), TerminationMessage::Request(call))
+            if ReleaseLevel::of(core.replication.announced(peer)) < ReleaseLevel(1) =>
+        {
+            core.send_signal(pid_node, call.target, true);
+            (call, TerminationOutcome::Unwatched)
+        }
+        (Some(peer), _) => return core.send_control(peer, encode(message)),
+    };
+    core.front.sessions.signals.post_termination(TerminationMessage::Reply(call, outcome));
+}
+
+/// Handles a peer's control message if it is one of these, and returns whether it was.
+pub(super) fn take(core: &NodeCore, bytes: &[u8]) -> bool {
+    let Some(message) = decode(bytes) else { return false };
+    core.front.sessions.signals.post_termination(message);
+    true
+}
+
+fn encode(message: TerminationMessage) -> Vec<u8> {
+    let (call, has_ended) = match message {
+        TerminationMessage::Request(call) => (call, None),
+        TerminationMessage::Reply(call, outcome) => {
+            (call, Some(outcome == TerminationOutcome::Ended))
+        }
+    };
+    let mut bytes = Vec::new();
+    Encoder::new(&mut bytes)
+        .array(5)
+        .and_then(|out| out.u8(TAG)?.u32(call.target)?.u32(call.caller)?.u64(call.until))
+        .and_then(|out| out.encode(has_ended))
+        .expect(WRITES);
+    bytes
+}
+
+fn decode(bytes: &[u8]) -> Option<TerminationMessage> {
+    let mut input = Decoder::new(bytes);
+    if input.array().ok()?? < 5 || input.u8().ok()? != TAG {
+        return None;
+    }
+    let (target, caller) = (input.u32().ok()?, input.u32().ok()?);
+    let call = TerminationCall { target, caller, until: input.u64().ok()? };
+    if input.datatype().ok()? == Type::Null {
+        return Some(TerminationMessage::Request(call));
+    }
+    let has_ended = input.bool().ok()?;
+    let outcome = if has_ended { TerminationOutcome::Ended } else { TerminationOutcome::NoSession };
+    Some(TerminationMessage::Reply(call, outcome))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_round_trip_and_truncated_ones_are_refused() {
+        let call = TerminationCall { target: 2 << 21, caller: 1 << 21, until: u64::MAX };
+        let replies = [TerminationOutcome::Ended, TerminationOutcome::NoSession];
+        let replies = replies.map(|outcome| TerminationMessage::Reply(call, outcome));
+        for message in replies.into_iter().chain([TerminationMessage::Request(call)]) {
+            let bytes = encode(message);
+            assert_eq!(decode(&bytes), Some(message));
+            assert!((0..bytes.len()).all(|cut| decode(&bytes[..cut]).is_none()));
+        }
+    }
+}
