@@ -31,8 +31,9 @@ def db(shared_cluster) -> Iterator[psycopg.Connection]:
         db.execute("DROP TABLE terminated")
 
 
+@pytest.mark.usefixtures("db")
 @pytest.mark.parametrize("has_temporary_table", [False, True])
-def test_the_locks_of_the_target_are_free_after_the_call(shared_cluster, db, has_temporary_table):
+def test_the_locks_of_the_target_are_free_after_the_call(shared_cluster, has_temporary_table):
     for caller_node in shared_cluster.nodes:
         for target_node in shared_cluster.nodes:
             with session(caller_node) as caller, closing(session(target_node)) as target:
@@ -50,6 +51,32 @@ def test_the_locks_of_the_target_are_free_after_the_call(shared_cluster, db, has
                 assert caller.execute(left).fetchall() == []
                 with pytest.raises(psycopg.OperationalError):
                     target.execute("SELECT 1")
+
+
+def test_it_waits_for_a_target_that_is_already_ending(shared_cluster, db):
+    for node in shared_cluster.nodes[:2]:
+        with closing(session(node)) as target:
+            pid = target.info.backend_pid
+            target.execute("CREATE TEMPORARY TABLE left_behind (id int)")
+            target.execute("SELECT pg_advisory_lock(2096)")
+            terminate(db, pid, 0)
+            with pytest.raises(psycopg.OperationalError):
+                target.execute("SELECT pg_sleep(30)")
+        terminate(db, pid)
+        assert db.execute("SELECT pg_try_advisory_xact_lock(2096)").fetchone()[0]
+
+
+def test_a_member_of_pg_signal_backend_terminates_all_but_superusers(node):
+    with session(node) as db, closing(session(node)) as superuser:
+        db.execute("CREATE ROLE signaller IN ROLE pg_signal_backend")
+        db.execute("CREATE ROLE signalled LOGIN")
+        with closing(psycopg.connect(db.info.dsn, user="signalled")) as ordinary:
+            db.execute("SET ROLE signaller")
+            with pytest.raises(psycopg.errors.InsufficientPrivilege):
+                terminate(db, superuser.info.backend_pid)
+            assert terminate(db, ordinary.info.backend_pid) is True
+        db.execute("RESET ROLE")
+        db.execute("DROP ROLE signaller, signalled")
 
 
 def test_it_is_called_for_each_row(shared_cluster, db):
@@ -98,6 +125,13 @@ def test_arguments_and_privileges_are_checked_before_the_signal(shared_cluster, 
         assert terminate(db, pid, 0) is True
         with pytest.raises(psycopg.OperationalError):
             target.execute("SELECT pg_sleep(30)")
+
+
+def test_an_ordinary_role_is_told_that_it_cannot_signal_other_nodes(shared_cluster, db):
+    with session(shared_cluster.nodes[1]) as target, db.transaction(force_rollback=True):
+        db.execute("SET LOCAL ROLE pg_signal_backend")
+        with pytest.raises(psycopg.errors.InsufficientPrivilege, match="of another node"):
+            terminate(db, target.info.backend_pid)
 
 
 def test_a_session_terminates_itself(node):

@@ -34,6 +34,8 @@ def test_a_subscription_shows_in_the_views_and_leaves_nothing_behind(pair):
         "SELECT subenabled, subslotname, subpublications, subowner::regrole::text, pid > 0"
         " FROM pg_subscription JOIN pg_stat_subscription USING (subname)"
     ).fetchall() == [(True, "s", ["p"], "postgres", True)]
+    with_a_wait = "SELECT subname, pg_sleep(pid * 0) FROM pg_stat_subscription"
+    assert pair.target.execute(with_a_wait).fetchall() == [("s", "")]
     with pytest.raises(errors.DuplicateObject):
         pair.create()
     with session(pair.node) as db, pytest.raises(errors.ObjectInUse, match="subscription"):

@@ -23,7 +23,10 @@ pub(super) fn send(core: &mut NodeCore, message: TerminationMessage) {
     let pid_node = node_part(message.addressee());
     let (call, outcome) = match (owner_of_pids(core, pid_node), message) {
         (None, TerminationMessage::Reply(..)) => return,
-        (None, TerminationMessage::Request(call)) => (call, TerminationOutcome::NoSession),
+        // Such a `Wait` is for a number that is no node's pid.
+        (None, TerminationMessage::Request(call)) | (_, TerminationMessage::Wait(call)) => {
+            (call, TerminationOutcome::NoSession)
+        }
         (Some(peer), TerminationMessage::Request(call))
             if ReleaseLevel::of(core.replication.announced(peer)) < ReleaseLevel(1) =>
         {
@@ -45,6 +48,7 @@ pub(super) fn take(core: &NodeCore, bytes: &[u8]) -> bool {
 fn encode(message: TerminationMessage) -> Vec<u8> {
     let (call, has_ended) = match message {
         TerminationMessage::Request(call) => (call, None),
+        TerminationMessage::Wait(_) => unreachable!("a wait stays on its node"),
         TerminationMessage::Reply(call, outcome) => {
             (call, Some(outcome == TerminationOutcome::Ended))
         }

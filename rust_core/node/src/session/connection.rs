@@ -160,4 +160,5 @@ pub(super) fn end_session(sessions: &mut Sessions, services: &mut TxnServices<'_
     session.leave_locks(services);
     sessions.temporary.on_session_closed(session);
     sessions.directory.listed.lock().remove(&session.pg.identity().pid);
+    super::terminations::on_session_closed(sessions, services.gateway, id);
 }

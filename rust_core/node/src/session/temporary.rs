@@ -132,6 +132,13 @@ impl TemporarySchemas {
             || self.catalog.snapshot().has_schema(&schema)
     }
 
+    /// Asks for the drop of an ended session's schema. Returns whether that exists.
+    pub(super) fn request_drop(&mut self, session: SessionId) -> bool {
+        let exists = self.catalog.snapshot().has_schema(&self.schema_of(session));
+        self.has_orphans |= exists;
+        exists
+    }
+
     pub(super) fn on_session_closed(&mut self, session: &Session) {
         self.has_orphans |= session.pg.settings().uses_temporary();
     }

@@ -3,12 +3,14 @@
 //! The caller sleeps for the timeout. The target's front terminates the target and watches it, and its reply
 //! ends that sleep early. A session has ended once its locks are free and its temporary tables are gone.
 
-use phantom_base::{Error, Nanos, sqlstate};
+use phantom_base::{Error, Map, Nanos, sqlstate};
 use phantom_sql::statement::internal_requests::InternalRequest;
+use phantom_txn::gateway::Gateway;
 use phantom_types::Datum;
 
 use super::internal_requests::activity::signal_targets;
 use super::state::{Session, Stage};
+use super::temporary::TemporarySchemas;
 use super::{SessionId, Sessions, TxnServices};
 
 /// The interval between checks of the watched sessions.
@@ -42,6 +44,9 @@ pub enum TerminationOutcome {
 pub enum TerminationMessage {
     /// For the target's front.
     Request(TerminationCall),
+    /// Like `Request`, for a pid that its node no longer lists. It sends no signal, since a session that has
+    /// got the pid meanwhile may be one that the caller must not terminate.
+    Wait(TerminationCall),
     /// For the caller's front.
     Reply(TerminationCall, TerminationOutcome),
 }
@@ -50,27 +55,53 @@ impl TerminationMessage {
     /// The pid that names the receiving node and front.
     pub fn addressee(self) -> u32 {
         match self {
-            Self::Request(call) => call.target,
+            Self::Request(call) | Self::Wait(call) => call.target,
             Self::Reply(call, _) => call.caller,
         }
     }
 }
 
-/// A terminated session for whose end a caller waits.
-struct Watched {
+/// A call that waits for the end of a session of this front.
+struct Watch {
     id: SessionId,
     call: TerminationCall,
     /// Whether the last check found it ended. The reply waits for the next one, so that it follows this
     /// front's messages that release the locks.
     has_ended: bool,
+    /// Whether the drop of its temporary schema was requested again.
+    has_requested_drop: bool,
 }
 
-/// The sessions that a front watches.
+/// The sessions of a front that are ending, and the calls that wait for them.
 #[derive(Default)]
 pub(super) struct Terminations {
-    watched: Vec<Watched>,
-    /// The time of the next `report_ended`, while any are watched.
+    /// The sessions that are no longer listed, but whose locks or temporary tables remained, by pid.
+    ending: Map<u32, SessionId>,
+    /// The size of `ending` at which those that have ended since are removed.
+    pruned_at: usize,
+    watches: Vec<Watch>,
+    /// The time of the next `report_ended`, while calls wait.
     pub wakes_at: Option<Nanos>,
+}
+
+/// Whether the locks or the temporary tables of a session that has closed still exist.
+fn has_remains(temporary: &TemporarySchemas, gateway: &Gateway, pid: u32, id: SessionId) -> bool {
+    gateway.releases().oldest_unconfirmed(pid).is_some() || temporary.has_remains_of(id)
+}
+
+/// Remembers a session that is being unlisted, so that a call can still wait for its remains.
+pub(super) fn on_session_closed(sessions: &mut Sessions, gateway: &Gateway, id: SessionId) {
+    let Sessions { terminations: Terminations { ending, pruned_at, .. }, temporary, live, .. } = sessions;
+    let pg = &live[id].pg;
+    let pid = pg.identity().pid;
+    if !pg.settings().uses_temporary() && gateway.releases().oldest_unconfirmed(pid).is_none() {
+        return;
+    }
+    if ending.len() >= *pruned_at {
+        ending.retain(|pid, id| has_remains(temporary, gateway, *pid, *id));
+        *pruned_at = 2 * ending.len() + 16;
+    }
+    ending.insert(pid, id);
 }
 
 /// Begins a call. Returns its result, unless it must wait or has failed the statement.
@@ -104,14 +135,15 @@ fn signal(
 
     let session = &mut sessions.live[id];
     let caller = session.pg.identity().pid;
-    if timeout_ms == 0 || target == caller || !targets.has(target) {
+    if timeout_ms == 0 || target == caller {
         sessions.signals.send(session, &[(target, true)])?;
         return Ok(Some(Datum::Bool(targets.has(target))));
     }
 
     let until = services.now.saturating_add(timeout_ms.saturating_mul(MS));
     let call = TerminationCall { target, caller, until };
-    sessions.signals.send_termination(TerminationMessage::Request(call));
+    let message = if targets.has(target) { TerminationMessage::Request(call) } else { TerminationMessage::Wait(call) };
+    sessions.signals.send_termination(message);
     sessions.sleep_until(id, until);
     Ok(None)
 }
@@ -131,19 +163,26 @@ pub(super) fn receive(
     message: TerminationMessage,
 ) {
     match message {
-        TerminationMessage::Request(call) => watch(sessions, services, call),
+        TerminationMessage::Request(call) => {
+            let open = sessions.live.id_of_pid(call.target);
+            sessions.signal(services, call.target, true);
+            watch(sessions, services, call, open);
+        }
+        TerminationMessage::Wait(call) => watch(sessions, services, call, None),
         TerminationMessage::Reply(call, outcome) => finish(sessions, services, call, outcome),
     }
 }
 
-fn watch(sessions: &mut Sessions, services: &mut TxnServices<'_>, call: TerminationCall) {
-    let Some(id) = sessions.live.id_of_pid(call.target) else {
+/// Makes a call wait for its target, which is the open session `open`, or else one that has closed.
+fn watch(sessions: &mut Sessions, services: &TxnServices<'_>, call: TerminationCall, open: Option<SessionId>) {
+    let Terminations { ending, watches, wakes_at, .. } = &mut sessions.terminations;
+    let closed = ending.get(&call.target).copied();
+    let closed = closed.filter(|id| has_remains(&sessions.temporary, services.gateway, call.target, *id));
+    let Some(id) = open.or(closed) else {
         let reply = TerminationMessage::Reply(call, TerminationOutcome::NoSession);
         return sessions.signals.send_termination(reply);
     };
-    sessions.signal(services, call.target, true);
-    let Terminations { watched, wakes_at } = &mut sessions.terminations;
-    watched.push(Watched { id, call, has_ended: false });
+    watches.push(Watch { id, call, has_ended: false, has_requested_drop: false });
     wakes_at.get_or_insert(services.now);
 }
 
@@ -153,11 +192,14 @@ pub(super) fn report_ended(sessions: &mut Sessions, services: &TxnServices<'_>) 
     if terminations.wakes_at.is_none_or(|at| at > services.now) {
         return;
     }
-    terminations.watched.retain_mut(|Watched { id, call, has_ended }| {
+    terminations.watches.retain_mut(|Watch { id, call, has_ended, has_requested_drop }| {
+        let is_closed = live.get(*id).is_none_or(|session| session.closing);
+        // A schema that was being created may have appeared after the search for orphans.
+        if is_closed && !*has_requested_drop {
+            *has_requested_drop = temporary.request_drop(*id);
+        }
         let had_ended = *has_ended;
-        *has_ended = live.get(*id).is_none_or(|session| session.closing)
-            && !temporary.has_remains_of(*id)
-            && services.gateway.releases().oldest_unconfirmed(call.target).is_none();
+        *has_ended = is_closed && !has_remains(temporary, services.gateway, call.target, *id);
         let is_over = had_ended && *has_ended;
         if is_over {
             signals.send_termination(TerminationMessage::Reply(*call, TerminationOutcome::Ended));
@@ -165,7 +207,7 @@ pub(super) fn report_ended(sessions: &mut Sessions, services: &TxnServices<'_>) 
         !is_over
     });
     terminations.wakes_at =
-        (!terminations.watched.is_empty()).then_some(services.now + LOOK_AGAIN_NS);
+        (!terminations.watches.is_empty()).then_some(services.now + LOOK_AGAIN_NS);
 }
 
 /// Resumes a caller, unless it has stopped waiting.

@@ -174,9 +174,17 @@ pub struct ClusterCall {
 }
 
 impl ClusterCall {
-    /// Whether it only reads one of `VIEWS`, so that a statement may make it late, or not at all.
+    /// Whether it only reads views, so that a statement may make it late, or not at all.
     pub fn is_view(&self) -> bool {
-        self.arguments.is_empty() && VIEWS.contains(&self.function.name)
+        *self.function == SUBSCRIPTIONS || self.arguments.is_empty() && VIEWS.contains(&self.function.name)
+    }
+
+    /// Whether it supplies the rows of the relation with this OID.
+    pub fn supplies(&self, oid: u32) -> bool {
+        if *self.function == SUBSCRIPTIONS {
+            return SUBSCRIPTION_VIEWS.contains(&oid);
+        }
+        named("pg_catalog", self.function.name).is_some_and(|result| result.table.oid == oid)
     }
 
     /// The arguments that are not NULL, as names and texts.

@@ -103,8 +103,11 @@ impl SignalTargets {
         } else {
             ("query is being canceled", "pg_cancel_backend")
         };
-        let message =
-            format!("must be a member of the role whose {whose} or member of pg_signal_backend");
+        let message = if self.own.contains(&pid) {
+            format!("must be a member of the role whose {whose} or member of pg_signal_backend")
+        } else {
+            "must be a superuser to signal a session of another node".to_owned()
+        };
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message).with_routine(routine))
     }
 }

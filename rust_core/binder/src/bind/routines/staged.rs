@@ -66,7 +66,7 @@ fn part(binder: &mut Binder<'_>, query: Query, inputs: Vec<u16>) -> Result<Part>
     let columns = query.visible_targets().map(column).collect();
     let (planned, plan_error) = binder.planned(query)?;
     let reads_view = |call: &Arc<ClusterCall>| {
-        planned.tables.iter().any(|it| it.schema == "pg_catalog" && it.name == call.function.name)
+        planned.tables.iter().any(|it| call.supplies(it.oid))
     };
     let cluster_call = binder.cluster_call.clone().filter(reads_view);
     let body = Body::Query(Arc::new(planned));

@@ -25,6 +25,8 @@ use crate::session::signals::interruption;
 use crate::session::state::Session;
 use crate::session::{SessionId, Sessions, TxnServices, progress};
 
+/// The OID of the role `pg_signal_backend`.
+const SIGNAL_BACKEND: u32 = 4200;
 /// Bits of a transaction number that distinguish one node's transactions within a millisecond.
 const NUMBER_BITS: u32 = 16;
 /// Bits of a transaction number that identify the node.
@@ -209,7 +211,11 @@ pub(in crate::session) fn signal_targets(sessions: &mut Sessions, id: SessionId)
     let catalog = sessions.catalogs.of(session);
     let role = role_of(&catalog, session.pg.settings().role());
     let listed = sessions.directory.listed.lock();
-    let reached = listed.iter().filter(|(_, other)| may_reach(&catalog, role, &other.role));
+    let signals_others = catalog.acts_for(role, SIGNAL_BACKEND);
+    let reached = listed.iter().filter(|(_, other)| {
+        let is_ordinary = !other.role.is_empty() && !catalog.is_superuser(role_of(&catalog, &other.role));
+        may_reach(&catalog, role, &other.role) || signals_others && is_ordinary
+    });
     SignalTargets {
         own: sessions.signals.own_pids(),
         live: listed.keys().copied().collect(),
