@@ -124,7 +124,9 @@ impl Sessions {
             match letter {
                 FrontMessage::Cancel(session) => self.cancel_by_key(services, session),
                 FrontMessage::Signal(pid, ends) => self.signal(services, pid, ends),
-                FrontMessage::Termination(message) => terminations::receive(self, services, message),
+                FrontMessage::Termination(message) => {
+                    terminations::receive(self, services, message);
+                }
                 FrontMessage::Notified(notified, from) => self.deliver_here(&notified, from),
                 FrontMessage::Missed => self.warn_listeners(),
                 FrontMessage::Count(questioner) => self.censuses.note_request(questioner),

@@ -103,9 +103,7 @@ impl Signals {
                     self.post_signal(*pid, true);
                 }
                 return Err(interruption(false));
-            } else if node == self.pid_node
-                && self.directory.listed.lock().contains_key(pid)
-            {
+            } else if node == self.pid_node && self.directory.listed.lock().contains_key(pid) {
                 self.post_signal(*pid, *ends);
             } else if node != self.pid_node && node > 0 {
                 self.forwarded.push((node, *pid, *ends));

@@ -91,7 +91,8 @@ fn has_remains(temporary: &TemporarySchemas, gateway: &Gateway, pid: u32, id: Se
 
 /// Remembers a session that is being unlisted, so that a call can still wait for its remains.
 pub(super) fn on_session_closed(sessions: &mut Sessions, gateway: &Gateway, id: SessionId) {
-    let Sessions { terminations: Terminations { ending, pruned_at, .. }, temporary, live, .. } = sessions;
+    let Sessions { terminations: Terminations { ending, pruned_at, .. }, temporary, live, .. } =
+        sessions;
     let pg = &live[id].pg;
     let pid = pg.identity().pid;
     if !pg.settings().uses_temporary() && gateway.releases().oldest_unconfirmed(pid).is_none() {
@@ -142,7 +143,11 @@ fn signal(
 
     let until = services.now.saturating_add(timeout_ms.saturating_mul(MS));
     let call = TerminationCall { target, caller, until };
-    let message = if targets.has(target) { TerminationMessage::Request(call) } else { TerminationMessage::Wait(call) };
+    let message = if targets.has(target) {
+        TerminationMessage::Request(call)
+    } else {
+        TerminationMessage::Wait(call)
+    };
     sessions.signals.send_termination(message);
     sessions.sleep_until(id, until);
     Ok(None)
@@ -174,10 +179,16 @@ pub(super) fn receive(
 }
 
 /// Makes a call wait for its target, which is the open session `open`, or else one that has closed.
-fn watch(sessions: &mut Sessions, services: &TxnServices<'_>, call: TerminationCall, open: Option<SessionId>) {
+fn watch(
+    sessions: &mut Sessions,
+    services: &TxnServices<'_>,
+    call: TerminationCall,
+    open: Option<SessionId>,
+) {
     let Terminations { ending, watches, wakes_at, .. } = &mut sessions.terminations;
     let closed = ending.get(&call.target).copied();
-    let closed = closed.filter(|id| has_remains(&sessions.temporary, services.gateway, call.target, *id));
+    let closed =
+        closed.filter(|id| has_remains(&sessions.temporary, services.gateway, call.target, *id));
     let Some(id) = open.or(closed) else {
         let reply = TerminationMessage::Reply(call, TerminationOutcome::NoSession);
         return sessions.signals.send_termination(reply);

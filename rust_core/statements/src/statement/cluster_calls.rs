@@ -176,7 +176,8 @@ pub struct ClusterCall {
 impl ClusterCall {
     /// Whether it only reads views, so that a statement may make it late, or not at all.
     pub fn is_view(&self) -> bool {
-        *self.function == SUBSCRIPTIONS || self.arguments.is_empty() && VIEWS.contains(&self.function.name)
+        *self.function == SUBSCRIPTIONS
+            || self.arguments.is_empty() && VIEWS.contains(&self.function.name)
     }
 
     /// Whether it supplies the rows of the relation with this OID.

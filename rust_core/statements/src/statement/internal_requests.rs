@@ -192,7 +192,9 @@ impl InternalRequest {
     pub fn value(&self, is_done: bool) -> Datum {
         match self {
             Self::Lock { waits: true, .. } | Self::UnlockAll | Self::Sleep(_) => Datum::text(""),
-            Self::Lock { .. } | Self::Unlock { .. } | Self::Terminate { .. } => Datum::Bool(is_done),
+            Self::Lock { .. } | Self::Unlock { .. } | Self::Terminate { .. } => {
+                Datum::Bool(is_done)
+            }
             // A message gets its position only after its commit.
             Self::Emit(_) => Datum::Null,
         }

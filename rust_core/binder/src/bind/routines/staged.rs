@@ -65,9 +65,8 @@ fn part(binder: &mut Binder<'_>, query: Query, inputs: Vec<u16>) -> Result<Part>
     let column = |it: &Target| field(&it.name, it.expr.ty, it.expr.typmod);
     let columns = query.visible_targets().map(column).collect();
     let (planned, plan_error) = binder.planned(query)?;
-    let reads_view = |call: &Arc<ClusterCall>| {
-        planned.tables.iter().any(|it| call.supplies(it.oid))
-    };
+    let reads_view =
+        |call: &Arc<ClusterCall>| planned.tables.iter().any(|it| call.supplies(it.oid));
     let cluster_call = binder.cluster_call.clone().filter(reads_view);
     let body = Body::Query(Arc::new(planned));
     names::refuse_system_writes(binder, &body)?;

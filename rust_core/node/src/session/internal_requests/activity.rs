@@ -213,7 +213,8 @@ pub(in crate::session) fn signal_targets(sessions: &mut Sessions, id: SessionId)
     let listed = sessions.directory.listed.lock();
     let signals_others = catalog.acts_for(role, SIGNAL_BACKEND);
     let reached = listed.iter().filter(|(_, other)| {
-        let is_ordinary = !other.role.is_empty() && !catalog.is_superuser(role_of(&catalog, &other.role));
+        let is_ordinary =
+            !other.role.is_empty() && !catalog.is_superuser(role_of(&catalog, &other.role));
         may_reach(&catalog, role, &other.role) || signals_others && is_ordinary
     });
     SignalTargets {

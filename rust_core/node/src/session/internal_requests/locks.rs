@@ -174,7 +174,9 @@ impl Session {
                     return Some(internal_request.value(false));
                 }
             },
-            InternalRequest::Sleep(_) | InternalRequest::Emit(_) | InternalRequest::Terminate { .. } => {
+            InternalRequest::Sleep(_)
+            | InternalRequest::Emit(_)
+            | InternalRequest::Terminate { .. } => {
                 return Some(internal_request.value(true));
             }
             InternalRequest::UnlockAll => {
