@@ -23,7 +23,7 @@ pub(super) fn send(core: &mut NodeCore, message: TerminationMessage) {
     let pid_node = node_part(message.addressee());
     let (call, outcome) = match (owner_of_pids(core, pid_node), message) {
         (None, TerminationMessage::Reply(..)) => return,
-        // Such a `Wait` is for a number that is no node's pid.
+        // A `Wait` leaves its front only if the pid belongs to no node.
         (None, TerminationMessage::Request(call)) | (_, TerminationMessage::Wait(call)) => {
             (call, TerminationOutcome::NoSession)
         }

@@ -17,25 +17,25 @@ use super::{SessionId, Sessions, TxnServices};
 const LOOK_AGAIN_NS: Nanos = 2_000_000;
 const MS: Nanos = 1_000_000;
 
-/// One call of the function.
+/// One call of `pg_terminate_backend` with a timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TerminationCall {
     /// The pid of the session to terminate.
     pub target: u32,
     /// The pid of the session that waits.
     pub caller: u32,
-    /// The end of the wait on the caller's clock, which tells it from the caller's other waits.
+    /// The end of the wait on the caller's clock, which also identifies this call.
     pub until: Nanos,
 }
 
-/// What became of a call's target.
+/// The result of a call, as the target's node reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TerminationOutcome {
-    /// It has ended.
+    /// The target has ended.
     Ended,
-    /// No session has its pid.
+    /// No session has the target's pid.
     NoSession,
-    /// It was signalled, but its node runs a release that does not report its end.
+    /// The target was signalled, but its node runs a release that does not report its end.
     Unwatched,
 }
 
