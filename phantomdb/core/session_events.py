@@ -93,6 +93,13 @@ class ReplicationWanted:
 
 
 @dataclass(frozen=True, slots=True)
+class ReleaseWanted:
+    """A replication connection has ended. It is answered like a call, once its slots are free."""
+
+    event: int
+
+
+@dataclass(frozen=True, slots=True)
 class PositionsWanted:
     """A query shows replication slots, or with `needs_end` the position of the log."""
 
@@ -102,9 +109,9 @@ class PositionsWanted:
     has_publications: bool = False
 
 
+SlotRequest = ReplicationWanted | ReleaseWanted | PositionsWanted
 SessionEvent = (
-    ReplicationWanted
-    | PositionsWanted
+    SlotRequest
     | PlanWanted
     | SchemaWanted
     | CallWanted
@@ -129,6 +136,8 @@ def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
             return TwoPhaseWanted(event, *cbor2.loads(body))
         case "replication":
             return ReplicationWanted(event, *cbor2.loads(body))
+        case "release":
+            return ReleaseWanted(event)
         case "positions":
             return PositionsWanted(event, bool(body[0]), bool(body[1]))
         case "call":

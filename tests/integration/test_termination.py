@@ -1,5 +1,6 @@
 """`pg_terminate_backend` with a timeout waits until its target has ended."""
 
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -7,6 +8,8 @@ from contextlib import closing
 import psycopg
 import pytest
 from kit.cluster import running_cluster, session, wait_until
+
+from phantomdb.server.node.housekeeping import HOUSEKEEPING_S
 
 TERMINATE = "SELECT pg_terminate_backend($1::int, $2::int8)"
 
@@ -64,6 +67,18 @@ def test_it_waits_for_a_target_that_is_already_ending(shared_cluster, db):
                 target.execute("SELECT pg_sleep(30)")
         terminate(db, pid)
         assert db.execute("SELECT pg_try_advisory_xact_lock(2096)").fetchone()[0]
+
+
+@pytest.mark.timed
+def test_a_temporary_schema_that_appears_late_is_dropped_before_the_next_sweep(shared_cluster, db):
+    """The signal arrives at each stage of a session's first CREATE TEMPORARY TABLE."""
+    timeout_ms = int(HOUSEKEEPING_S * 1000 / 4)
+    for step in range(120):
+        with closing(session(shared_cluster.nodes[step % 3])) as target:
+            pid = target.info.backend_pid
+            target.pgconn.send_query(b"CREATE TEMPORARY TABLE appears_late (id int)")
+            time.sleep(step / 10_000)
+            assert terminate(db, pid, timeout_ms) is True
 
 
 def test_a_member_of_pg_signal_backend_terminates_all_but_superusers(node):

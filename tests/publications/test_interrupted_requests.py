@@ -1,6 +1,7 @@
 """Requests that a scripted node delays or refuses."""
 
 import json
+from contextlib import nullcontext
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -12,7 +13,14 @@ from phantomdb.control.publications.holder import Holder
 from phantomdb.control.publications.service import SlotService
 from phantomdb.control.publications.slots import Slots
 from phantomdb.core.changes import Page
-from phantomdb.core.session_events import PositionsWanted
+from phantomdb.core.session_events import PositionsWanted, ReleaseWanted, ReplicationWanted
+
+
+async def answer(service, *requests):
+    """Pass the requests of one session, all before the first is answered."""
+    async with trio.open_nursery() as nursery:
+        for wanted in requests:
+            service.on_request(nursery, 1, wanted)
 
 
 @pytest.mark.parametrize("known", ["nothing", "slots", "publications"])
@@ -27,8 +35,8 @@ async def test_positions_need_a_quorum_only_with_slots_or_publications(known, au
     node.configure_mock(look=AsyncMock(), status=list)
     service = SlotService(Mock(node=node, reports=Mock(groups={}), store=Mock(placements={})))
     service.slots.known = [Mock()] if known == "slots" else []
-    await service.answer(
-        1, PositionsWanted(2, needs_end=True, has_publications=known == "publications")
+    await answer(
+        service, PositionsWanted(2, needs_end=True, has_publications=known == "publications")
     )
     assert node.fail_session.called == (known != "nothing")
     assert node.answer_positions.called == (known == "nothing")
@@ -42,11 +50,43 @@ async def test_the_position_is_unknown_until_every_shard_has_reported(autojump_c
     service = SlotService(Mock(node=node, reports=reports, store=store))
     wanted = PositionsWanted(2, needs_end=True, has_publications=True)
 
-    await service.answer(1, wanted)
+    await answer(service, wanted)
     assert isinstance(node.fail_session.call_args.args[2], NoLeader)
     reports.groups[3] = Mock(position=5)
-    await service.answer(1, wanted)
+    await answer(service, wanted)
     node.answer_positions.assert_called_once_with(1, 2, 15, [])
+
+
+@pytest.mark.parametrize(
+    ("login_s", "command_s", "expected"),
+    [(0.1, 0.1, ["command", "close"]), (0.1, 60, ["close", "command"]), (60, 0.1, [])],
+)
+async def test_a_release_waits_briefly_for_the_last_command_and_leaves_no_connection(
+    login_s, command_s, expected, autojump_clock, monkeypatch
+):
+    del autojump_clock
+    ended = []
+
+    async def log_in(*_):
+        await trio.sleep(login_s)
+        return Mock(rows=[[5, True]])
+
+    async def run_command(_):
+        await trio.sleep(command_s)
+        ended.append("command")
+        return Mock()
+
+    connection = Mock(
+        answer=run_command, close=AsyncMock(side_effect=lambda: ended.append("close"))
+    )
+    monkeypatch.setattr("phantomdb.control.publications.service.Connection", lambda _: connection)
+    node = Mock(connect=AsyncMock(return_value=nullcontext(Mock(execute=log_in))))
+    command = Mock(ReplicationWanted, event=2)
+
+    await answer(SlotService(Mock(node=node)), command, ReleaseWanted(3))
+    assert ended == expected
+    node.answer_call.assert_called_once_with(1, 3, [], [])
+    node.fail_session.assert_not_called()
 
 
 async def test_a_cancelled_creation_frees_the_name_of_its_slot(autojump_clock):

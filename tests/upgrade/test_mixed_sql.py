@@ -1,7 +1,9 @@
 """SQL that an older node would misread is refused, or runs as before, while one is a member."""
 
 import sys
+from contextlib import closing
 
+import psycopg
 import pytest
 from kit.cluster import running_cluster, session, wait_until
 from kit.gauges import metric
@@ -162,3 +164,19 @@ def test_a_cursor_locks_its_rows_at_its_start_until_the_last_node_can_check_them
             old.start()
             old.wait_ready()
             wait_until(first, "rows are locked as they are fetched", lambda: settled(free_rows))
+
+
+@pytest.mark.slow
+def test_a_session_of_an_older_node_is_terminated_without_a_wait(tmp_path):
+    (is_old := tmp_path / "old").touch()
+    command = (sys.executable, "-P", "-c", START_AT_LEVEL_0, str(is_old), "start")
+    warnings = []
+    with running_cluster(tmp_path, command=command) as cluster, session(cluster.nodes[0]) as db:
+        db.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
+        with closing(session(cluster.nodes[2])) as target:
+            pid = target.info.backend_pid
+            assert result(db, f"SELECT pg_terminate_backend({pid}, 30000)") == [(True,)]
+            with pytest.raises(psycopg.OperationalError):
+                target.execute("SELECT pg_sleep(30)")
+    reason = "because its node runs an older release"
+    assert warnings == [f"did not wait for the backend with PID {pid}, {reason}"]

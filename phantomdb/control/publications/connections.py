@@ -79,15 +79,16 @@ class Connection:
             await self._end_stream()
 
     async def close(self) -> None:
-        """Release all that the session held."""
+        """Release all that the session held. If that fails, its leases run out."""
         with self._logging_failed_end():
             await self.on_idle()
-        await self.holder.close()
+        with self._logging_failed_end():
+            await self.holder.close()
 
     @contextmanager
     def _logging_failed_end(self) -> Iterator[None]:
         """Catch and log an error at the end of a stream, where no client can receive it."""
-        name = self._sender.slot.name if self._sender else ""
+        name = self._sender.slot.name if self._sender else ", ".join(self.holder.held)
         try:
             yield
         except (InUse, UndefinedObject):

@@ -24,7 +24,13 @@ from phantomdb.control.sharding.rebalancing.functions import Result
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.core.messages import LEVEL_1
 from phantomdb.core.profile import check_setting
-from phantomdb.core.session_events import CallWanted, PositionsWanted, ReplicationWanted
+from phantomdb.core.session_events import (
+    CallWanted,
+    PositionsWanted,
+    ReleaseWanted,
+    ReplicationWanted,
+    SlotRequest,
+)
 from phantomdb.logical.pgoutput import format_lsn, parse_lsn
 
 logger = logging.getLogger("phantomdb.publications")
@@ -35,14 +41,19 @@ _KEEP_SIZE_DEFAULT = "10GB"
 CATCH_UP_S = 120
 #: After this long, a node that knows of no slots answers without its quorum.
 _NO_QUORUM_S = 0.5
-#: A connection without a request for this long may have ended.
+#: A connection without a request for this long may have been cancelled.
 _QUIET_S = 0.3
+#: The last request of an ended connection may run this long, because it may carry a confirmation.
+_LAST_REQUEST_S = 0.5
 _CALLER = """
     SELECT d.oid, r.rolsuper OR r.rolreplication
     FROM pg_catalog.pg_database d, pg_catalog.pg_roles r
     WHERE d.datname = $1 AND r.rolname = $2
 """
-_SESSIONS = "SELECT pid, state FROM pg_catalog.pg_stat_activity WHERE pid = ANY ($1::int[])"
+_IDLE_SESSIONS = """
+    SELECT pid FROM pg_catalog.pg_stat_activity
+    WHERE pid = ANY ($1::int[]) AND state IS DISTINCT FROM 'active'
+"""
 
 
 class SlotService:
@@ -55,6 +66,8 @@ class SlotService:
         self.journal = Journal(self.node)
         self._log = LogPosition(survey)
         self._connections: dict[int, Connection] = {}
+        #: For each replication session, an event that is set when its latest request has ended.
+        self._request_ends: dict[int, trio.Event] = {}
         self._holder_numbers = count()
         #: The handlers, by the names in `rust_core/statements/src/statement/cluster_calls.rs`.
         self.handlers: dict[str, Callable[[CallWanted], Awaitable[Result]]] = {
@@ -87,7 +100,7 @@ class SlotService:
         ]
 
     async def step(self) -> None:
-        """Renew the leases of open connections, end those of closed ones, and refresh the copy."""
+        """End the streams that were cancelled, renew the leases, and refresh the copy."""
         await self._check_quiet_connections()
         for connection in list(self._connections.values()):
             await connection.holder.renew()
@@ -97,40 +110,61 @@ class SlotService:
 
     async def _check_quiet_connections(self) -> None:
         since = trio.current_time() - _QUIET_S
-        quiet = {id_: it for id_, it in self._connections.items() if it.requested_at < since}
+        quiet = [it for it in self._connections.values() if it.requested_at < since]
         if not quiet:
             return
         with await self.node.connect() as db:
-            states = dict(
-                (await db.execute(_SESSIONS, [it.holder.pid for it in quiet.values()])).rows
-            )
-        for session, connection in quiet.items():
-            if connection.holder.pid not in states:
-                await self._connections.pop(session).close()
-            elif states[connection.holder.pid] != "active" and connection.requested_at < since:
+            idle = (await db.execute(_IDLE_SESSIONS, [it.holder.pid for it in quiet])).rows
+        idle_pids = {pid for [pid] in idle}
+        for connection in quiet:
+            if connection.holder.pid in idle_pids and connection.requested_at < since:
                 await connection.on_idle()
 
-    async def answer(self, session: int, wanted: ReplicationWanted | PositionsWanted) -> None:
-        """Give a session the result of its request, or its error."""
+    def on_request(self, nursery: trio.Nursery, session: int, wanted: SlotRequest) -> None:
+        """Start a task that gives a session the result of its request, or its error."""
+        match wanted:
+            case PositionsWanted():
+                work = partial(self._show_positions, session, wanted)
+            case ReplicationWanted():
+                # Tasks start in any order, so a release must learn of this request here.
+                ended = self._request_ends[session] = trio.Event()
+                work = partial(self._relay, session, wanted, ended)
+            case ReleaseWanted():
+                work = partial(self._release, session, wanted)
+        nursery.start_soon(self._answer, session, wanted.event, work)
+
+    async def _answer(self, session: int, event: int, work: Callable[[], Awaitable[None]]) -> None:
         try:
-            if isinstance(wanted, PositionsWanted):
-                await self._show_positions(session, wanted)
-                return
-            if session not in self._connections:
-                holder = await self._holder(wanted.database, wanted.role, wanted.pid)
-                self._connections.setdefault(session, Connection(holder))
-            reply = await self._connections[session].answer(wanted)
-            self.node.answer_replication(
-                session, wanted.event, reply.output, reply.snapshot, is_streaming=reply.is_streaming
-            )
+            await work()
         except PhantomError as error:
-            self.node.fail_session(session, wanted.event, error)
+            self.node.fail_session(session, event, error)
         except Exception:
             # A bug here costs its statement, and not the node.
             logger.exception("a request on replication slots failed")
-            self.node.fail_session(
-                session, wanted.event, PhantomError("logical replication failed")
-            )
+            self.node.fail_session(session, event, PhantomError("logical replication failed"))
+
+    async def _relay(self, session: int, wanted: ReplicationWanted, ended: trio.Event) -> None:
+        try:
+            if session not in self._connections:
+                holder = await self._holder(wanted.database, wanted.role, wanted.pid)
+                if session not in self._request_ends:
+                    return  # It has been released meanwhile.
+                self._connections.setdefault(session, Connection(holder))
+            reply = await self._connections[session].answer(wanted)
+        finally:
+            ended.set()
+        self.node.answer_replication(
+            session, wanted.event, reply.output, reply.snapshot, is_streaming=reply.is_streaming
+        )
+
+    async def _release(self, session: int, wanted: ReleaseWanted) -> None:
+        if session in self._request_ends:
+            with trio.move_on_after(_LAST_REQUEST_S):
+                await self._request_ends[session].wait()
+            del self._request_ends[session]
+        if connection := self._connections.pop(session, None):
+            await connection.close()
+        self.node.answer_call(session, wanted.event, [], [])
 
     async def _refresh(self) -> None:
         """Read the slots, and without any, the end that former ones have left."""

@@ -295,7 +295,7 @@ class Parts:
                 decide=self._migration.decide,
                 prepared=self._prepared,
                 check_droppable=self._prepare_drop,
-                replicate=self._slots.answer,
+                replicate=partial(self._slots.on_request, nursery),
             ),
             self._elections,
             control,

@@ -1,7 +1,7 @@
 """Requests of sessions: plans are answered at once, and schema changes once ids are allocated."""
 
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import cbor2
 import pytest
@@ -46,7 +46,7 @@ class Fixture:
             decide=lambda it, oids: it.decide(oids),
             prepared=AsyncMock(),
             check_droppable=AsyncMock(),
-            replicate=AsyncMock(),
+            replicate=Mock(),
         )
 
     def want(self, wanted: Any) -> None:

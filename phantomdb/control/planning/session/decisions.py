@@ -32,8 +32,10 @@ from phantomdb.core.session_events import (
     PlanWanted,
     PositionsWanted,
     PrefixesChanged,
+    ReleaseWanted,
     ReplicationWanted,
     SchemaWanted,
+    SlotRequest,
     TwoPhaseWanted,
 )
 from phantomdb.core.syntax import check_syntax
@@ -78,12 +80,12 @@ class Decisions:
         decide: Callable[[Change, Sequence[int]], Decision],
         prepared: TwoPhaseCoordinator,
         check_droppable: Callable[[int, str], Awaitable[None]],
-        replicate: Callable[[int, ReplicationWanted | PositionsWanted], Awaitable[None]],
+        replicate: Callable[[int, SlotRequest], None],
     ) -> None:
         """`nursery` has the decisions in progress. `place` finds shards; `call` runs functions.
 
         `decide` decides a schema change, given its fresh OIDs. `check_droppable` may refuse to
-        drop the database with an OID and a name. `replicate` answers for replication slots.
+        drop the database with an OID and a name. `replicate` takes the requests on slots.
         """
         self._check_droppable = check_droppable
         self._replicate = replicate
@@ -107,8 +109,8 @@ class Decisions:
                 self._nursery.start_soon(self._call, event.session, call)
             case TwoPhaseWanted() as step:
                 self._nursery.start_soon(self._prepared.answer, event.session, step)
-            case ReplicationWanted() | PositionsWanted() as request:
-                self._nursery.start_soon(self._replicate, event.session, request)
+            case ReplicationWanted() | ReleaseWanted() | PositionsWanted() as request:
+                self._replicate(event.session, request)
             case PrefixesChanged(number):
                 self._nursery.start_soon(self._prefixes.answer, event.session, number)
             case CompileWanted(number, source):

@@ -151,6 +151,7 @@ impl Front<'_> {
         let (sessions, mut services) = self.split(self.now());
         let own = sessions.take_own_output(&mut services);
         effects.asked = own.asked;
+        effects.asked.extend(sessions.senders.take_requests());
         effects.rows.extend(own.ended);
         effects.results = own.results;
         effects.sessions = sessions.take_notified();

@@ -146,8 +146,8 @@ impl Sessions {
 }
 
 /// Ends a session, unless it has ended: stops its statement, rolls back its transaction, and gives up its
-/// locks and its temporary schema. This cannot wait until the connection closes, since a client may never
-/// read the last output.
+/// locks, its temporary schema and its replication slots. This cannot wait until the connection closes, since
+/// a client may never read the last output.
 pub(super) fn end_session(sessions: &mut Sessions, services: &mut TxnServices<'_>, id: SessionId) {
     if sessions.live.get(id).is_none_or(|session| session.closing) {
         return;
@@ -159,6 +159,7 @@ pub(super) fn end_session(sessions: &mut Sessions, services: &mut TxnServices<'_
     sessions.temporary.adopt_locks(session, services.now);
     session.leave_locks(services);
     sessions.temporary.on_session_closed(session);
+    sessions.senders.on_session_closed(id, &mut sessions.next_event);
     sessions.directory.listed.lock().remove(&session.pg.identity().pid);
     super::terminations::on_session_closed(sessions, services.gateway, id);
 }

@@ -21,6 +21,7 @@
 //! cancel             cancellation and timeouts
 //! signals            routing of cancel requests and signals by pid
 //! terminations       the wait of `pg_terminate_backend`
+//! senders            the release of replication slots
 //! slow               statement timing, the slow statement log
 //! progress           `pg_stat_progress_*`
 //! statistics         `pg_stat_statements`
@@ -48,6 +49,7 @@ mod plans;
 mod progress;
 mod roles;
 mod run;
+mod senders;
 mod sequences;
 mod signals;
 mod slow;
@@ -187,6 +189,7 @@ pub struct Sessions {
     wakes: Set<(Nanos, SessionId)>,
     pub(crate) signals: Signals,
     terminations: Terminations,
+    pub(crate) senders: senders::Senders,
     listeners: Listeners,
     /// The source of relation sizes.
     sizes: Arc<dyn Sizes>,
@@ -228,6 +231,7 @@ impl Sessions {
             node,
             front,
             terminations: Terminations::default(),
+            senders: senders::Senders::default(),
             signals: Signals::new(node, front, Arc::clone(&directory)),
             metrics: StatementMetrics::new(front, Arc::clone(&directory), catalog.clone()),
             temporary: TemporarySchemas::new(node, Arc::clone(&directory), catalog.clone()),

@@ -1,7 +1,8 @@
 //! `pg_terminate_backend` with a timeout, which waits until its target has ended.
 //!
 //! The caller sleeps for the timeout. The target's front terminates the target and watches it, and its reply
-//! ends that sleep early. A session has ended once its locks are free and its temporary tables are gone.
+//! ends that sleep early. A session has ended once its locks and replication slots are free, and its temporary
+//! tables are gone.
 
 use phantom_base::{Error, Map, Nanos, sqlstate};
 use phantom_sql::statement::internal_requests::InternalRequest;
@@ -9,6 +10,7 @@ use phantom_txn::gateway::Gateway;
 use phantom_types::Datum;
 
 use super::internal_requests::activity::signal_targets;
+use super::senders::Senders;
 use super::state::{Session, Stage};
 use super::temporary::TemporarySchemas;
 use super::{SessionId, Sessions, TxnServices};
@@ -75,7 +77,7 @@ struct Watch {
 /// The sessions of a front that are ending, and the calls that wait for them.
 #[derive(Default)]
 pub(super) struct Terminations {
-    /// The sessions that are no longer listed, but whose locks or temporary tables remained, by pid.
+    /// The sessions that are no longer listed, but that had remains then, by pid.
     ending: Map<u32, SessionId>,
     /// The size of `ending` at which those that have ended since are removed.
     pruned_at: usize,
@@ -84,22 +86,31 @@ pub(super) struct Terminations {
     pub wakes_at: Option<Nanos>,
 }
 
-/// Whether the locks or the temporary tables of a session that has closed still exist.
-fn has_remains(temporary: &TemporarySchemas, gateway: &Gateway, pid: u32, id: SessionId) -> bool {
-    gateway.releases().oldest_unconfirmed(pid).is_some() || temporary.has_remains_of(id)
+/// Whether a session that has closed still has locks, temporary tables or replication slots.
+fn has_remains(
+    temporary: &TemporarySchemas,
+    senders: &Senders,
+    gateway: &Gateway,
+    pid: u32,
+    id: SessionId,
+) -> bool {
+    gateway.releases().oldest_unconfirmed(pid).is_some()
+        || temporary.has_remains_of(id)
+        || senders.contains(id)
 }
 
 /// Remembers a session that is being unlisted, so that a call can still wait for its remains.
 pub(super) fn on_session_closed(sessions: &mut Sessions, gateway: &Gateway, id: SessionId) {
-    let Sessions { terminations: Terminations { ending, pruned_at, .. }, temporary, live, .. } =
-        sessions;
+    let Sessions { terminations, temporary, senders, live, .. } = sessions;
+    let Terminations { ending, pruned_at, .. } = terminations;
     let pg = &live[id].pg;
     let pid = pg.identity().pid;
-    if !pg.settings().uses_temporary() && gateway.releases().oldest_unconfirmed(pid).is_none() {
+    let has_locks = gateway.releases().oldest_unconfirmed(pid).is_some();
+    if !(has_locks || pg.settings().uses_temporary() || senders.contains(id)) {
         return;
     }
     if ending.len() >= *pruned_at {
-        ending.retain(|pid, id| has_remains(temporary, gateway, *pid, *id));
+        ending.retain(|pid, id| has_remains(temporary, senders, gateway, *pid, *id));
         *pruned_at = 2 * ending.len() + 16;
     }
     ending.insert(pid, id);
@@ -185,10 +196,11 @@ fn watch(
     call: TerminationCall,
     open: Option<SessionId>,
 ) {
-    let Terminations { ending, watches, wakes_at, .. } = &mut sessions.terminations;
+    let Sessions { terminations, temporary, senders, .. } = sessions;
+    let Terminations { ending, watches, wakes_at, .. } = terminations;
     let closed = ending.get(&call.target).copied();
     let closed =
-        closed.filter(|id| has_remains(&sessions.temporary, services.gateway, call.target, *id));
+        closed.filter(|id| has_remains(temporary, senders, services.gateway, call.target, *id));
     let Some(id) = open.or(closed) else {
         let reply = TerminationMessage::Reply(call, TerminationOutcome::NoSession);
         return sessions.signals.send_termination(reply);
@@ -199,7 +211,7 @@ fn watch(
 
 /// Replies to the callers whose targets have ended.
 pub(super) fn report_ended(sessions: &mut Sessions, services: &TxnServices<'_>) {
-    let Sessions { terminations, live, temporary, signals, .. } = sessions;
+    let Sessions { terminations, live, temporary, senders, signals, .. } = sessions;
     if terminations.wakes_at.is_none_or(|at| at > services.now) {
         return;
     }
@@ -210,7 +222,8 @@ pub(super) fn report_ended(sessions: &mut Sessions, services: &TxnServices<'_>) 
             *has_requested_drop = temporary.request_drop(*id);
         }
         let had_ended = *has_ended;
-        *has_ended = is_closed && !has_remains(temporary, services.gateway, call.target, *id);
+        *has_ended =
+            is_closed && !has_remains(temporary, senders, services.gateway, call.target, *id);
         let is_over = had_ended && *has_ended;
         if is_over {
             signals.send_termination(TerminationMessage::Reply(*call, TerminationOutcome::Ended));

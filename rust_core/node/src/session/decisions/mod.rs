@@ -56,7 +56,7 @@ const HERE: GroupId = GroupId(0);
 pub struct SessionEvent {
     /// The event's id, which the answer repeats.
     pub id: u64,
-    /// `plan`, `schema`, `call`, `prefixes`, `two_phase`, `compile`, `replication` or `positions`.
+    /// `plan`, `schema`, `call`, `prefixes`, `two_phase`, `compile`, `replication`, `release` or `positions`.
     pub kind: &'static str,
     /// The request, as CBOR.
     pub body: Vec<u8>,

@@ -52,6 +52,7 @@ pub fn relay(sessions: &mut Sessions, id: SessionId, messages: Vec<(u8, Vec<u8>)
     );
     let mut bytes = Vec::new();
     minicbor::encode(request, &mut bytes).expect(WRITES);
+    sessions.senders.add(id);
     sessions.ask(id, "replication", bytes);
 }
 

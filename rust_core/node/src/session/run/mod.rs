@@ -435,6 +435,7 @@ impl Sessions {
         event: u64,
         outcome: &[u8],
     ) -> Result<(), Error> {
+        self.senders.on_answer(id, event);
         let Some(session) = self.live.get_mut(id) else { return Ok(()) };
         if session.asked != Some(event) {
             return Ok(()); // The session has given the statement up.
