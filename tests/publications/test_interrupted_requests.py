@@ -16,11 +16,9 @@ from phantomdb.core.changes import Page
 from phantomdb.core.session_events import PositionsWanted, ReleaseWanted, ReplicationWanted
 
 
-async def answer(service, *requests):
-    """Pass the requests of one session, all before the first is answered."""
+async def answer(service, wanted):
     async with trio.open_nursery() as nursery:
-        for wanted in requests:
-            service.on_request(nursery, 1, wanted)
+        service.on_request(nursery, 1, wanted)
 
 
 @pytest.mark.parametrize("known", ["nothing", "slots", "publications"])
@@ -58,32 +56,34 @@ async def test_the_position_is_unknown_until_every_shard_has_reported(autojump_c
 
 
 @pytest.mark.parametrize(
-    ("login_s", "command_s", "expected"),
-    [(0.1, 0.1, ["command", "close"]), (0.1, 60, ["close", "command"]), (60, 0.1, [])],
+    ("release_after_s", "expected"), [(0, []), (0.5, []), (1.5, ["command", "close"])]
 )
-async def test_a_release_waits_briefly_for_the_last_command_and_leaves_no_connection(
-    login_s, command_s, expected, autojump_clock, monkeypatch
+async def test_a_release_follows_the_last_command_and_leaves_no_connection(
+    release_after_s, expected, autojump_clock, monkeypatch
 ):
+    """The look-up of the role takes a second, and so does the command."""
     del autojump_clock
     ended = []
 
-    async def log_in(*_):
-        await trio.sleep(login_s)
+    async def look_up_role(*_):
+        await trio.sleep(1)
         return Mock(rows=[[5, True]])
 
     async def run_command(_):
-        await trio.sleep(command_s)
+        await trio.sleep(1)
         ended.append("command")
         return Mock()
 
-    connection = Mock(
-        answer=run_command, close=AsyncMock(side_effect=lambda: ended.append("close"))
-    )
+    close = AsyncMock(side_effect=lambda _: ended.append("close"))
+    connection = Mock(answer=run_command, close=close)
     monkeypatch.setattr("phantomdb.control.publications.service.Connection", lambda _: connection)
-    node = Mock(connect=AsyncMock(return_value=nullcontext(Mock(execute=log_in))))
-    command = Mock(ReplicationWanted, event=2)
+    node = Mock(connect=AsyncMock(return_value=nullcontext(Mock(execute=look_up_role))))
+    service = SlotService(Mock(node=node))
 
-    await answer(SlotService(Mock(node=node)), command, ReleaseWanted(3))
+    async with trio.open_nursery() as nursery:
+        service.on_request(nursery, 1, Mock(ReplicationWanted, event=2))
+        await trio.sleep(release_after_s)
+        service.on_request(nursery, 1, ReleaseWanted(3, []))
     assert ended == expected
     node.answer_call.assert_called_once_with(1, 3, [], [])
     node.fail_session.assert_not_called()

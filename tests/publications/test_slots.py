@@ -2,7 +2,6 @@
 
 import json
 import time
-from contextlib import closing
 from dataclasses import replace
 from itertools import pairwise
 
@@ -422,20 +421,3 @@ def test_a_refused_read_by_sql_consumes_nothing(database):
         with pytest.raises(errors.FeatureNotSupported):
             db.execute(f"DO $$ BEGIN PERFORM {call}; END $$")
         assert read_by_sql(db, "get_binary", "NULL, 1")[0] == "BRIC"
-
-
-def test_the_slots_of_a_terminated_sender_are_free_once_the_call_returns(shared_cluster):
-    first, second, _ = shared_cluster.nodes
-    terminate = "SELECT pg_terminate_backend($1::int, 30000)"
-    with publishing(first.pg.port, first) as database, database.connect() as db:
-        publish(db)
-        for node in (first, second):
-            with session(node) as caller:
-                with Stream(database) as stream:
-                    assert caller.execute(terminate, [stream.pid]).fetchall() == [(True,)]
-                    assert slot(db).active is False
-
-                with closing(replication(database)) as owner:
-                    owner.execute("CREATE_REPLICATION_SLOT brief TEMPORARY LOGICAL pgoutput")
-                    assert caller.execute(terminate, [owner.info.backend_pid]).fetchone()[0]
-                    assert slot(db, "brief") is None

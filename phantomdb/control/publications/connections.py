@@ -2,8 +2,8 @@
 
 import logging
 import math
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 
 import trio
@@ -52,38 +52,56 @@ class Connection:
         #: The protocol's time minus trio's, in seconds.
         self._clock_offset_s = self._node.now().timestamp() - EPOCH_S - trio.current_time()
         self._turn = trio.Lock()
-        self._request = trio.CancelScope()
+        #: The `Holder.interruption` of the latest request.
+        self._interruption = trio.Event()
+        self._has_client = True
         self.requested_at = trio.current_time()
 
     async def answer(self, wanted: ReplicationWanted) -> Reply:
         """Handle a request. Raises `PhantomError`, which ends a stream."""
         self.requested_at = trio.current_time()
         # A request is still running only if the client has cancelled it.
-        self._request.cancel()
-        with trio.CancelScope() as self._request:
-            async with self._turn:
-                try:
-                    if wanted.messages and wanted.messages[0][0] == _QUERY:
-                        return await self._run(wanted)
-                    return await self._continue(wanted)
-                except PhantomError:
-                    with self._logging_failed_end():
-                        await self._end_stream()
-                    raise
-        raise by_sqlstate("57014", "canceling statement due to user request")
+        self._interruption.set()
+        if self._has_client:
+            self._interruption = trio.Event()
+        interruption = self._interruption
+
+        async with self._turn:
+            self.holder.interruption = interruption
+            try:
+                if wanted.messages and wanted.messages[0][0] == _QUERY:
+                    return await self._run(wanted)
+                return await self._continue(wanted)
+            except PhantomError:
+                with self._logging_failed_end():
+                    await self._end_stream()
+                raise
 
     async def on_idle(self) -> None:
         """End the command or the stream that a cancel request has interrupted."""
-        self._request.cancel()
+        self._interruption.set()
         async with self._turn:
             await self._end_stream()
 
-    async def close(self) -> None:
-        """Release all that the session held. If that fails, its leases run out."""
-        with self._logging_failed_end():
-            await self.on_idle()
-        with self._logging_failed_end():
-            await self.holder.close()
+    def on_client_left(self) -> None:
+        """Interrupt the current request, and one that has yet to start."""
+        self._has_client = False
+        self._interruption.set()
+
+    async def close(self, status_updates: Iterable[bytes]) -> None:
+        """Save the last confirmation, and release all that the session held.
+
+        If that fails, its leases run out.
+        """
+        async with self._turn:
+            if sender := self._sender:
+                with suppress(PhantomError):  # No client is left to be told of an invalid one.
+                    for update in status_updates:
+                        sender.on_feedback(update)
+            with self._logging_failed_end():
+                await self._end_stream()
+            with self._logging_failed_end():
+                await self.holder.close()
 
     @contextmanager
     def _logging_failed_end(self) -> Iterator[None]:
@@ -99,6 +117,7 @@ class Connection:
     async def _run(self, wanted: ReplicationWanted) -> Reply:
         await self._end_stream()
         await self.holder.release_snapshot()
+        self.holder.check_not_interrupted()
         match commands.parse(wanted.messages[0][1].decode()):
             case commands.Identify():
                 row: dict[str, str | int] = {

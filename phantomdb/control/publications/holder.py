@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 
 import trio
 
-from phantomdb.base.errors import Conflict, InUse, Refused
+from phantomdb.base.errors import Conflict, InUse, Refused, by_sqlstate
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.decisions import UndefinedObject
 from phantomdb.control.catalog.holds import HEAD
@@ -46,7 +46,20 @@ class Holder:
     database_name: str
     held: dict[str, Slot] = field(default_factory=dict)
     snapshot: str | None = None
+    #: Setting it ends the waits of the current command. Writes are never interrupted, because a
+    #: slot could stay held without this holder knowing it.
+    interruption: trio.Event = field(default_factory=trio.Event)
     _snapshot_renewed: int = 0
+
+    def check_not_interrupted(self) -> None:
+        """Raise 57014 if the current command was interrupted."""
+        if self.interruption.is_set():
+            raise by_sqlstate("57014", "canceling statement due to user request")
+
+    async def _pause(self, duration_s: float) -> None:
+        with trio.move_on_after(duration_s):
+            await self.interruption.wait()
+        self.check_not_interrupted()
 
     async def create(self, name: str, *, is_temporary: bool, has_snapshot: bool) -> Slot:
         """Create a slot, and wait until the decoder has chosen its start."""
@@ -57,16 +70,19 @@ class Holder:
         await self.slots.add(slot)
         self.held[name] = slot
         self.snapshot = snapshot
+        stays_held = False
         try:
             while not (slot := await self.slots.named(name)).confirmed_lsn:
                 slot.check_not_lost()
                 if seconds(self.node.hlc(), now) > _CREATE_S:
                     raise behind(_CREATE_S)
                 await self.renew()
-                await trio.sleep(2 * POLL_S)
+                await self._pause(2 * POLL_S)
+            self.check_not_interrupted()
             slot = await self.change(slot, lambda it: replace(it, is_temporary=is_temporary))
+            stays_held = is_temporary
         finally:
-            if not (is_temporary and slot.confirmed_lsn):
+            if not stays_held:
                 with trio.move_on_after(RELEASE_S, shield=True):
                     await self.release(name)
         return slot
@@ -102,7 +118,7 @@ class Holder:
             except InUse:
                 if trio.current_time() >= until:
                     raise
-                await trio.sleep(_RETRY_S)
+                await self._pause(_RETRY_S)
             else:
                 return self.held[name]
 
@@ -194,7 +210,7 @@ class Holder:
                     await self.node.write_rows(ROWS_GROUP, [replace(write, seen=row.version)])
 
     async def close(self) -> None:
-        """Give up everything."""
+        """Give up everything. An error ends that, and the remaining leases run out."""
         for name in list(self.held):
             await self.release(name)
         await self.release_snapshot()

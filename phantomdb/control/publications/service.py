@@ -43,8 +43,6 @@ CATCH_UP_S = 120
 _NO_QUORUM_S = 0.5
 #: A connection without a request for this long may have been cancelled.
 _QUIET_S = 0.3
-#: The last request of an ended connection may run this long, because it may carry a confirmation.
-_LAST_REQUEST_S = 0.5
 _CALLER = """
     SELECT d.oid, r.rolsuper OR r.rolreplication
     FROM pg_catalog.pg_database d, pg_catalog.pg_roles r
@@ -158,12 +156,13 @@ class SlotService:
         )
 
     async def _release(self, session: int, wanted: ReleaseWanted) -> None:
-        if session in self._request_ends:
-            with trio.move_on_after(_LAST_REQUEST_S):
-                await self._request_ends[session].wait()
-            del self._request_ends[session]
-        if connection := self._connections.pop(session, None):
-            await connection.close()
+        last_request_end = self._request_ends.pop(session, None)
+        connection = self._connections.get(session)
+        if connection is not None and last_request_end is not None:
+            connection.on_client_left()
+            await last_request_end.wait()
+            del self._connections[session]
+            await connection.close(wanted.status_updates)
         self.node.answer_call(session, wanted.event, [], [])
 
     async def _refresh(self) -> None:

@@ -14,10 +14,14 @@ use super::directory::FrontMessage;
 use super::state::{Running, Session};
 use super::{SessionId, Sessions, TxnServices};
 
+/// The OID of the role `pg_read_all_stats`.
+const READ_ALL_STATS: u32 = 3375;
+
 /// A session that has logged in.
 pub struct CountedSession {
     pub pid: u32,
-    pub role: String,
+    /// The OID of the role that it has logged in as.
+    role: u32,
     pub database: Arc<str>,
     /// The OID of its database, unless that is the first.
     other_database: Option<u32>,
@@ -46,7 +50,7 @@ impl CountedSession {
         let progress = pg.copy_progress().or(running.and_then(|it| it.progress.as_deref()));
         Self {
             pid: pg.identity().pid,
-            role: pg.role().to_owned(),
+            role: pg.settings().login_role_oid(),
             database: Arc::clone(pg.settings().database()),
             other_database: pg.settings().other_database(),
             progress: progress.cloned(),
@@ -63,6 +67,11 @@ impl CountedSession {
         }
     }
 
+    /// Whether a role may see its details, which takes the privileges of its role or of `pg_read_all_stats`.
+    pub fn is_open_to(&self, reader: u32, catalog: &CatalogSnapshot) -> bool {
+        catalog.acts_for(reader, self.role) || catalog.acts_for(reader, READ_ALL_STATS)
+    }
+
     /// Its row in `pg_stat_ssl`, if it has a client.
     pub fn encryption(&self) -> Option<(u32, Option<&system::Encryption>)> {
         self.began.map(|_| (self.pid, self.encryption.as_deref()))
@@ -77,7 +86,7 @@ impl CountedSession {
         system::Activity {
             pid: self.pid,
             database: &self.database,
-            role: &self.role,
+            role: self.role,
             application: self.application.clone(),
             address: address.map(|address| address.trim_matches(['[', ']'])),
             port,

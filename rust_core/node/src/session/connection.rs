@@ -41,7 +41,7 @@ impl Sessions {
         }
         let id = self.front.take(&mut self.next);
         let pid = pid_of(self.node, id);
-        self.directory.listed.lock().insert(pid, DirectoryEntry { id, role: String::new() });
+        self.directory.listed.lock().insert(pid, DirectoryEntry { id, role: None });
         let mut session = Session::new(id, protocol, from, Identity { pid, secret });
         session.pg.see(CatalogView::of(Arc::new(self.catalog.clone())));
         session.pg.keep_temporary_in(self.temporary.schema_of(id).into());
@@ -159,7 +159,7 @@ pub(super) fn end_session(sessions: &mut Sessions, services: &mut TxnServices<'_
     sessions.temporary.adopt_locks(session, services.now);
     session.leave_locks(services);
     sessions.temporary.on_session_closed(session);
-    sessions.senders.on_session_closed(id, &mut sessions.next_event);
+    sessions.senders.on_session_closed(session, &mut sessions.next_event);
     sessions.directory.listed.lock().remove(&session.pg.identity().pid);
     super::terminations::on_session_closed(sessions, services.gateway, id);
 }

@@ -36,8 +36,8 @@ pub(super) enum FrontMessage {
 /// An open session.
 pub(super) struct DirectoryEntry {
     pub id: SessionId,
-    /// Empty until the client has logged in.
-    pub role: String,
+    /// The OID of its role, once the client has logged in.
+    pub role: Option<u32>,
 }
 
 /// All sessions of a node.

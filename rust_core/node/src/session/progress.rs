@@ -11,10 +11,6 @@ use phantom_txn::catalog::Catalog;
 use phantom_txn::gateway::FillPhase;
 
 use super::census::CountedSession;
-use super::roles::rights::role_of;
-
-/// The OID of the role `pg_read_all_stats`.
-const READ_ALL_STATS: u32 = 3375;
 
 /// The progress of a CREATE INDEX that has not locked its table yet.
 pub fn of_change(change: &SchemaChange, catalog: &CatalogSnapshot) -> Option<Progress> {
@@ -117,9 +113,7 @@ pub fn operations<'s>(
 ) -> Vec<Operation<'s>> {
     let operation = |session: &'s CountedSession| {
         let progress = session.progress.as_ref()?;
-        let roles = [role_of(catalog, &session.role), READ_ALL_STATS];
-        let is_visible =
-            catalog.is_superuser(reader) || roles.iter().any(|it| catalog.acts_for(reader, *it));
+        let is_visible = session.is_open_to(reader, catalog);
         Some(Operation { pid: session.pid, database: &session.database, is_visible, progress })
     };
     sessions.iter().filter_map(operation).collect()

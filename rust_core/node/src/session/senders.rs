@@ -1,9 +1,14 @@
 //! The replication connections for which the control plane may hold slots.
 //!
 //! When such a session ends, the control plane gets a `release` request, and answers once the slots are free.
+//! The request carries the status updates that have arrived since the stream's last request.
 
+use minicbor::bytes::ByteVec;
 use phantom_base::Map;
+use phantom_wire::pg::take_status_updates;
 
+use super::decisions::WRITES;
+use super::state::Session;
 use super::{SessionEvent, SessionId};
 
 /// The sessions of a front that have sent a replication command, until their slots are released.
@@ -26,12 +31,17 @@ impl Senders {
     }
 
     /// Requests the release of an ended session's slots, if it may hold any. That uses up an event id.
-    pub(super) fn on_session_closed(&mut self, id: SessionId, next_event: &mut u64) {
-        let Some(request) = self.sessions.get_mut(&id) else { return };
-        let event = SessionEvent { id: *next_event, kind: "release", body: Vec::new() };
+    pub(super) fn on_session_closed(&mut self, session: &mut Session, next_event: &mut u64) {
+        let Some(request) = self.sessions.get_mut(&session.id) else { return };
+        let updates = take_status_updates(&mut session.pg);
+        let updates: Vec<_> = updates.into_iter().map(ByteVec::from).collect();
+        let mut body = Vec::new();
+        minicbor::encode(updates, &mut body).expect(WRITES);
+
+        let event = SessionEvent { id: *next_event, kind: "release", body };
         *next_event += 1;
         *request = Some(event.id);
-        self.requests.push((id, event));
+        self.requests.push((session.id, event));
     }
 
     /// Forgets a session if `event` is its `release` request, which the control plane has answered.

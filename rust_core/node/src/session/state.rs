@@ -424,7 +424,7 @@ impl Session {
         if !self.is_listed && !self.pg.role().is_empty() {
             self.is_listed = true;
             if let Some(listed) = directory.listed.lock().get_mut(&self.pg.identity().pid) {
-                self.pg.role().clone_into(&mut listed.role);
+                listed.role = Some(self.pg.settings().login_role_oid());
             }
         }
     }

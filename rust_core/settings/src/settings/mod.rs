@@ -503,6 +503,10 @@ impl Settings {
 
     /// Sets the catalog view for name look-ups, adapted to the session's path, database and role.
     pub fn see(&mut self, names: CatalogView) {
+        if roles::follow_renames(self, &names) {
+            Arc::make_mut(&mut self.format).names = names;
+            return self.read_path();
+        }
         let names = names.along(Some(Arc::clone(&self.path.schemas))).in_database(self.database.1);
         let role = names.role(self.role());
         let is_superuser = role.is_some_and(|role| names.is_superuser(role));
@@ -510,8 +514,7 @@ impl Settings {
         if self.values.get("is_superuser").is_none_or(|it| it != shown) {
             Arc::make_mut(&mut self.values).insert("is_superuser".into(), shown.into());
         }
-        // A role that no longer exists gets an OID that no role has.
-        let asker = role.unwrap_or(u32::MAX);
+        let asker = role.unwrap_or(roles::NO_ROLE);
         Arc::make_mut(&mut self.format).names = names.asked_by((!is_superuser).then_some(asker));
     }
 

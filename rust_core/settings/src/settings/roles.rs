@@ -1,10 +1,58 @@
 //! A session's roles: the authenticated role, the session user and the current role.
+//!
+//! They are stored as the values of `session_authorization` and `role`, so transactions and routines save and
+//! restore them like other settings. Such a value is a name, and then a NUL and an OID if it is *pinned* to one
+//! role. A pinned role is followed when it is renamed, and is never confused with a later role of its name.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::FIRST_DATABASE;
+use phantom_types::CatalogView;
 
 use super::{Settings, known};
+
+const SESSION_USER: &str = "session_authorization";
+/// The OID that stands for a role which does not exist.
+pub(super) const NO_ROLE: u32 = u32::MAX;
+
+/// The name in a stored role.
+pub(super) fn name_of(stored: &str) -> &str {
+    stored.split_once('\0').map_or(stored, |(name, _)| name)
+}
+
+fn oid_of(stored: &str) -> Option<u32> {
+    stored.split_once('\0')?.1.parse().ok()
+}
+
+fn pinned(name: &str, oid: u32) -> String {
+    format!("{name}\0{oid}")
+}
+
+/// The new value of a pinned role, if it was renamed or another role has taken its name.
+fn renamed(stored: &str, names: &CatalogView) -> Option<String> {
+    let (name, oid) = (name_of(stored), oid_of(stored)?);
+    let holder = names.role(name);
+    if holder == Some(oid) {
+        return None;
+    }
+    let new_name =
+        names.role_name(oid).or_else(|| holder.map(|_| format!("unknown (OID={oid})")))?;
+    (new_name != name).then(|| pinned(&new_name, oid))
+}
+
+/// Gives a session's pinned roles their current names. Returns whether any has changed.
+pub(super) fn follow_renames(settings: &mut Settings, names: &CatalogView) -> bool {
+    let mut has_changed = false;
+    for values in [&mut settings.values, &mut settings.startup] {
+        for key in ["role", SESSION_USER] {
+            if let Some(value) = values.get(key).and_then(|stored| renamed(stored, names)) {
+                Arc::make_mut(values).insert(key.to_owned(), value);
+                has_changed = true;
+            }
+        }
+    }
+    has_changed
+}
 
 impl Settings {
     /// Marks the refusal of a role, which a newer catalog may allow.
@@ -36,10 +84,21 @@ impl Settings {
         self.read_path();
     }
 
+    /// Pins the role as which a client has just logged in. Internal sessions keep to a name instead, because
+    /// their users are authenticated by name for each request.
+    pub fn pin_login_role(&mut self) {
+        let stored = pinned(self.login_role(), self.login_role_oid());
+        for values in [&mut self.values, &mut self.startup] {
+            Arc::make_mut(values).insert(SESSION_USER.to_owned(), stored.clone());
+        }
+    }
+
     /// SET ROLE and SET SESSION AUTHORIZATION: switches to a permitted role, or back.
     pub(super) fn set_role(&mut self, known: &known::Setting, value: Option<&str>) -> Result<()> {
         let is_role = known.name == "role";
-        let own = if is_role { self.session_role() } else { self.login_role() };
+        let own_values = if is_role { &self.values } else { &self.startup };
+        let mut stored = own_values.get(SESSION_USER).cloned().unwrap_or_default();
+        let own = name_of(&stored);
         let other = value.filter(|name| *name != own && (!is_role || *name != "none"));
 
         // Switching to another role requires the right to do so.
@@ -63,18 +122,14 @@ impl Settings {
                 return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, what)
                     .with_routine(Self::ROLE_CHECK));
             }
+            stored = pinned(name, role);
         }
 
         // Store the new role, or reset it.
-        match value {
-            Some(name) if !is_role || name != "none" => {
-                self.keep(known.name.to_owned(), name.to_owned());
-            }
-            _ if is_role => self.forget("role"),
-            _ => {
-                let own = self.login_role().to_owned();
-                self.keep(known.name.to_owned(), own);
-            }
+        if is_role && value.is_none_or(|name| name == "none") {
+            self.forget("role");
+        } else {
+            self.keep(known.name.to_owned(), stored);
         }
         if !is_role {
             self.forget("role"); // SET ROLE applied to the former session user.
@@ -92,7 +147,7 @@ impl Settings {
 
     /// The current role, whose privileges apply.
     pub fn role(&self) -> &str {
-        self.values.get("role").map_or_else(|| self.session_role(), String::as_str)
+        self.values.get("role").map_or_else(|| self.session_role(), |it| name_of(it))
     }
 
     /// Whether `row_security` is off, so that a query fails if policies would apply to it.
@@ -102,11 +157,17 @@ impl Settings {
 
     /// The session user.
     pub fn session_role(&self) -> &str {
-        self.values.get("session_authorization").map_or("", String::as_str)
+        self.values.get(SESSION_USER).map_or("", |it| name_of(it))
     }
 
     /// The authenticated role.
-    fn login_role(&self) -> &str {
-        self.startup.get("session_authorization").map_or("", String::as_str)
+    pub fn login_role(&self) -> &str {
+        self.startup.get(SESSION_USER).map_or("", |it| name_of(it))
+    }
+
+    /// The OID of the authenticated role, or one that no role has.
+    pub fn login_role_oid(&self) -> u32 {
+        let pinned = self.startup.get(SESSION_USER).and_then(|it| oid_of(it));
+        pinned.or_else(|| self.format.names.role(self.login_role())).unwrap_or(NO_ROLE)
     }
 }

@@ -374,6 +374,9 @@ fn date_style_text(output: DateOutput, order: DateOrder) -> String {
 
 /// A value as SHOW prints it, in the largest unit that divides it.
 pub(super) fn printed(known: &Setting, value: &str) -> String {
+    if matches!(known.kind, Kind::Role) {
+        return super::roles::name_of(value).to_owned();
+    }
     if let (Kind::Delay(_), Ok(number)) = (&known.kind, value.parse::<f64>())
         && number > 0.0
     {

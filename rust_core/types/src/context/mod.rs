@@ -82,6 +82,8 @@ pub struct SignalTargets {
     pub blocking: Map<u32, Vec<u32>>,
     /// The pids that the current role may signal; `None` means all.
     pub permitted: Option<Set<u32>>,
+    /// The pids of superusers' sessions, unless all are permitted.
+    pub superusers: Set<u32>,
 }
 
 impl SignalTargets {
@@ -98,12 +100,14 @@ impl SignalTargets {
         if !self.has(pid) || self.permitted.as_ref().is_none_or(|all| all.contains(&pid)) {
             return Ok(());
         }
-        let (whose, routine) = if ends {
-            ("process is being terminated", "pg_terminate_backend")
+        let (action, whose, routine) = if ends {
+            ("terminate superuser process", "process is being terminated", "pg_terminate_backend")
         } else {
-            ("query is being canceled", "pg_cancel_backend")
+            ("cancel superuser query", "query is being canceled", "pg_cancel_backend")
         };
-        let message = if self.own.contains(&pid) {
+        let message = if self.superusers.contains(&pid) {
+            format!("must be a superuser to {action}")
+        } else if self.own.contains(&pid) {
             format!("must be a member of the role whose {whose} or member of pg_signal_backend")
         } else {
             "must be a superuser to signal a session of another node".to_owned()

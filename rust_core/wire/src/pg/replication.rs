@@ -65,22 +65,39 @@ pub(super) fn query(session: &mut PgSession, text: Arc<str>) {
     session.ask(Request::Replicate(messages), Activity::Replicating { is_last: false });
 }
 
+/// Takes the status updates at the start of a stream's input. Other sessions have none.
+pub fn take_status_updates(session: &mut PgSession) -> Vec<Vec<u8>> {
+    let mut updates = Vec::new();
+    let encoding = session.settings.client_encoding();
+    while session.replication == ReplicationMode::Streaming
+        && let Ok(Some((Frontend::CopyData(body), length))) =
+            codec::read_message(session.input.unread(), encoding)
+        && length <= INPUT_BYTES_MAX
+    {
+        session.input.consume(length);
+        updates.push(body);
+    }
+    updates
+}
+
 /// Requests the next piece of the stream.
 pub(super) fn continue_stream(session: &mut PgSession) -> Result<()> {
-    let mut messages = Vec::new();
-    let mut end = session.input.has_ended.then_some(b'X');
-    let encoding = session.settings.client_encoding();
-    while let Some((message, length)) = codec::read_message(session.input.unread(), encoding)? {
-        session.input.consume(length);
-        match message {
-            Frontend::CopyData(body) if length <= INPUT_BYTES_MAX => messages.push((b'd', body)),
-            Frontend::CopyDone | Frontend::Terminate => {
-                end = Some(if message == Frontend::CopyDone { b'c' } else { b'X' });
-                break;
-            }
-            _ => return Err(Error::new(sqlstate::PROTOCOL_VIOLATION, "invalid standby message")),
+    let mut messages: Vec<_> =
+        take_status_updates(session).into_iter().map(|it| (b'd', it)).collect();
+    let end = match codec::read_message(session.input.unread(), session.settings.client_encoding())
+    {
+        Ok(None) => session.input.has_ended.then_some(b'X'),
+        Ok(Some((message @ (Frontend::CopyDone | Frontend::Terminate), length))) => {
+            session.input.consume(length);
+            Some(if message == Frontend::CopyDone { b'c' } else { b'X' })
         }
-    }
+        // The updates before an invalid message count, so it is refused in the next request.
+        _ if !messages.is_empty() => None,
+        Ok(Some(_)) => {
+            return Err(Error::new(sqlstate::PROTOCOL_VIOLATION, "invalid standby message"));
+        }
+        Err(error) => return Err(error),
+    };
     messages.extend(end.map(|kind| (kind, Vec::new())));
     session.ask(Request::Replicate(messages), Activity::Replicating { is_last: end == Some(b'X') });
     Ok(())

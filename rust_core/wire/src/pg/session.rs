@@ -519,6 +519,9 @@ impl PgSession {
             self.cancelled = Some(error);
         } else if self.incoming.is_some() {
             self.fail_copy(&error);
+        } else if self.replication == ReplicationMode::Streaming && self.phase == Phase::Ready {
+            // The stream has paused, because its client does not read.
+            replication::on_outcome(self, Outcome::Failed(error), false);
         }
     }
 

@@ -43,7 +43,7 @@ pub fn relay(sessions: &mut Sessions, id: SessionId, messages: Vec<(u8, Vec<u8>)
         messages.into_iter().map(|(kind, body)| (kind, ByteVec::from(body))).collect();
     let request = (
         pg.identity().pid,
-        pg.role(),
+        settings.login_role(),
         pg.database(),
         pg.is_in_block(),
         may_import,

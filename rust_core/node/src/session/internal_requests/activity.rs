@@ -84,7 +84,7 @@ impl Sessions {
         let session = &mut self.live[id];
         let catalog = self.catalogs.of(session);
         let asks = || role_of(&catalog, session.pg.settings().role());
-        let is_open = |other: &str| may_reach(&catalog, asks(), other);
+        let is_open = |other: &CountedSession| other.is_open_to(asks(), &catalog);
 
         // Supply the rows of the system views that show this node's live state.
         let mut eval = session.pg.eval();
@@ -100,7 +100,7 @@ impl Sessions {
             names = names.with_rows(LOCKS, system::locks(&shown)?);
         }
         if planned.tables.iter().any(|table| table.oid == system::ACTIVITY) {
-            let shown = census.sessions.iter().map(|it| it.activity(is_open(&it.role)));
+            let shown = census.sessions.iter().map(|it| it.activity(is_open(it)));
             // The reader itself is running.
             let own = session.pg.identity().pid;
             let shown = shown
@@ -120,7 +120,7 @@ impl Sessions {
                     system::gssapi(census.sessions.iter().map(|it| it.activity(false).pid))?
                 }
                 system::SSL => {
-                    let open = census.sessions.iter().filter(|it| is_open(&it.role));
+                    let open = census.sessions.iter().filter(|it| is_open(it));
                     system::ssl(open.filter_map(CountedSession::encryption))?
                 }
                 system::NOTIFICATION_QUEUES => census.notification_queues()?,
@@ -198,31 +198,31 @@ impl Sessions {
     }
 }
 
-/// Whether a role sees and may signal the sessions of the role named `other`. A superuser does for all, and
-/// another role for those that it may assume.
-fn may_reach(catalog: &CatalogSnapshot, role: u32, other: &str) -> bool {
-    let other = role_of(catalog, other);
-    catalog.is_superuser(role) || role == other || catalog.may_become(role, other)
-}
-
 /// The sessions that a session may signal, without their lock waits.
 pub(in crate::session) fn signal_targets(sessions: &mut Sessions, id: SessionId) -> SignalTargets {
     let session = &mut sessions.live[id];
     let catalog = sessions.catalogs.of(session);
     let role = role_of(&catalog, session.pg.settings().role());
     let listed = sessions.directory.listed.lock();
-    let signals_others = catalog.acts_for(role, SIGNAL_BACKEND);
-    let reached = listed.iter().filter(|(_, other)| {
-        let is_ordinary =
-            !other.role.is_empty() && !catalog.is_superuser(role_of(&catalog, &other.role));
-        may_reach(&catalog, role, &other.role) || signals_others && is_ordinary
-    });
-    SignalTargets {
+    let mut targets = SignalTargets {
         own: sessions.signals.own_pids(),
         live: listed.keys().copied().collect(),
-        blocking: Map::new(),
-        permitted: (!catalog.is_superuser(role)).then(|| reached.map(|(pid, _)| *pid).collect()),
+        ..SignalTargets::default()
+    };
+    if catalog.is_superuser(role) {
+        return targets;
     }
+
+    let signals_others = catalog.acts_for(role, SIGNAL_BACKEND);
+    let permitted = targets.permitted.insert(Set::new());
+    for (pid, other) in listed.iter().filter_map(|(pid, it)| Some((*pid, it.role?))) {
+        if catalog.is_superuser(other) {
+            targets.superusers.insert(pid);
+        } else if signals_others || catalog.acts_for(role, other) {
+            permitted.insert(pid);
+        }
+    }
+    targets
 }
 
 /// For each waiting pid, the pids that block it: those that hold the lock, or are queued ahead for it, in a

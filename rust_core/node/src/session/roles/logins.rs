@@ -305,7 +305,7 @@ fn refusal_of_role(directory: &Directory, role: &Role) -> Option<Error> {
         return Some(Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message));
     }
     let limit = usize::try_from(role.connection_limit).ok()?;
-    let count = || directory.listed.lock().values().filter(|it| it.role == *name).count();
+    let count = || directory.listed.lock().values().filter(|it| it.role == Some(role.oid)).count();
     if role.has(Attribute::Superuser) || count() < limit {
         return None;
     }

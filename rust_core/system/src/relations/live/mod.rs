@@ -89,8 +89,8 @@ pub struct Activity<'a> {
     pub pid: u32,
     /// The database that it is in.
     pub database: &'a str,
-    /// Its role.
-    pub role: &'a str,
+    /// The OID of the role that it has logged in as.
+    pub role: u32,
     /// The client's `application_name`.
     pub application: String,
     /// The client's address; `None` for a Unix socket.
@@ -136,8 +136,8 @@ pub fn activity<'a>(
             ("datid", catalog.database_named(session.database).map(|it| it.oid).into()),
             ("datname", session.database.into()),
             ("pid", i32::try_from(session.pid).unwrap_or_default().into()),
-            ("usesysid", catalog.role(session.role).map(|it| it.oid).into()),
-            ("usename", session.role.into()),
+            ("usesysid", session.role.into()),
+            ("usename", catalog.role_by_oid(session.role).map(|it| it.name.as_str()).into()),
             ("application_name", (&session.application).into()),
             ("client_addr", session.address.into()),
             ("client_port", session.port.into()),

@@ -1,0 +1,134 @@
+"""An open session keeps its roles when they are renamed, and never gets those of a namesake.
+
+Each test also runs on PostgreSQL.
+"""
+
+from contextlib import ExitStack
+
+import psycopg
+import pytest
+from kit.servers import has_postgres, postgres
+from kit.waiting import result
+
+ROLES = "open_ada, open_former, open_team, open_other"
+SECRETS = "SELECT count(*) > 0 FROM pg_authid"
+
+
+@pytest.fixture(scope="module")
+def peer_port():
+    if not has_postgres():
+        pytest.skip("needs PostgreSQL 15 and root")
+    with postgres() as port:
+        yield port
+
+
+@pytest.fixture(params=["phantomdb", "postgresql"])
+def port(request, node):
+    return node.pg.port if request.param == "phantomdb" else request.getfixturevalue("peer_port")
+
+
+@pytest.fixture
+def connect(port):
+    def opened(role):
+        return psycopg.connect(
+            host="127.0.0.1", port=port, user=role, dbname="postgres", autocommit=True
+        )
+
+    with ExitStack() as stack:
+        yield lambda role: stack.enter_context(opened(role))
+    with opened("postgres") as db:
+        db.execute("DROP SCHEMA IF EXISTS open_former CASCADE")
+        db.execute(f"DROP ROLE IF EXISTS {ROLES}")
+
+
+@pytest.fixture
+def db(connect):
+    return connect("postgres")
+
+
+@pytest.mark.parametrize(
+    "removal", ["DROP ROLE open_ada", "ALTER ROLE open_ada RENAME TO open_former"]
+)
+@pytest.mark.parametrize("switch", [None, "ROLE", "SESSION AUTHORIZATION"])
+def test_a_session_does_not_get_the_rights_of_a_namesake(connect, db, removal, switch):
+    db.execute("CREATE ROLE open_ada LOGIN")
+    ada = connect("postgres" if switch else "open_ada")
+    if switch:
+        ada.execute(f"SET {switch} open_ada")
+    db.execute(f"{removal}; CREATE ROLE open_ada SUPERUSER")
+
+    assert result(ada, SECRETS) == "42501"
+    assert result(ada, "CREATE ROLE open_other") == "42501"
+    if not switch:
+        ada.execute("DISCARD ALL")
+        assert result(ada, "SET ROLE postgres") == "42501"
+        assert result(ada, SECRETS) == "42501"
+
+
+def test_a_session_follows_the_renaming_of_its_role(connect, db):
+    db.execute("CREATE ROLE open_team; CREATE ROLE open_ada LOGIN IN ROLE open_team")
+    db.execute("CREATE SCHEMA open_former AUTHORIZATION open_ada")
+    db.execute("CREATE TABLE open_former.own (k int); GRANT ALL ON open_former.own TO open_ada")
+    ada = connect("open_ada")
+    users = "SELECT session_user::text, current_user::text"
+    ada.execute("BEGIN; SAVEPOINT early; SET LOCAL ROLE open_team")
+
+    db.execute("ALTER ROLE open_ada RENAME TO open_former")
+    db.execute("ALTER ROLE open_team RENAME TO open_other")
+    shown = f"SELECT usename::text FROM pg_stat_activity WHERE pid = {ada.info.backend_pid}"
+    assert result(db, shown) == [("open_former",)]
+    ada.execute("ROLLBACK TO early; COMMIT")
+    assert result(ada, users) == [("open_former", "open_former")]
+    assert result(ada, "SELECT count(*) FROM own") == [(0,)]
+
+    ada.execute("SET ROLE open_other")
+    db.execute("ALTER ROLE open_other RENAME TO open_team")
+    assert result(ada, users) == [("open_former", "open_team")]
+    ada.execute("RESET SESSION AUTHORIZATION; RESET ROLE")
+    assert result(ada, users) == [("open_former", "open_former")]
+
+
+def test_the_connection_limit_counts_the_sessions_of_a_renamed_role(connect, db):
+    db.execute("CREATE ROLE open_ada LOGIN CONNECTION LIMIT 1")
+    connect("open_ada")
+    db.execute("ALTER ROLE open_ada RENAME TO open_former")
+    db.execute("CREATE ROLE open_ada LOGIN CONNECTION LIMIT 1")
+    connect("open_ada")
+    with pytest.raises(psycopg.OperationalError, match="too many connections"):
+        connect("open_former")
+
+
+@pytest.mark.parametrize("membership", ["pg_signal_backend", "open_ada"])
+def test_only_a_superuser_signals_a_superuser(connect, db, membership):
+    db.execute("CREATE ROLE open_ada LOGIN SUPERUSER")
+    db.execute(f"CREATE ROLE open_other LOGIN IN ROLE {membership}")
+    pid, other = connect("open_ada").info.backend_pid, connect("open_other")
+    db.execute("ALTER ROLE open_ada RENAME TO open_former")
+    for function, refused in (
+        ("pg_cancel_backend", "cancel superuser query"),
+        ("pg_terminate_backend", "terminate superuser process"),
+    ):
+        with pytest.raises(psycopg.errors.InsufficientPrivilege, match=f"superuser to {refused}"):
+            other.execute(f"SELECT {function}({pid})")
+
+
+@pytest.mark.parametrize(
+    ("options", "may_see", "may_signal"),
+    [
+        ("IN ROLE pg_monitor", True, False),
+        ("IN ROLE pg_signal_backend", False, True),
+        ("IN ROLE open_ada", True, True),
+        ("NOINHERIT IN ROLE open_ada", False, False),
+    ],
+)
+def test_who_sees_and_signals_the_session_of_another_role(
+    connect, db, options, may_see, may_signal
+):
+    db.execute(f"CREATE ROLE open_ada LOGIN; CREATE ROLE open_other LOGIN {options}")
+    ada, other = connect("open_ada"), connect("open_other")
+    ada.execute("SELECT 'private'")
+    pid = ada.info.backend_pid
+    text = "SELECT 'private'" if may_see else "<insufficient privilege>"
+    assert result(other, f"SELECT query FROM pg_stat_activity WHERE pid = {pid}") == [(text,)]
+    outcome = [(True,)] if may_signal else "42501"
+    assert result(other, f"SELECT pg_cancel_backend({pid})") == outcome
