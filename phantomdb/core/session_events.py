@@ -93,6 +93,13 @@ class ReplicationWanted:
 
 
 @dataclass(frozen=True, slots=True)
+class InterruptWanted:
+    """A replication connection's requests before `event` were cancelled. It is not answered."""
+
+    event: int
+
+
+@dataclass(frozen=True, slots=True)
 class ReleaseWanted:
     """A replication connection has ended. It is answered like a call, once its slots are free."""
 
@@ -111,7 +118,7 @@ class PositionsWanted:
     has_publications: bool = False
 
 
-SlotRequest = ReplicationWanted | ReleaseWanted | PositionsWanted
+SlotRequest = ReplicationWanted | InterruptWanted | ReleaseWanted | PositionsWanted
 SessionEvent = (
     SlotRequest
     | PlanWanted
@@ -138,6 +145,8 @@ def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
             return TwoPhaseWanted(event, *cbor2.loads(body))
         case "replication":
             return ReplicationWanted(event, *cbor2.loads(body))
+        case "interrupt":
+            return InterruptWanted(event)
         case "release":
             return ReleaseWanted(event, cbor2.loads(body))
         case "positions":

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 import psycopg
 import pytest
 from kit.servers import has_postgres, postgres
-from kit.waiting import result
+from kit.waiting import blocked, result
 
 ROLES = "open_ada, open_former, open_team, open_other"
 SECRETS = "SELECT count(*) > 0 FROM pg_authid"
@@ -29,13 +29,13 @@ def port(request, node):
 
 @pytest.fixture
 def connect(port):
-    def opened(role):
+    def opened(role, **parameters):
         return psycopg.connect(
-            host="127.0.0.1", port=port, user=role, dbname="postgres", autocommit=True
+            host="127.0.0.1", port=port, user=role, dbname="postgres", autocommit=True, **parameters
         )
 
     with ExitStack() as stack:
-        yield lambda role: stack.enter_context(opened(role))
+        yield lambda role, **parameters: stack.enter_context(opened(role, **parameters))
     with opened("postgres") as db:
         db.execute("DROP SCHEMA IF EXISTS open_former CASCADE")
         db.execute(f"DROP ROLE IF EXISTS {ROLES}")
@@ -86,6 +86,48 @@ def test_a_session_follows_the_renaming_of_its_role(connect, db):
     assert result(ada, users) == [("open_former", "open_team")]
     ada.execute("RESET SESSION AUTHORIZATION; RESET ROLE")
     assert result(ada, users) == [("open_former", "open_former")]
+
+
+def test_a_dropped_role_matches_no_name_and_keeps_its_own_session(connect, db):
+    db.execute("CREATE ROLE open_ada LOGIN")
+    [(oid,)] = result(db, "SELECT 'open_ada'::regrole::oid")
+    ada = connect("open_ada")
+    db.execute("DROP ROLE open_ada; CREATE ROLE open_ada")
+    assert result(ada, "SELECT pg_cancel_backend(pg_backend_pid()), pg_sleep(30)") == "57014"
+    db.execute(f'CREATE ROLE "unknown (OID={oid})" SUPERUSER')
+    outcome = result(ada, SECRETS)
+    db.execute(f'DROP ROLE "unknown (OID={oid})"')
+    assert outcome == "42501"
+
+
+def test_a_running_routine_keeps_the_rights_of_its_definer(connect, db):
+    db.execute("""
+        CREATE ROLE open_ada; CREATE SCHEMA open_former;
+        CREATE FUNCTION open_former.f() RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS
+            'BEGIN PERFORM pg_advisory_xact_lock(7); RETURN (SELECT count(*) FROM pg_authid); END';
+        ALTER FUNCTION open_former.f() OWNER TO open_ada""")
+    db.execute("SELECT pg_advisory_lock(7)")
+    outcome = blocked(connect("postgres"), "SELECT open_former.f()", observer=db)
+    db.execute("ALTER ROLE open_ada RENAME TO open_former; CREATE ROLE open_ada SUPERUSER")
+    db.execute("SELECT pg_advisory_unlock(7)")
+    assert outcome() == "42501"
+
+
+def test_a_reset_returns_to_the_roles_of_the_login(connect, db):
+    db.execute("CREATE ROLE open_team; CREATE ROLE open_ada LOGIN SUPERUSER")
+    db.execute("ALTER ROLE open_ada SET role open_team")
+    users = "SELECT session_user::text, current_user::text"
+    ada = connect("open_ada", options="-c session_authorization=postgres")
+    assert result(ada, users) == [("open_ada", "open_team")]
+    for reset, expected in (
+        ("RESET ALL", "open_ada"),
+        ("RESET ROLE", "open_team"),
+        ("RESET SESSION AUTHORIZATION", "open_team"),
+        ("DISCARD ALL", "open_team"),
+    ):
+        ada.execute("SET ROLE NONE")
+        ada.execute(reset)
+        assert result(ada, users) == [("open_ada", expected)], reset
 
 
 def test_the_connection_limit_counts_the_sessions_of_a_renamed_role(connect, db):

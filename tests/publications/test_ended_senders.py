@@ -85,15 +85,16 @@ def test_the_last_confirmation_is_kept(node, db, ending):
     assert parse_lsn(slot(db).confirmed_flush_lsn) == lsn
 
 
-def test_a_terminated_drop_that_waits_leaves_the_slot(node, database, db):
+@pytest.mark.parametrize(("signal", "sqlstate"), [("terminate", "57P01"), ("cancel", "57014")])
+def test_an_interrupted_drop_that_waits_leaves_the_slot(node, database, db, signal, sqlstate):
     publish(db)
     drop = "DROP_REPLICATION_SLOT s WAIT"
     with Stream(database) as stream, sending(node.pg.port, drop) as (dropper, pid):
         wait_active(node, db, pid)
-        time.sleep(0.2)
-        terminate(db, pid, 0)
-        assert dropper.rest().sqlstate == "57P01"
+        db.execute(f"SELECT pg_{signal}_backend({pid})")
+        assert dropper.answer().sqlstate == sqlstate
         terminate(db, stream.pid)
+        time.sleep(0.3)  # The drop would have tried again by now.
     db.execute(f"SELECT pg_terminate_backend({pid}, 30000)")
     assert slot(db).active is False
 

@@ -69,7 +69,7 @@ async def test_a_release_follows_the_last_command_and_leaves_no_connection(
         await trio.sleep(1)
         return Mock(rows=[[5, True]])
 
-    async def run_command(_):
+    async def run_command(*_):
         await trio.sleep(1)
         ended.append("command")
         return Mock()

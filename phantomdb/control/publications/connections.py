@@ -52,20 +52,9 @@ class Connection:
         #: The protocol's time minus trio's, in seconds.
         self._clock_offset_s = self._node.now().timestamp() - EPOCH_S - trio.current_time()
         self._turn = trio.Lock()
-        #: The `Holder.interruption` of the latest request.
-        self._interruption = trio.Event()
-        self._has_client = True
-        self.requested_at = trio.current_time()
 
-    async def answer(self, wanted: ReplicationWanted) -> Reply:
+    async def answer(self, wanted: ReplicationWanted, interruption: trio.Event) -> Reply:
         """Handle a request. Raises `PhantomError`, which ends a stream."""
-        self.requested_at = trio.current_time()
-        # A request is still running only if the client has cancelled it.
-        self._interruption.set()
-        if self._has_client:
-            self._interruption = trio.Event()
-        interruption = self._interruption
-
         async with self._turn:
             self.holder.interruption = interruption
             try:
@@ -77,16 +66,11 @@ class Connection:
                     await self._end_stream()
                 raise
 
-    async def on_idle(self) -> None:
-        """End the command or the stream that a cancel request has interrupted."""
-        self._interruption.set()
+    async def on_cancelled(self) -> None:
+        """End the stream that a cancel request has interrupted, if there is one."""
         async with self._turn:
-            await self._end_stream()
-
-    def on_client_left(self) -> None:
-        """Interrupt the current request, and one that has yet to start."""
-        self._has_client = False
-        self._interruption.set()
+            with self._logging_failed_end():
+                await self._end_stream()
 
     async def close(self, status_updates: Iterable[bytes]) -> None:
         """Save the last confirmation, and release all that the session held.

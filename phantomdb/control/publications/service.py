@@ -3,7 +3,7 @@
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import count
 
@@ -26,6 +26,7 @@ from phantomdb.core.messages import LEVEL_1
 from phantomdb.core.profile import check_setting
 from phantomdb.core.session_events import (
     CallWanted,
+    InterruptWanted,
     PositionsWanted,
     ReleaseWanted,
     ReplicationWanted,
@@ -41,17 +42,20 @@ _KEEP_SIZE_DEFAULT = "10GB"
 CATCH_UP_S = 120
 #: After this long, a node that knows of no slots answers without its quorum.
 _NO_QUORUM_S = 0.5
-#: A connection without a request for this long may have been cancelled.
-_QUIET_S = 0.3
 _CALLER = """
     SELECT d.oid, r.rolsuper OR r.rolreplication
     FROM pg_catalog.pg_database d, pg_catalog.pg_roles r
     WHERE d.datname = $1 AND r.rolname = $2
 """
-_IDLE_SESSIONS = """
-    SELECT pid FROM pg_catalog.pg_stat_activity
-    WHERE pid = ANY ($1::int[]) AND state IS DISTINCT FROM 'active'
-"""
+
+
+@dataclass(frozen=True, slots=True)
+class _Request:
+    """A request of a replication connection."""
+
+    event: int
+    interruption: trio.Event = field(default_factory=trio.Event)
+    end: trio.Event = field(default_factory=trio.Event)
 
 
 class SlotService:
@@ -64,8 +68,8 @@ class SlotService:
         self.journal = Journal(self.node)
         self._log = LogPosition(survey)
         self._connections: dict[int, Connection] = {}
-        #: For each replication session, an event that is set when its latest request has ended.
-        self._request_ends: dict[int, trio.Event] = {}
+        #: The latest request of each replication connection that has not ended.
+        self._latest: dict[int, _Request] = {}
         self._holder_numbers = count()
         #: The handlers, by the names in `rust_core/statements/src/statement/cluster_calls.rs`.
         self.handlers: dict[str, Callable[[CallWanted], Awaitable[Result]]] = {
@@ -98,37 +102,37 @@ class SlotService:
         ]
 
     async def step(self) -> None:
-        """End the streams that were cancelled, renew the leases, and refresh the copy."""
-        await self._check_quiet_connections()
+        """Renew the leases of open connections, and refresh the copy."""
         for connection in list(self._connections.values()):
             await connection.holder.renew()
         await self.slots.follow()
         if self.slots.known:
             await self.journal.follow()
 
-    async def _check_quiet_connections(self) -> None:
-        since = trio.current_time() - _QUIET_S
-        quiet = [it for it in self._connections.values() if it.requested_at < since]
-        if not quiet:
-            return
-        with await self.node.connect() as db:
-            idle = (await db.execute(_IDLE_SESSIONS, [it.holder.pid for it in quiet])).rows
-        idle_pids = {pid for [pid] in idle}
-        for connection in quiet:
-            if connection.holder.pid in idle_pids and connection.requested_at < since:
-                await connection.on_idle()
-
     def on_request(self, nursery: trio.Nursery, session: int, wanted: SlotRequest) -> None:
-        """Start a task that gives a session the result of its request, or its error."""
+        """Start a task that gives a session the result of its request, or its error.
+
+        Tasks start in any order, so the order of a session's requests takes effect here.
+        """
+        latest = self._latest.get(session)
         match wanted:
             case PositionsWanted():
                 work = partial(self._show_positions, session, wanted)
             case ReplicationWanted():
-                # Tasks start in any order, so a release must learn of this request here.
-                ended = self._request_ends[session] = trio.Event()
-                work = partial(self._relay, session, wanted, ended)
+                if latest:
+                    latest.interruption.set()  # It still runs only if it was cancelled.
+                request = self._latest[session] = _Request(wanted.event)
+                work = partial(self._relay, session, wanted, request)
+            case InterruptWanted():
+                if latest is None or latest.event > wanted.event:
+                    return
+                latest.interruption.set()
+                work = partial(self._end_cancelled_stream, session, latest)
             case ReleaseWanted():
-                work = partial(self._release, session, wanted)
+                if latest:
+                    latest.interruption.set()
+                    del self._latest[session]
+                work = partial(self._release, session, wanted, latest)
         nursery.start_soon(self._answer, session, wanted.event, work)
 
     async def _answer(self, session: int, event: int, work: Callable[[], Awaitable[None]]) -> None:
@@ -141,28 +145,29 @@ class SlotService:
             logger.exception("a request on replication slots failed")
             self.node.fail_session(session, event, PhantomError("logical replication failed"))
 
-    async def _relay(self, session: int, wanted: ReplicationWanted, ended: trio.Event) -> None:
+    async def _relay(self, session: int, wanted: ReplicationWanted, request: _Request) -> None:
         try:
             if session not in self._connections:
                 holder = await self._holder(wanted.database, wanted.role, wanted.pid)
-                if session not in self._request_ends:
-                    return  # It has been released meanwhile.
-                self._connections.setdefault(session, Connection(holder))
-            reply = await self._connections[session].answer(wanted)
+                if self._latest.get(session) is not request:
+                    return  # It was cancelled meanwhile, or its session has ended.
+                self._connections[session] = Connection(holder)
+            reply = await self._connections[session].answer(wanted, request.interruption)
         finally:
-            ended.set()
+            request.end.set()
         self.node.answer_replication(
             session, wanted.event, reply.output, reply.snapshot, is_streaming=reply.is_streaming
         )
 
-    async def _release(self, session: int, wanted: ReleaseWanted) -> None:
-        last_request_end = self._request_ends.pop(session, None)
-        connection = self._connections.get(session)
-        if connection is not None and last_request_end is not None:
-            connection.on_client_left()
-            await last_request_end.wait()
-            del self._connections[session]
-            await connection.close(wanted.status_updates)
+    async def _end_cancelled_stream(self, session: int, cancelled: _Request) -> None:
+        await cancelled.end.wait()
+        if self._latest.get(session) is cancelled and session in self._connections:
+            await self._connections[session].on_cancelled()
+
+    async def _release(self, session: int, wanted: ReleaseWanted, last: _Request | None) -> None:
+        if last and session in self._connections:
+            await last.end.wait()
+            await self._connections.pop(session).close(wanted.status_updates)
         self.node.answer_call(session, wanted.event, [], [])
 
     async def _refresh(self) -> None:

@@ -29,6 +29,7 @@ from phantomdb.core.events import SessionRequest
 from phantomdb.core.session_events import (
     CallWanted,
     CompileWanted,
+    InterruptWanted,
     PlanWanted,
     PositionsWanted,
     PrefixesChanged,
@@ -109,8 +110,8 @@ class Decisions:
                 self._nursery.start_soon(self._call, event.session, call)
             case TwoPhaseWanted() as step:
                 self._nursery.start_soon(self._prepared.answer, event.session, step)
-            case ReplicationWanted() | ReleaseWanted() | PositionsWanted() as request:
-                self._replicate(event.session, request)
+            case ReplicationWanted() | InterruptWanted() | ReleaseWanted() | PositionsWanted():
+                self._replicate(event.session, event.wanted)
             case PrefixesChanged(number):
                 self._nursery.start_soon(self._prefixes.answer, event.session, number)
             case CompileWanted(number, source):

@@ -469,6 +469,7 @@ impl Sessions {
         session.given_up.store(true, Ordering::Relaxed);
         session.asked = None;
         session.event = None;
+        self.senders.on_cancelled(id, &mut self.next_event);
         let Some(running) = session.running.take() else { return };
         if let Some(deadline) = running.deadline {
             self.deadlines.remove(&(deadline, id));

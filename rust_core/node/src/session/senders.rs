@@ -1,6 +1,7 @@
 //! The replication connections for which the control plane may hold slots.
 //!
-//! When such a session ends, the control plane gets a `release` request, and answers once the slots are free.
+//! When such a session's command or stream is cancelled, the control plane gets an `interrupt` request, which it
+//! does not answer. When the session ends, the control plane gets a `release` request, and answers once the slots are free.
 //! The request carries the status updates that have arrived since the stream's last request.
 
 use minicbor::bytes::ByteVec;
@@ -30,6 +31,15 @@ impl Senders {
         self.sessions.contains_key(&id)
     }
 
+    /// Reports a cancellation, if the session may run a command or a stream. That uses up an event id.
+    pub(super) fn on_cancelled(&mut self, id: SessionId, next_event: &mut u64) {
+        if self.contains(id) {
+            let event = SessionEvent { id: *next_event, kind: "interrupt", body: Vec::new() };
+            *next_event += 1;
+            self.requests.push((id, event));
+        }
+    }
+
     /// Requests the release of an ended session's slots, if it may hold any. That uses up an event id.
     pub(super) fn on_session_closed(&mut self, session: &mut Session, next_event: &mut u64) {
         let Some(request) = self.sessions.get_mut(&session.id) else { return };
@@ -41,6 +51,8 @@ impl Senders {
         let event = SessionEvent { id: *next_event, kind: "release", body };
         *next_event += 1;
         *request = Some(event.id);
+        // An interruption would end the stream before the control plane has seen these updates.
+        self.requests.retain(|(id, _)| *id != session.id);
         self.requests.push((session.id, event));
     }
 

@@ -455,8 +455,11 @@ impl Settings {
 
     /// Sets a value from the startup packet, which RESET then returns to.
     pub fn set_at_startup(&mut self, name: &str, value: &str) -> Result<()> {
-        self.set_any(name, Some(value))?;
         let lower = name.to_ascii_lowercase();
+        if lower == roles::SESSION_USER {
+            return Ok(()); // As in PostgreSQL, the authenticated role overrides it.
+        }
+        self.set_any(name, Some(value))?;
         let value = self.values.get(&lower).cloned().unwrap_or_default();
         Arc::make_mut(&mut self.startup).insert(lower, value);
         Ok(())
@@ -477,6 +480,7 @@ impl Settings {
         self.lasting = None;
         let given = std::mem::replace(&mut self.values, self.startup.clone());
         let values = Arc::make_mut(&mut self.values);
+        values.remove("role");
         for (name, value) in Arc::unwrap_or_clone(given) {
             if matches!(name.as_str(), "role" | "session_authorization") {
                 values.insert(name, value); // Only its own RESET takes it back.

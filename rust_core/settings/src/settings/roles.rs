@@ -11,7 +11,7 @@ use phantom_types::CatalogView;
 
 use super::{Settings, known};
 
-const SESSION_USER: &str = "session_authorization";
+pub(super) const SESSION_USER: &str = "session_authorization";
 /// The OID that stands for a role which does not exist.
 pub(super) const NO_ROLE: u32 = u32::MAX;
 
@@ -28,6 +28,25 @@ fn pinned(name: &str, oid: u32) -> String {
     format!("{name}\0{oid}")
 }
 
+/// The value that pins the role which has this name now, if there is one.
+pub(super) fn pinned_by_name(name: &str, names: &CatalogView) -> String {
+    names.role(name).map_or_else(|| name.to_owned(), |oid| pinned(name, oid))
+}
+
+/// The OID of a stored role, or one that no role has.
+fn resolved(stored: Option<&String>, names: &CatalogView) -> u32 {
+    stored.and_then(|it| oid_of(it).or_else(|| names.role(it))).unwrap_or(NO_ROLE)
+}
+
+/// A name for a dropped role that no other role has.
+fn placeholder(oid: u32, names: &CatalogView) -> String {
+    let mut name = format!("unknown (OID={oid})");
+    while names.role(&name).is_some() {
+        name.push('?');
+    }
+    name
+}
+
 /// The new value of a pinned role, if it was renamed or another role has taken its name.
 fn renamed(stored: &str, names: &CatalogView) -> Option<String> {
     let (name, oid) = (name_of(stored), oid_of(stored)?);
@@ -35,9 +54,8 @@ fn renamed(stored: &str, names: &CatalogView) -> Option<String> {
     if holder == Some(oid) {
         return None;
     }
-    let new_name =
-        names.role_name(oid).or_else(|| holder.map(|_| format!("unknown (OID={oid})")))?;
-    (new_name != name).then(|| pinned(&new_name, oid))
+    let new_name = names.role_name(oid).or_else(|| holder.map(|_| placeholder(oid, names)))?;
+    Some(pinned(&new_name, oid))
 }
 
 /// Gives a session's pinned roles their current names. Returns whether any has changed.
@@ -86,8 +104,8 @@ impl Settings {
 
     /// Pins the role as which a client has just logged in. Internal sessions keep to a name instead, because
     /// their users are authenticated by name for each request.
-    pub fn pin_login_role(&mut self) {
-        let stored = pinned(self.login_role(), self.login_role_oid());
+    pub fn pin_login_role(&mut self, oid: u32) {
+        let stored = pinned(self.login_role(), oid);
         for values in [&mut self.values, &mut self.startup] {
             Arc::make_mut(values).insert(SESSION_USER.to_owned(), stored.clone());
         }
@@ -126,13 +144,18 @@ impl Settings {
         }
 
         // Store the new role, or reset it.
-        if is_role && value.is_none_or(|name| name == "none") {
-            self.forget("role");
-        } else {
-            self.keep(known.name.to_owned(), stored);
-        }
+        let role = match value {
+            None => self.startup.get("role").filter(|it| !it.is_empty()).cloned(),
+            Some(name) if is_role && name != "none" => Some(stored.clone()),
+            // A former SET ROLE does not apply to a new session user.
+            Some(_) => None,
+        };
         if !is_role {
-            self.forget("role"); // SET ROLE applied to the former session user.
+            self.keep(SESSION_USER.to_owned(), stored);
+        }
+        match role {
+            Some(role) => self.keep("role".to_owned(), role),
+            None => self.forget("role"),
         }
         self.read_again();
         Ok(())
@@ -167,7 +190,12 @@ impl Settings {
 
     /// The OID of the authenticated role, or one that no role has.
     pub fn login_role_oid(&self) -> u32 {
-        let pinned = self.startup.get(SESSION_USER).and_then(|it| oid_of(it));
-        pinned.or_else(|| self.format.names.role(self.login_role())).unwrap_or(NO_ROLE)
+        resolved(self.startup.get(SESSION_USER), &self.format.names)
+    }
+
+    /// The OID of the current role, even if that was dropped.
+    pub fn role_oid(&self) -> u32 {
+        let stored = self.values.get("role").or_else(|| self.values.get(SESSION_USER));
+        resolved(stored, &self.format.names)
     }
 }

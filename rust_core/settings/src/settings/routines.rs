@@ -38,7 +38,8 @@ impl Settings {
             lasting_changes: self.lasting_changes.clone(),
         };
         if let Some(role) = definer {
-            let before = Arc::make_mut(&mut self.values).insert("role".to_owned(), role.to_owned());
+            let role = super::roles::pinned_by_name(role, &self.format.names);
+            let before = Arc::make_mut(&mut self.values).insert("role".to_owned(), role);
             replaced.values.push(("role".to_owned(), before));
             self.definers += 1;
             self.read_path();

@@ -191,6 +191,8 @@ pub enum LoadEnd {
 /// The login information for a role.
 #[derive(Clone, Debug)]
 pub struct Login {
+    /// The role's OID. It means nothing if the login is refused.
+    pub role: u32,
     /// The role's password verifier, or a mock one if it has none.
     pub verifier: Verifier,
     /// Random bytes for the server's SCRAM nonce.

@@ -521,6 +521,7 @@ impl PgSession {
             self.fail_copy(&error);
         } else if self.replication == ReplicationMode::Streaming && self.phase == Phase::Ready {
             // The stream has paused, because its client does not read.
+            self.requests.send(Request::Stop);
             replication::on_outcome(self, Outcome::Failed(error), false);
         }
     }

@@ -56,7 +56,8 @@ const HERE: GroupId = GroupId(0);
 pub struct SessionEvent {
     /// The event's id, which the answer repeats.
     pub id: u64,
-    /// `plan`, `schema`, `call`, `prefixes`, `two_phase`, `compile`, `replication`, `release` or `positions`.
+    /// `plan`, `schema`, `call`, `prefixes`, `two_phase`, `compile`, `replication`, `interrupt`, `release` or
+    /// `positions`.
     pub kind: &'static str,
     /// The request, as CBOR.
     pub body: Vec<u8>,

@@ -20,7 +20,6 @@ use phantom_types::{EvalContext, SignalTargets, VolatileState};
 use crate::health::time_of;
 use crate::session::census::{Census, CountedSession};
 use crate::session::decisions::replication::view_rows;
-use crate::session::roles::rights::role_of;
 use crate::session::signals::interruption;
 use crate::session::state::Session;
 use crate::session::{SessionId, Sessions, TxnServices, progress};
@@ -83,7 +82,7 @@ impl Sessions {
         let targets = planned.signals_sessions.then(|| signal_targets(self, id));
         let session = &mut self.live[id];
         let catalog = self.catalogs.of(session);
-        let asks = || role_of(&catalog, session.pg.settings().role());
+        let asks = || session.pg.settings().role_oid();
         let is_open = |other: &CountedSession| other.is_open_to(asks(), &catalog);
 
         // Supply the rows of the system views that show this node's live state.
@@ -202,7 +201,7 @@ impl Sessions {
 pub(in crate::session) fn signal_targets(sessions: &mut Sessions, id: SessionId) -> SignalTargets {
     let session = &mut sessions.live[id];
     let catalog = sessions.catalogs.of(session);
-    let role = role_of(&catalog, session.pg.settings().role());
+    let role = session.pg.settings().role_oid();
     let listed = sessions.directory.listed.lock();
     let mut targets = SignalTargets {
         own: sessions.signals.own_pids(),

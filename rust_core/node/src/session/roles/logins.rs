@@ -213,6 +213,7 @@ impl Sessions {
             }),
         };
         let login = Login {
+            role: role.map_or(0, |it| it.oid),
             verifier: self.logins.verifier(services.wall_us, &name, role),
             nonce: self.logins.source.draw(),
             refusal,

@@ -157,6 +157,7 @@ pub(super) mod tests {
             let verifier = Verifier::mock(b"", "");
             Self {
                 verifier,
+                role: 10,
                 nonce: [0; 18],
                 refusal: None,
                 may_replicate: false,

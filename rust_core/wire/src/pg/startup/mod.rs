@@ -113,7 +113,7 @@ impl PgSession {
 
         // Apply the stored settings, and then those of the startup packet.
         self.begin_as(&role);
-        self.settings.pin_login_role();
+        self.settings.pin_login_role(login.role);
         self.settings.enter_database(&name, database);
         self.role = role;
         for (name, value) in &login.settings {
