@@ -5,6 +5,7 @@ from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+import trio
 
 from phantomdb.base.errors import InUse, Refused
 from phantomdb.control.publications.connections import Connection
@@ -33,10 +34,14 @@ def test_a_lag_that_cannot_be_measured_is_unknown_and_logged_once(monkeypatch, c
 
 async def fail_request(connection):
     with pytest.raises(InUse, match="has lost its replication slot"):
-        await connection.answer(Mock(messages=[]))
+        await connection.answer(Mock(messages=[]), trio.Event())
 
 
-@pytest.mark.parametrize("end", [fail_request, Connection.close])
+async def close(connection):
+    await connection.close([])
+
+
+@pytest.mark.parametrize("end", [fail_request, close, Connection.on_cancelled])
 @pytest.mark.parametrize("failing", ["confirm", "release"])
 @pytest.mark.parametrize(("error", "count"), [(Refused("no"), 1), (InUse("taken"), 0), (None, 0)])
 async def test_the_failed_end_of_a_stream_is_logged(end, failing, error, count, caplog):
