@@ -163,7 +163,7 @@ def test_only_a_superuser_signals_a_superuser(connect, db, membership):
         ("NOINHERIT IN ROLE open_ada", False, False),
     ],
 )
-def test_who_sees_and_signals_the_session_of_another_role(
+def test_privileges_decide_access_to_the_session_of_another_role(
     connect, db, options, may_see, may_signal
 ):
     db.execute(f"CREATE ROLE open_ada LOGIN; CREATE ROLE open_other LOGIN {options}")

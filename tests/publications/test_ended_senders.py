@@ -1,4 +1,4 @@
-"""What a replication connection leaves behind when it is cancelled, terminated or reset."""
+"""The state of slots after a replication connection is cancelled, terminated or reset."""
 
 import time
 from contextlib import closing, contextmanager

@@ -79,7 +79,7 @@ class Connection:
         """
         async with self._turn:
             if sender := self._sender:
-                with suppress(PhantomError):  # No client is left to be told of an invalid one.
+                with suppress(PhantomError):  # No client can receive an invalid update's error.
                     for update in status_updates:
                         sender.on_feedback(update)
             with self._logging_failed_end():

@@ -46,8 +46,8 @@ class Holder:
     database_name: str
     held: dict[str, Slot] = field(default_factory=dict)
     snapshot: str | None = None
-    #: Setting it ends the waits of the current command. Writes are never interrupted, because a
-    #: slot could stay held without this holder knowing it.
+    #: An event that ends the waits of the current command. Writes are never interrupted, because
+    #: a slot could then be stored as held and be missing from `held`.
     interruption: trio.Event = field(default_factory=trio.Event)
     _snapshot_renewed: int = 0
 
@@ -210,7 +210,7 @@ class Holder:
                     await self.node.write_rows(ROWS_GROUP, [replace(write, seen=row.version)])
 
     async def close(self) -> None:
-        """Give up everything. An error ends that, and the remaining leases run out."""
+        """Release all slots and the snapshot. After an error, the remaining leases expire."""
         for name in list(self.held):
             await self.release(name)
         await self.release_snapshot()

@@ -120,7 +120,7 @@ class SlotService:
                 work = partial(self._show_positions, session, wanted)
             case ReplicationWanted():
                 if latest:
-                    latest.interruption.set()  # It still runs only if it was cancelled.
+                    latest.interruption.set()  # A former request still runs only if cancelled.
                 request = self._latest[session] = _Request(wanted.event)
                 work = partial(self._relay, session, wanted, request)
             case InterruptWanted():
@@ -150,7 +150,7 @@ class SlotService:
             if session not in self._connections:
                 holder = await self._holder(wanted.database, wanted.role, wanted.pid)
                 if self._latest.get(session) is not request:
-                    return  # It was cancelled meanwhile, or its session has ended.
+                    return  # A later request has replaced this one, or the session has ended.
                 self._connections[session] = Connection(holder)
             reply = await self._connections[session].answer(wanted, request.interruption)
         finally:

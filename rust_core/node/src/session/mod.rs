@@ -21,7 +21,7 @@
 //! cancel             cancellation and timeouts
 //! signals            routing of cancel requests and signals by pid
 //! terminations       the wait of `pg_terminate_backend`
-//! senders            the release of replication slots
+//! senders            cancellation and end of replication connections
 //! slow               statement timing, the slow statement log
 //! progress           `pg_stat_progress_*`
 //! statistics         `pg_stat_statements`
