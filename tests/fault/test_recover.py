@@ -10,7 +10,7 @@ from kit import bank
 from kit.backups import attempt, back_up, run
 from kit.cluster import running_cluster, session, wait_until
 from kit.members import wait_members, wait_voters
-from kit.rebalancing import wait_moved
+from kit.rebalancing import wait_moved, wait_survives
 from kit.runbooks import command_of
 from kit.spread import distribute
 from kit.steady import settled
@@ -114,6 +114,7 @@ def test_the_last_of_three_nodes_has_whole_transfers_and_grows_to_three_again(tm
         wait_voters(new.nodes, 3)
         wait_moved(new.nodes[0], new.nodes)
         assert {len(it) for it in shards_by_holders(new.nodes[0]).values()} == {3}
+        wait_survives(new.nodes[1], 1)
         new.nodes[0].kill()
         assert settled(lambda: transfers_of(new.nodes[1])) == kept
 

@@ -14,7 +14,7 @@ import redis
 from kit.applications import dsn_of
 from kit.backups import attempt, back_up, run
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.members import wait_state, wait_voters
+from kit.members import wait_state
 from kit.regions import linked, rows, run_sql, wait_equal
 from kit.regions import wait_state as wait_link
 from kit.resp import client
@@ -84,7 +84,12 @@ def test_a_disk_is_lost(three):
     shutil.rmtree(sick.directory)
     wait_state([other, last], sick, "stopped")
     new = three.add(quoted_in(title, "--replace"), name=sick.name)
-    wait_voters([other, last, new], 3)
+
+    def is_safe():
+        shown = attempt(*command_of(title, "status", address=new.admin)).stdout
+        return quoted_in(title, "survives") in shown
+
+    wait_until(new, "every group has replaced the lost copy", is_safe)
     last.kill()
     assert rows(new, "SELECT v FROM t") == [(7,)]
 

@@ -5,27 +5,13 @@ from itertools import combinations
 import pytest
 import redis
 from kit.availability import command
-from kit.cluster import LOOK_S, running_cluster, session, wait_until
-from kit.rebalancing import MOVES_S, run, wait_moved
+from kit.cluster import running_cluster, session
+from kit.rebalancing import run, wait_moved, wait_survives
 from kit.search import client_of
 from kit.spread import distribute
 from kit.steady import settled
 
-from phantomdb.client import view
-
 pytestmark = pytest.mark.timeout(1_800)
-
-
-def wait_survives(node, failures, lost=()):
-    """Wait until a node reports that count, and every group has a leader that is not `lost`."""
-    gone = {None, *(it.name for it in lost)}
-
-    def is_so():
-        node.watch(0.2)
-        seen = view.ask(node.admin, LOOK_S)
-        return seen.survivable_failures == failures and not gone & {it.leader for it in seen.groups}
-
-    wait_until(node, f"the cluster survives {failures} failures", is_so, seconds=MOVES_S)
 
 
 def check_sql(node, turn):

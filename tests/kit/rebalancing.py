@@ -55,6 +55,18 @@ def wait_moved(node: NodeProcess, on: Sequence[NodeProcess] = ()) -> Any:
     return wait_status(node, f"the shards are on {[it.name for it in on]}", is_done)
 
 
+def wait_survives(node: NodeProcess, failures: int, lost: Sequence[NodeProcess] = ()) -> None:
+    """Wait until a node reports that count, and every group has a leader that is not `lost`."""
+    gone = {None, *(it.name for it in lost)}
+
+    def is_so() -> bool:
+        node.watch(0.2)
+        seen = view.ask(node.admin, LOOK_S)
+        return seen.survivable_failures == failures and not gone & {it.leader for it in seen.groups}
+
+    wait_until(node, f"the cluster survives {failures} failures", is_so, seconds=MOVES_S)
+
+
 def wait_moving(node: NodeProcess, *, unless_idle: bool = False) -> list[Any]:
     """Wait for running moves and return them. With `unless_idle`, an idle cluster gives none."""
 
