@@ -13,9 +13,12 @@ from celery import chord
 from kit import celery_tasks
 from kit.cluster import WAIT_S, running_cluster, wait_until
 from kit.gauges import metric
-from kit.key_shards import a_follower, create_key_table, kill_a_shard_leader
+from kit.key_shards import a_follower, create_key_table, kill_a_shard_leader, shard_leaders
 from kit.resp import Raw, client
+from kit.shims.troubled import Trouble
 
+#: Too short for a node to count as stalled.
+SLOW_SYNC_MS = 750
 #: Each adds 1 to a counter and returns the sum: by the core, by Python, in EXEC, and in a script.
 INCREMENTS = {
     "shortcut": [["INCR", "shortcut"]],
@@ -75,6 +78,41 @@ def test_increments_sum_exactly_across_failovers(tmp_path):
         assert len(set(sums[name])) == len(sums[name]), f"{name} returned a sum twice"
         assert len(sums[name]) <= total <= len(sums[name]) + len(unknown[name]), name
     print({name: (len(sums[name]), unknown[name]) for name in sums})  # noqa: T201
+
+
+@pytest.mark.parametrize(
+    ("command", "reply", "stored", "has_ttl"),
+    [
+        (["HINCRBY", "key", "n", 1], ":2", b"2", False),
+        (["HDEL", "key", "n"], ":1", None, False),
+        (["EXPIRE", "key", 1_000], ":1", b"1", True),
+    ],
+    ids=["update", "delete", "expire"],
+)
+def test_a_write_of_a_remembered_row_is_answered_although_its_leader_dies_before_the_result(
+    tmp_path, command, reply, stored, has_ttl
+):
+    """Job queues such as RQ end their workers on any error of such a write."""
+    trouble = Trouble(tmp_path)
+    with running_cluster(tmp_path, command=trouble.command, serves_resp=True) as cluster:
+        gateway = a_follower(cluster)
+        [leader] = shard_leaders(cluster, gateway)
+        followers = [it.name for it in cluster.nodes if it is not leader]
+        with Raw(gateway.resp.port) as raw:
+            assert raw("HINCRBY", "key", "n", 1) == ":1"
+
+            # The followers have the entry, but the leader dies before they acknowledge it.
+            trouble.slow_syncs(followers, ms=SLOW_SYNC_MS)
+            raw.send(*command)
+            time.sleep(SLOW_SYNC_MS / 3 / 1_000)
+            leader.kill()
+            trouble.slow_syncs(followers, ms=0)
+            assert raw.read() == reply
+
+            # The next write would store whatever the node remembers of the row.
+            assert raw("HSET", "key", "other", 1) == ":1"
+        with client(gateway) as cache:
+            assert (cache.hget("key", "n"), cache.ttl("key") > 0) == (stored, has_ttl)
 
 
 def test_a_write_without_a_majority_is_never_called_failed_if_it_happens(tmp_path):

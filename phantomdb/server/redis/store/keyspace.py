@@ -442,7 +442,12 @@ class Keyspace:
             row = await self._row(entry, self.store.draw())
             text = _conditional_write(self.table, is_update=bool(assumed))
             parameters = (*row, entry.ttl_ms, assumed) if assumed else (*row, entry.ttl_ms)
-            [[entry.expires]] = (await self.transaction.commit_if((text, parameters))).rows
+            result = await self.transaction.commit_if((text, parameters))
+            if result is None:
+                # Its expiry time is unknown, and a row without a version is not remembered.
+                entry.version = 0
+            else:
+                [[entry.expires]] = result.rows
 
     def _loading(self, ids: list[bytes]) -> list[Statement]:
         if self.transaction.writes:

@@ -16,6 +16,8 @@ _QUEUED_BYTES_MAX = 8 << 20
 _OWN_FAULTS = ("0A", "22", "23", "42", "54")
 #: Errors that leave a COMMIT's outcome open.
 _INTERRUPTIONS = CONNECTION_FAILED | CANCELLED | SESSION_ENDED | INTERNAL_ERROR
+#: Begins the message of the one error 40003 whose outcome is known.
+_RESULT_LOST = "the statement has committed, but"
 
 
 class Access(Enum):
@@ -136,9 +138,17 @@ class Transaction:
         """Commit. Raises `UnknownOutcome` unless an error proves that nothing was written."""
         await self._end_with([*self.take_queued(), ("COMMIT", ())])
 
-    async def commit_if(self, statement: Statement) -> Result:
-        """Commit by a conditional write of one row, or else restart. Errors are as in `commit`."""
-        [result] = await self._end_with([statement])
+    async def commit_if(self, statement: Statement) -> Result | None:
+        """Commit by a conditional write of one row, or else restart. Errors are as in `commit`.
+
+        Returns `None` if the write has committed, but its leader was lost with the result.
+        """
+        try:
+            [result] = await self._end_with([statement])
+        except UnknownOutcome as error:
+            if not error.message.startswith(_RESULT_LOST):
+                raise
+            return None  # The condition held: a statement that writes no row commits nothing.
         if not result.count:
             raise Outdated(Access.WRITE)
         return result
