@@ -112,7 +112,8 @@ def test_a_write_of_a_remembered_row_is_answered_although_its_leader_dies_before
             # The next write would store whatever the node remembers of the row.
             assert raw("HSET", "key", "other", 1) == ":1"
         with client(gateway) as cache:
-            assert (cache.hget("key", "n"), cache.ttl("key") > 0) == (stored, has_ttl)
+            assert cache.hget("key", "n") == stored
+            assert cache.ttl("key") in (range(1, 1_001) if has_ttl else [-1])
 
 
 def test_a_write_without_a_majority_is_never_called_failed_if_it_happens(tmp_path):
