@@ -72,9 +72,6 @@ jobs:
           key: ratios-${{ github.run_id }}
           restore-keys: ratios-
       - uses: ./.github/actions/java
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
       - name: Compare the ratios with those of the last run
         shell: bash
         run: |

@@ -35,10 +35,6 @@ jobs:
         uses: actions/setup-node@v7
         with:
           node-version: 26
-      - if: matrix.part == 'conformance' || matrix.part == 'slow'
-        uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
       - run: ci/nightly ${{ matrix.part }}
         env:
           PHANTOM_SPLITS: 30
