@@ -6,12 +6,13 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 import trio
 
-from phantomdb.base.errors import Corrupted, Refused
+from phantomdb.base.errors import Conflict, Corrupted, Refused
 from phantomdb.client.admin import Admin
 from phantomdb.control.cluster import analyzer
 from phantomdb.control.transactions.prepared import service
 from phantomdb.core.changes import KeyRange
 from phantomdb.feed.lines import Feed
+from phantomdb.logical.jobs import Failure, Subscription
 from phantomdb.regions import reports
 from phantomdb.server.admin.changes import dropped
 from phantomdb.server.admin.consistency import snapshot
@@ -50,6 +51,30 @@ async def test_a_job_warns_once_of_each_failure(job, monkeypatch, caplog, autoju
         await job(AsyncMock(side_effect=errors), monkeypatch)
     warnings = [it.getMessage() for it in caplog.records if it.levelname == "WARNING"]
     assert [it.split()[-1] for it in warnings] == ["first", "second"]
+
+
+async def pause(change):
+    subscription = Subscription(1, "shop", 1, 1, "", "", [], None, 1)
+    worker = supervisor._Supervised(
+        Mock(store=Mock(change=change)), Mock(subscription=subscription)
+    )
+    await worker._pause(Failure("a table is missing"))
+
+
+async def test_a_dropped_subscription_is_not_logged_as_paused(caplog):
+    with pytest.raises(Conflict):
+        await pause(AsyncMock(side_effect=Conflict("the definition has changed")))
+    assert caplog.messages == []
+
+
+async def test_a_pause_is_logged_although_it_cancels_its_task(caplog):
+    async def change(*_):
+        scope.cancel()
+        await trio.lowlevel.checkpoint()
+
+    with trio.CancelScope() as scope:
+        await pause(change)
+    assert caplog.messages == ["subscription_paused shop: a table is missing"]
 
 
 async def test_a_backup_searches_for_dropped_relations_once(monkeypatch):

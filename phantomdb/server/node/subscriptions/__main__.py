@@ -32,7 +32,7 @@ def _answer(request: dict[str, Any], progress: Progress) -> object:
     except ImportError:
         raise NotSupported(
             "subscriptions need psycopg, which this node lacks",
-            hint="Run `pip install 'phantomdb[client]'` on every node.",
+            hint="On every node, in a clone of PhantomDB, run: pip install '.[client]'",
         ) from None
     subscription = Subscription.read(request["subscription"])
     if request["name"] == "work":
