@@ -52,7 +52,8 @@ def status(*, address: str, as_json: bool, timeout: float, watches: bool, no_col
     With --watch, another member is queried if the first stops responding.
 
     Exit codes: 0 healthy; 1 a member is unreachable, degraded or damaged, a link is routed or
-    down, or a group has no leader; 2 usage; 3 no PhantomDB node responds at the address.
+    down, or a group has no leader or a removed voter; 2 usage; 3 no PhantomDB node responds at
+    the address.
     """
     try:
         where = Address.parse(address)

@@ -126,6 +126,8 @@ class ClusterView:
     impaired_links: tuple[Link, ...] = ()
     #: How many more nodes may fail before some table has no quorum; `None` if unknown.
     survivable_failures: int | None = None
+    #: The groups that have yet to replace the vote of a removed node.
+    groups_with_removed_voters: tuple[int, ...] = ()
 
     @property
     def primary(self) -> Member | None:
@@ -141,6 +143,8 @@ class ClusterView:
         """Return what keeps the cluster from being healthy, in sentences."""
         troubled = [trouble for member in self.members if (trouble := member.trouble())]
         troubled += [link.trouble() for link in self.impaired_links]
+        if count := len(self.groups_with_removed_voters):
+            troubled.append(f"a removed node is still a voter of {count} group{'s' * (count > 1)}")
         return troubled + [f"group {g.id} has no leader" for g in self.groups if g.leader is None]
 
     def notices(self) -> list[str]:
@@ -273,6 +277,7 @@ def _view(body: bytes) -> ClusterView:
             for it in answer.get("impaired_links", ())
         ),
         survivable_failures=None if survivable is None else int(survivable),
+        groups_with_removed_voters=tuple(map(int, answer.get("groups_with_removed_voters", ()))),
     )
 
 

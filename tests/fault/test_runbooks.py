@@ -19,6 +19,7 @@ from kit.regions import linked, rows, run_sql, wait_equal
 from kit.regions import wait_state as wait_link
 from kit.resp import client
 from kit.runbooks import RUNBOOKS, command_of, quoted_in
+from kit.spread import distribute
 from kit.steady import settled
 
 import phantomdb
@@ -80,18 +81,22 @@ def test_a_node_is_down(three):
 def test_a_disk_is_lost(three):
     title = "A disk is lost"
     sick, other, last = three.nodes
+    with session(other) as db:
+        settled(lambda: db.execute("CREATE TABLE IF NOT EXISTS spread AS SELECT 8 AS v"))
+        distribute(db, "spread", "v", shards=6)
     sick.stop()
     shutil.rmtree(sick.directory)
     wait_state([other, last], sick, "stopped")
     new = three.add(quoted_in(title, "--replace"), name=sick.name)
 
-    def is_safe():
+    def is_healthy():
         shown = attempt(*command_of(title, "status", address=new.admin)).stdout
-        return quoted_in(title, "survives") in shown
+        return shown.splitlines()[-1:] == [quoted_in(title, "healthy")]
 
-    wait_until(new, "every group has replaced the lost copy", is_safe)
+    wait_until(new, "every group has replaced the lost copy", is_healthy)
     last.kill()
     assert rows(new, "SELECT v FROM t") == [(7,)]
+    assert rows(new, "SELECT v FROM spread") == [(8,)]
 
 
 def test_the_cache_is_full(alone):

@@ -110,6 +110,8 @@ class ClusterHealth:
     impaired_links: tuple[LinkHealth, ...] = ()
     #: How many more nodes may fail before some table has no quorum; `None` if unknown.
     survivable_failures: int | None = None
+    #: The groups that have yet to replace the vote of a removed node.
+    groups_with_removed_voters: tuple[int, ...] = ()
 
 
 class Health(Protocol):

@@ -45,7 +45,13 @@ def cluster(health: Health) -> Response:
     described["cluster"] = described["scope"]
     if described["survivable_failures"] is None:
         del described["survivable_failures"]
-    optional = ("pause", "scheduled_switchover", "hold_age_s", "impaired_links")
+    optional = (
+        "pause",
+        "scheduled_switchover",
+        "hold_age_s",
+        "impaired_links",
+        "groups_with_removed_voters",
+    )
     return Response.of({name: it for name, it in described.items() if it or name not in optional})
 
 

@@ -74,6 +74,11 @@ class Advisor:
             yield from self._of_member(member, has_quorum=not unled or unled[0] > ROWS_GROUP)
         yield from (self._of_damage(it) for it in members if it.get("damage"))
         yield from map(self._of_link, self._cluster.get("impaired_links", ()))
+        if groups := self._cluster.get("groups_with_removed_voters"):
+            title = f"A removed node is still a voter of {counted(len(groups), 'group', 'groups')}"
+            detail = "Stop no node until its votes have moved, or they may lose their majority."
+            steps = [("Watch the moves", self._command("rebalance", "status"))]
+            yield Problem("warning", title, detail, steps)
         if len(versions := sorted({it["version"] for it in members} - {""})) > 1:
             detail = "New features stay off until all nodes have been upgraded."
             steps = [("See which node runs which", self._command("node", "list"))]

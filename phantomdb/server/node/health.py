@@ -230,6 +230,7 @@ class NodeHealth:
             hold_age_s=self._node.stats().get("hold_age_ms", 0) / 1_000,
             impaired_links=tuple(map(self._link, self.impaired_links())),
             survivable_failures=self._survey.survivable_failures(),
+            groups_with_removed_voters=tuple(self._survey.groups_with_removed_voters()),
         )
 
     def _link(self, link: ImpairedLink) -> LinkHealth:

@@ -54,6 +54,9 @@ CASES = {
     "The link between n1 and n2 is down": advisor(
         impaired_links=[{"nodes": ["n1", "n2"], "state": "down", "via": None}]
     ).of_cluster(),
+    "A removed node is still a voter of 2 groups": advisor(
+        groups_with_removed_voters=[2, 3]
+    ).of_cluster(),
     "Maintenance mode is on": advisor(pause=True).of_cluster(),
     "A drain cannot go on": advisor().of_rebalancing(STATUS | {"waiting": "no node is free"}),
     "Job 7 failed": advisor().of_rebalancing(

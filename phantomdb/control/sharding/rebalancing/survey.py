@@ -108,6 +108,17 @@ class Survey:
             spare.append(spare_voters(reported.members.voters, working))
         return max(0, min(spare))
 
+    def groups_with_removed_voters(self) -> list[int]:
+        """Return the groups whose majority still depends on a removed or replaced node."""
+        nodes, groups = self.membership.nodes, self.reports.groups
+        return [
+            group
+            for group in sorted({SYSTEM_GROUP, ROWS_GROUP, *self.store.placements})
+            if (reported := groups.get(group))
+            and reported.members
+            and any(map(nodes.is_removed, reported.members.voters))
+        ]
+
     def hot_nodes(self) -> set[int]:
         """Return the nodes whose load is well above the mean; none while any load is unknown."""
         if self.used is None or not all(map(self.loads.current, (ROWS_GROUP, *self.used))):
