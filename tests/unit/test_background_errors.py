@@ -67,13 +67,14 @@ async def test_a_dropped_subscription_is_not_logged_as_paused(caplog):
     assert caplog.messages == []
 
 
-async def test_a_pause_is_logged_although_it_cancels_its_task(caplog):
+async def test_a_cancelled_pause_is_logged_and_delays_no_stop(caplog, autojump_clock):
     async def change(*_):
         scope.cancel()
-        await trio.lowlevel.checkpoint()
+        await trio.sleep_forever()
 
     with trio.CancelScope() as scope:
         await pause(change)
+    assert autojump_clock.current_time() == 0
     assert caplog.messages == ["subscription_paused shop: a table is missing"]
 
 

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import trio
 
-from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.base.errors import Conflict, PhantomError, Refused
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.troubles import Troubles
 from phantomdb.base.world import Address
@@ -25,8 +25,6 @@ logger = logging.getLogger("phantomdb.subscriptions")
 
 #: The interval of stored reports. A change of state is stored at once.
 _REPORT_S = 2.0
-#: The limit on storing a pause. It exceeds the write's own wait for a leader.
-_PAUSE_WRITE_S = 15.0
 #: A worker logs in as the owner, or as another superuser if the owner cannot.
 _LOGIN = """
     SELECT d.datname, r.rolname FROM pg_catalog.pg_database d, pg_catalog.pg_roles r
@@ -139,11 +137,16 @@ class _Supervised:
             where = f"at {format_lsn(failure.lsn)}" if failure.lsn else "in its copy"
             why = f"error {failure.sqlstate} of {failure.table or 'a commit'} {where}"
 
-        # This fails if the subscription was dropped, which also fails its worker. If it succeeds,
-        # the supervisor cancels this task, perhaps before the write has returned.
-        with trio.fail_after(_PAUSE_WRITE_S, shield=True):
+        is_current = True
+        try:
             await self._supervisor.store.change(self._stored, paused)
-        logger.error("subscription_paused %s: %s", old.name, why)
+        except Conflict:
+            is_current = False  # Dropping a subscription can fail its worker.
+            raise
+        finally:
+            # The stored pause cancels this task, perhaps before the write has returned.
+            if is_current:
+                logger.error("subscription_paused %s: %s", old.name, why)
 
     def _on_progress(self, progress: Progress) -> None:
         name = self._subscription.name
