@@ -13,7 +13,7 @@ import pytest
 import redis
 from kit.applications import dsn_of
 from kit.backups import attempt, back_up, run
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.cluster import LOOK_S, ROWS_GROUP, leader_of, running_cluster, session, wait_until
 from kit.members import wait_state
 from kit.regions import linked, rows, run_sql, wait_equal
 from kit.regions import wait_state as wait_link
@@ -23,6 +23,7 @@ from kit.spread import distribute
 from kit.steady import settled
 
 import phantomdb
+from phantomdb.client import view
 from phantomdb.tools.processes import COMMAND
 
 pytestmark = pytest.mark.timeout(600)
@@ -78,7 +79,8 @@ def test_a_node_is_down(three):
     assert rows(down, "SELECT v FROM t") == [(8,)]
 
 
-def test_a_disk_is_lost(three):
+@pytest.mark.parametrize("is_removed_first", [False, True])
+def test_a_disk_is_lost(three, is_removed_first):
     title = "A disk is lost"
     sick, other, last = three.nodes
     with session(other) as db:
@@ -87,16 +89,41 @@ def test_a_disk_is_lost(three):
     sick.stop()
     shutil.rmtree(sick.directory)
     wait_state([other, last], sick, "stopped")
+    if is_removed_first:
+        run("node", "remove", sick.name, "--yes", "--address", other.admin)
     new = three.add(quoted_in(title, "--replace"), name=sick.name)
 
-    def is_healthy():
+    def is_safe():
         shown = attempt(*command_of(title, "status", address=new.admin)).stdout
-        return shown.splitlines()[-1:] == [quoted_in(title, "healthy")]
+        return {quoted_in(title, "healthy"), quoted_in(title, "survives")} <= {*shown.splitlines()}
 
-    wait_until(new, "every group has replaced the lost copy", is_healthy)
+    wait_until(new, "every group has replaced the lost copy", is_safe)
     last.kill()
     assert rows(new, "SELECT v FROM t") == [(7,)]
     assert rows(new, "SELECT v FROM spread") == [(8,)]
+
+
+def test_a_disk_is_lost_with_the_only_copy_of_a_dropped_shard(three):
+    title = "A disk is lost"
+    other, _, sick = three.nodes
+    with session(other) as db:
+        db.execute("SET phantom.shard_copies = 1")
+        settled(lambda: db.execute("CREATE TABLE IF NOT EXISTS scratch (k int)"))
+        distribute(db, "scratch", "k", shards=3)
+        settled(lambda: db.execute("DROP TABLE IF EXISTS scratch"))
+    sick.stop()
+    shutil.rmtree(sick.directory)
+    wait_state([other], sick, "stopped")
+    three.add(quoted_in(title, "--replace"), name=sick.name)
+
+    def seen():
+        return view.ask(other.admin, LOOK_S)
+
+    wait_until(other, "the copies are replaced", lambda: seen().survivable_failures == 1)
+    wait_until(other, "one problem is left", lambda: len(seen().problems()) == 1)
+    [unled] = (it.id for it in seen().groups if it.leader is None)
+    run("shard", "abandon", str(unled), "--yes", "--address", other.admin)
+    wait_until(other, "it is healthy", lambda: not seen().problems())
 
 
 def test_the_cache_is_full(alone):

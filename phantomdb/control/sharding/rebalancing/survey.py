@@ -109,11 +109,12 @@ class Survey:
         return max(0, min(spare))
 
     def groups_with_removed_voters(self) -> list[int]:
-        """Return the groups whose majority still depends on a removed or replaced node."""
+        """Return the groups in use whose majority still depends on a removed or replaced node."""
         nodes, groups = self.membership.nodes, self.reports.groups
+        shards = self.store.placements.keys() if self.used is None else self.used
         return [
             group
-            for group in sorted({SYSTEM_GROUP, ROWS_GROUP, *self.store.placements})
+            for group in sorted({SYSTEM_GROUP, ROWS_GROUP, *shards})
             if (reported := groups.get(group))
             and reported.members
             and any(map(nodes.is_removed, reported.members.voters))
