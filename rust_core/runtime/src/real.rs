@@ -2,7 +2,7 @@
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use libmimalloc_sys::{mi_collect, mi_option_purge_delay, mi_option_set};
+use libmimalloc_sys::{mi_collect, mi_option_allow_thp, mi_option_purge_delay, mi_option_set};
 use mimalloc::MiMalloc;
 use phantom_base::{Clock, Nanos, Spawner};
 
@@ -78,6 +78,9 @@ pub fn fit_allocator(memory_bytes: usize) {
     if memory_bytes < HUGE_PAGES_FROM_BYTES {
         // SAFETY: the call takes only numbers, and no other thread sets options.
         unsafe { mi_option_set(mi_option_purge_delay, SHORT_PURGE_DELAY_MS) };
+        // While the allocator expects huge pages, it returns only free ranges of 2 MiB.
+        // SAFETY: as above.
+        unsafe { mi_option_set(mi_option_allow_thp, 0) };
         // A sandbox may refuse the call, which costs only memory.
         // SAFETY: the call takes only numbers, and changes no content of memory.
         let _ =
