@@ -1,12 +1,13 @@
 """Background jobs warn once of each failure, and repeat no costly work after one."""
 
 import threading
+from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 import trio
 
-from phantomdb.base.errors import Conflict, Corrupted, Refused
+from phantomdb.base.errors import Conflict, Corrupted, NoLeader, Refused
 from phantomdb.client.admin import Admin
 from phantomdb.control.cluster import analyzer
 from phantomdb.control.transactions.prepared import service
@@ -53,29 +54,37 @@ async def test_a_job_warns_once_of_each_failure(job, monkeypatch, caplog, autoju
     assert [it.split()[-1] for it in warnings] == ["first", "second"]
 
 
-async def pause(change):
-    subscription = Subscription(1, "shop", 1, 1, "", "", [], None, 1)
-    worker = supervisor._Supervised(
-        Mock(store=Mock(change=change)), Mock(subscription=subscription)
-    )
+SHOP = Subscription(1, "shop", 1, 1, "", "", [], None, 1)
+
+
+async def pause(store):
+    worker = supervisor._Supervised(Mock(store=store), Mock(subscription=SHOP))
     await worker._pause(Failure("a table is missing"))
 
 
-async def test_a_dropped_subscription_is_not_logged_as_paused(caplog):
-    with pytest.raises(Conflict):
-        await pause(AsyncMock(side_effect=Conflict("the definition has changed")))
+@pytest.mark.parametrize("error", [Conflict("it was dropped"), NoLeader("an election")])
+async def test_a_pause_that_is_not_stored_is_not_logged(error, caplog):
+    with pytest.raises(type(error)):
+        await pause(Mock(change=AsyncMock(side_effect=error), known=[Mock(subscription=SHOP)]))
     assert caplog.messages == []
 
 
-async def test_a_cancelled_pause_is_logged_and_delays_no_stop(caplog, autojump_clock):
-    async def change(*_):
+@pytest.mark.parametrize("is_stored", [True, False])
+async def test_a_cancelled_pause_is_logged_if_stored_and_delays_no_stop(
+    is_stored, caplog, autojump_clock
+):
+    async def change(_, paused):
+        # DROP SUBSCRIPTION disables it first.
+        new = paused if is_stored else replace(SHOP, is_enabled=False)
+        store.known = [Mock(subscription=replace(new, generation=SHOP.generation + 1))]
         scope.cancel()
         await trio.sleep_forever()
 
+    store = Mock(change=change)
     with trio.CancelScope() as scope:
-        await pause(change)
+        await pause(store)
     assert autojump_clock.current_time() == 0
-    assert caplog.messages == ["subscription_paused shop: a table is missing"]
+    assert caplog.messages == ["subscription_paused shop: a table is missing"] * is_stored
 
 
 async def test_a_backup_searches_for_dropped_relations_once(monkeypatch):

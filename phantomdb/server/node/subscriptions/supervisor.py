@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import trio
 
-from phantomdb.base.errors import Conflict, PhantomError, Refused
+from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.troubles import Troubles
 from phantomdb.base.world import Address
@@ -137,15 +137,15 @@ class _Supervised:
             where = f"at {format_lsn(failure.lsn)}" if failure.lsn else "in its copy"
             why = f"error {failure.sqlstate} of {failure.table or 'a commit'} {where}"
 
-        is_current = True
+        # The write fails if the subscription was dropped, which can be what failed its worker.
+        store, is_written = self._supervisor.store, False
         try:
-            await self._supervisor.store.change(self._stored, paused)
-        except Conflict:
-            is_current = False  # Dropping a subscription can fail its worker.
-            raise
+            await store.change(self._stored, paused)
+            is_written = True
         finally:
-            # The stored pause cancels this task, perhaps before the write has returned.
-            if is_current:
+            # The supervisor cancels this task once it reads the pause, perhaps before the reply.
+            read = (it.subscription for it in store.known)
+            if is_written or any((it.oid, it.failure) == (old.oid, failure) for it in read):
                 logger.error("subscription_paused %s: %s", old.name, why)
 
     def _on_progress(self, progress: Progress) -> None:
