@@ -109,9 +109,12 @@ class Survey:
         return max(0, min(spare))
 
     def groups_with_removed_voters(self) -> list[int]:
-        """Return the groups in use whose majority still depends on a removed or replaced node."""
+        """Return the groups whose majority still depends on a removed or replaced node.
+
+        An unused group counts while it has a leader, because the next table may get it.
+        """
         nodes, groups = self.membership.nodes, self.reports.groups
-        shards = self.store.placements.keys() if self.used is None else self.used
+        shards = self.store.placements if self.used is None else {*self.used, *self.leaders()}
         return [
             group
             for group in sorted({SYSTEM_GROUP, ROWS_GROUP, *shards})
