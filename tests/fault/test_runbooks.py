@@ -103,11 +103,12 @@ def test_a_disk_is_lost(three, is_removed_first):
     assert rows(new, "SELECT v FROM spread") == [(8,)]
 
 
-def test_a_disk_is_lost_with_the_only_copy_of_a_dropped_shard(three):
+@pytest.mark.parametrize("copies", [1, 2])
+def test_a_disk_is_lost_with_a_vote_that_a_dropped_shard_needs(three, copies):
     title = "A disk is lost"
     other, _, sick = three.nodes
     with session(other) as db:
-        db.execute("SET phantom.shard_copies = 1")
+        db.execute(f"SET phantom.shard_copies = {copies}")
         settled(lambda: db.execute("CREATE TABLE IF NOT EXISTS scratch (k int)"))
         distribute(db, "scratch", "k", shards=3)
         settled(lambda: db.execute("DROP TABLE IF EXISTS scratch"))
@@ -120,10 +121,21 @@ def test_a_disk_is_lost_with_the_only_copy_of_a_dropped_shard(three):
         return view.ask(other.admin, LOOK_S)
 
     wait_until(other, "the copies are replaced", lambda: seen().survivable_failures == 1)
-    wait_until(other, "one problem is left", lambda: len(seen().problems()) == 1)
-    [unled] = (it.id for it in seen().groups if it.leader is None)
-    run("shard", "abandon", str(unled), "--yes", "--address", other.admin)
+    # The lost node had one copy in three.
+    wait_until(other, "only its groups are left", lambda: len(seen().problems()) == copies)
+    unled = [str(it.id) for it in seen().groups if it.leader is None]
+    assert len(unled) == copies
+    run("shard", "abandon", *unled, "--yes", "--address", other.admin)
     wait_until(other, "it is healthy", lambda: not seen().problems())
+
+    # The next table gets those groups.
+    with session(other) as db:
+        db.execute(f"SET phantom.shard_copies = {copies}")
+        settled(lambda: db.execute("CREATE TABLE IF NOT EXISTS next (k int)"))
+        distribute(db, "next", "k", shards=3)
+        db.execute("INSERT INTO next SELECT generate_series(1, 100)")
+    assert rows(other, "SELECT count(*) FROM next") == [(100,)]
+    assert len(seen().groups) == 5
 
 
 def test_the_cache_is_full(alone):

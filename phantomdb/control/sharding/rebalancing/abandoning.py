@@ -66,11 +66,11 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
             f"there is no shard group {unknown[0]}", hint="See `phantomdb shard list`."
         )
 
-    # Refuse if a copy survives, or if the request omits another lost shard.
+    # Refuse if a needed copy survives, or if the request omits another lost shard.
     led = survey.leaders()
     dead = {it.group for it in shards if it.group not in led and not has_quorum(it.voters, hosts)}
     holders = {it: _holders(survey, cluster.placements[it]) for it in dead | set(groups)}
-    for group in sorted(it for it in holders if it in groups or tables[it]):
+    for group in sorted(it for it in holders if tables[it] or it not in dead):
         if alive := sorted(it for it in holders[group] if survey.is_heard(it)):
             hint = "Start the other nodes, or stop all and use `phantomdb recover`, which keeps it."
             message = f"{survey.membership.nodes.name_of(alive[0])} has a copy of group {group}"
