@@ -13,12 +13,14 @@ import fcntl
 import json
 import os
 import re
+import shutil
 import signal
 import socket
 import struct
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from unittest import SkipTest
 
@@ -169,6 +171,27 @@ def install_from_conda_forge(prefix: Path, *packages: str) -> None:
     """Create an environment with micromamba."""
     channel = "--override-channels", "--channel=conda-forge"
     install(["micromamba", "create", "-qy", "-p", prefix, *channel, *packages])
+
+
+@contextmanager
+def installing_in(folder: Path) -> Iterator[None]:
+    """Lock a folder against other workers, which would take a half-written file for a whole one."""
+    folder.mkdir(parents=True, exist_ok=True)
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def provide_from_conda_forge(prefix: Path, program: str, *packages: str) -> bool:
+    """Return whether an environment that workers share has a program, installing it if possible."""
+    path = prefix / "bin" / program
+    with installing_in(prefix.parent):
+        if not path.exists() and shutil.which("micromamba"):
+            install_from_conda_forge(prefix, *packages)
+        return path.exists()
 
 
 if __name__ == "__main__":

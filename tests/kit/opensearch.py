@@ -4,7 +4,6 @@ Release 2 scores hits as Elasticsearch 8 does, and release 3 does not. It cannot
 Security Manager, which Java 24 removed, so it gets a Java of its own from conda-forge.
 """
 
-import fcntl
 import os
 import shutil
 import subprocess
@@ -16,7 +15,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from kit.offline import install, install_from_conda_forge, require_isolation
+from kit.offline import install, installing_in, provide_from_conda_forge, require_isolation
 from kit.search import send
 
 from phantomdb.base.world import Address
@@ -70,10 +69,10 @@ def download(artifact: str) -> Path:
     """Return a file of Maven Central, from the cache if it is there."""
     _, name, version, *packaging = artifact.split(":")
     file = _CACHE / f"{name}-{version}.{packaging[0] if packaging else 'jar'}"
-    if not file.exists():
-        _CACHE.mkdir(parents=True, exist_ok=True)
-        options = f"-Dartifact={artifact}", f"-DoutputDirectory={_CACHE}"
-        install(["mvn", "-q", "-B", COPY_GOAL, *options], cwd=_CACHE)
+    with installing_in(_CACHE):
+        if not file.exists():
+            options = f"-Dartifact={artifact}", f"-DoutputDirectory={_CACHE}"
+            install(["mvn", "-q", "-B", COPY_GOAL, *options], cwd=_CACHE)
     return file
 
 
@@ -81,12 +80,7 @@ def _java_home() -> Path:
     """Return the home of OpenSearch's Java, which is installed at its first use."""
     # `USER` must be able to read it, which rules out root's own cache.
     prefix = Path(f"/var/tmp/phantomdb-java-{JAVA_VERSION}")
-    _CACHE.mkdir(parents=True, exist_ok=True)
-    # Test files run in parallel, and none may start a half-installed Java.
-    with (_CACHE / "java.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (prefix / "bin" / "java").exists():
-            install_from_conda_forge(prefix, f"openjdk={JAVA_VERSION}")
+    provide_from_conda_forge(prefix, "java", f"openjdk={JAVA_VERSION}")
     return prefix / "lib" / "jvm"
 
 

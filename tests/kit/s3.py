@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import socket
 import subprocess
 import threading
@@ -10,7 +9,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from kit.applications import eventually
-from kit.offline import install_from_conda_forge, require_isolation
+from kit.offline import provide_from_conda_forge, require_isolation
 
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import free_ports
@@ -21,10 +20,8 @@ ACCESS_KEY, SECRET_KEY = "test-access", "test-secret"
 def weed_program() -> Path | None:
     """Return the program of SeaweedFS, installing conda-forge's if possible."""
     prefix = Path(os.environ.get("PHANTOMDB_SEAWEEDFS", "/var/tmp/phantomdb-seaweedfs"))
-    program = prefix / "bin" / "weed"
-    if not program.exists() and shutil.which("micromamba"):
-        install_from_conda_forge(prefix, "seaweedfs")
-    return program if program.exists() else None
+    is_installed = provide_from_conda_forge(prefix, "weed", "seaweedfs")
+    return prefix / "bin" / "weed" if is_installed else None
 
 
 def point_at(patch, port: int) -> dict[str, str]:

@@ -4,7 +4,6 @@ A server has a directory and a port of its own, is ready when it answers, and is
 """
 
 import os
-import shutil
 import signal
 import subprocess
 import time
@@ -15,7 +14,7 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from kit.frontend import Frontend
-from kit.offline import install_from_conda_forge
+from kit.offline import provide_from_conda_forge
 
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import free_ports
@@ -50,10 +49,9 @@ def has_postgres() -> bool:
 def postgres_programs(version: int) -> Path | None:
     """Return the `bin` of another major version, installing conda-forge's if possible."""
     # The user `postgres` must be able to read it, which rules out root's own cache.
-    programs = Path(f"/var/tmp/phantomdb-postgres-{version}/bin")
-    if not (programs / "postgres").exists() and shutil.which("micromamba"):
-        install_from_conda_forge(programs.parent, f"postgresql={version}")
-    return programs if (programs / "postgres").exists() and os.geteuid() == 0 else None
+    prefix = Path(f"/var/tmp/phantomdb-postgres-{version}")
+    is_installed = provide_from_conda_forge(prefix, "postgres", f"postgresql={version}")
+    return prefix / "bin" if is_installed and os.geteuid() == 0 else None
 
 
 #: Overrides for benchmarks: every commit is durable, as in PhantomDB.

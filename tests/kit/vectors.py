@@ -1,13 +1,12 @@
 """Vectors that resemble embeddings, their true neighbours, and a real pgvector to compare with."""
 
 import os
-import shutil
 import struct
 from dataclasses import dataclass
 from pathlib import Path
 
 import numpy as np
-from kit.offline import install_from_conda_forge
+from kit.offline import provide_from_conda_forge
 
 #: Row `id` has `bucket = id % BUCKETS`, so `bucket < n` keeps n thousandths of the rows.
 BUCKETS = 1_000
@@ -87,6 +86,5 @@ def pgvector_programs() -> Path | None:
     """Return the `bin` of a PostgreSQL with pgvector, installing conda-forge's if possible."""
     # The user `postgres` must be able to read it, which rules out root's own cache.
     prefix = Path(os.environ.get("PHANTOMDB_PGVECTOR", "/var/tmp/phantomdb-pgvector"))
-    if not (prefix / "bin" / "postgres").exists() and shutil.which("micromamba"):
-        install_from_conda_forge(prefix, *_PACKAGES)
-    return prefix / "bin" if (prefix / "bin" / "postgres").exists() and os.geteuid() == 0 else None
+    is_installed = provide_from_conda_forge(prefix, "postgres", *_PACKAGES)
+    return prefix / "bin" if is_installed and os.geteuid() == 0 else None
