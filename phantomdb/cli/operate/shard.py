@@ -52,7 +52,8 @@ def abandon(api: Remote, *, groups: tuple[int, ...], is_sure: bool, no_wait: boo
     """Give up the rows of shard groups whose copies are all lost, and remove their nodes.
 
     GROUP is the column `group` of `shard list`. The shards become empty, and their tables work
-    again. Transactions keep what they wrote in other shards. Needs phantom_admin.
+    again. Transactions keep what they wrote in other shards. A group that no table uses only has
+    to have lost its quorum. Needs phantom_admin.
     """
     path, body = "/v1/shards/abandon", {"groups": groups}
     if not is_sure:

@@ -1,5 +1,6 @@
 """Gives up shards whose copies are all lost, so that their tables can be used again.
 
+A group that no table uses is given up once it has no quorum, although a copy may survive.
 One entry removes the lost nodes and places the groups on others, which found them again, empty.
 The new replicas have greater ids and terms than any former one, so routes and reports of the former
 life are superseded. `repairs` then makes the tables whole.
@@ -14,7 +15,7 @@ from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import DECISIONS
 from phantomdb.control.cluster.journal import Journal
 from phantomdb.control.cluster.nodes import NodeState
-from phantomdb.control.sharding import jobs, planner
+from phantomdb.control.sharding import jobs, planner, safety
 from phantomdb.control.sharding.jobs import ClusterState
 from phantomdb.control.sharding.placement import Condition, Placement, has_quorum
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -42,7 +43,7 @@ class Loss:
 
 
 async def assess(survey: Survey, groups: Collection[int]) -> Loss:
-    """Return the cost of abandoning these groups. Raises `CannotAbandon` or `UsageError`."""
+    """Return the cost of abandoning these groups. Raises `Refused` or `UsageError`."""
     if not survey.membership.has_feature(messages.RECOVERY):
         hint = "Every member must have run this release. Use `phantomdb recover` instead."
         raise CannotAbandon("some member's release cannot recreate a shard", hint=hint)
@@ -89,6 +90,10 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
         it.name for it in live.values() if it.id not in lost and not survey.is_heard(it.id)
     ]:
         raise CannotAbandon(f"{away[0]} is unreachable", hint="Start it, or remove it first.")
+    # A group that has just lost its quorum still has a leader, so it does not count as dead.
+    kept = [it for it in cluster.needed() if it.group not in holders]
+    for node in lost:
+        safety.check_loss(node, hosts, kept)
     return Loss(cluster, {group: sorted(tables[group]) for group in sorted(holders)}, lost)
 
 
