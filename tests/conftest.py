@@ -16,6 +16,7 @@ from kit.lending import lent_cluster
 from kit.servers import has_postgres, postgres
 from kit.spread import start_shard_groups
 
+from phantomdb.client.admin import Admin
 from phantomdb.tools import processes
 from phantomdb.tools.processes import Cluster, NodeProcess
 
@@ -92,6 +93,16 @@ def quiet_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess
     """
     with running_cluster(tmp_path_factory.mktemp("quiet"), nodes=1) as cluster:
         yield cluster.nodes[0]
+
+
+@pytest.fixture(scope="module")
+def counted_node(quiet_node: NodeProcess) -> NodeProcess:
+    """Give the quiet node without garbage collection, for a module that bounds the keys read.
+
+    After a schema change, the collector would read the whole catalog every few seconds.
+    """
+    Admin(quiet_node.admin).ask("PUT", "/v1/holds", {"name": "counted", "ts": "0"})
+    return quiet_node
 
 
 @pytest.fixture(scope="session")

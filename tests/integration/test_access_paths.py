@@ -17,8 +17,8 @@ FIRST = "SELECT id FROM jobs ORDER BY id LIMIT 1"
 
 
 @pytest.fixture
-def made(quiet_node):
-    with fresh_database(quiet_node.pg.port) as database:
+def made(counted_node):
+    with fresh_database(counted_node.pg.port) as database:
         yield database
 
 
@@ -119,7 +119,7 @@ def test_deleted_keys_come_back_for_those_who_should_see_them(db, other):
 
 
 @pytest.mark.slow
-def test_twenty_workers_claim_each_job_once(made, db, quiet_node):
+def test_twenty_workers_claim_each_job_once(made, db, counted_node):
     count = 600
     fill_jobs(db, 5_000)
     pop = f"DELETE FROM jobs WHERE id = ({FIRST} FOR UPDATE SKIP LOCKED) RETURNING id"
@@ -128,12 +128,12 @@ def test_twenty_workers_claim_each_job_once(made, db, quiet_node):
         with made.connect() as own:
             return [own.execute(pop).fetchone() for _ in range(count // 20)]
 
-    before = metric(quiet_node, KEYS_READ)
+    before = metric(counted_node, KEYS_READ)
     with ThreadPoolExecutor(20) as pool:
         claimed = sorted(itertools.chain(*pool.map(work, range(20))))
     assert claimed == [(n,) for n in range(1, count + 1)]
     # A claim passes the rows that others have locked, and the latest deleted ones.
-    assert metric(quiet_node, KEYS_READ) - before < 250 * count
+    assert metric(counted_node, KEYS_READ) - before < 250 * count
 
 
 def test_two_serializable_transactions_cannot_both_refill_a_drained_queue(db, other):
@@ -182,11 +182,11 @@ def fill_history(db, rows, width):
     db.execute("ANALYZE history")
 
 
-def test_a_correlated_subquery_scans_a_span_of_its_table_only_a_few_times(db, quiet_node):
+def test_a_correlated_subquery_scans_a_span_of_its_table_only_a_few_times(db, counted_node):
     fill_history(db, 3_000, 1)
-    before = metric(quiet_node, KEYS_READ)
+    before = metric(counted_node, KEYS_READ)
     assert db.execute(CORRELATED.format(3_000)).fetchall() == [(3_000, 6_000)]
-    assert metric(quiet_node, KEYS_READ) - before < 10 * 3_000
+    assert metric(counted_node, KEYS_READ) - before < 10 * 3_000
 
 
 @pytest.mark.slow

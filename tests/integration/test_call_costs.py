@@ -4,6 +4,7 @@ Each routine raises a notice, so that the client can count its calls.
 """
 
 import re
+import time
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -35,6 +36,8 @@ CREATE FUNCTION validate() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
 #: For the catalog, and for the node's own reads.
 KEYS_SPARE = 100
 REQUESTS_SPARE = 10
+#: The interval of garbage collection, rounded up.
+COLLECTION_S = 8
 PAGE_ROWS = 20
 SWITCHES = re.compile(r"^voluntary_ctxt_switches:\s*(\d+)", re.MULTILINE)
 
@@ -47,10 +50,10 @@ def rows(request):
 
 
 @pytest.fixture(scope="module")
-def port(quiet_node):
-    with Database(quiet_node.pg.port, "postgres").connect() as admin:
+def port(counted_node):
+    with Database(counted_node.pg.port, "postgres").connect() as admin:
         admin.execute(f"CREATE ROLE {ROLE}")
-    return quiet_node.pg.port
+    return counted_node.pg.port
 
 
 @pytest.fixture
@@ -62,16 +65,16 @@ def db(port, rows):
 
 
 @pytest.fixture
-def at_most(quiet_node, db):
+def at_most(counted_node, db):
     """Give a context manager that bounds the calls and the keys read in its block."""
 
     @contextmanager
     def bounded(*, calls, keys):
         notices = []
         db.add_notice_handler(notices.append)
-        before = metric(quiet_node, "phantomdb_keys_read_total")
+        before = metric(counted_node, "phantomdb_keys_read_total")
         yield
-        keys_read = metric(quiet_node, "phantomdb_keys_read_total") - before
+        keys_read = metric(counted_node, "phantomdb_keys_read_total") - before
         assert len(notices) <= calls
         assert keys_read <= keys + KEYS_SPARE
 
@@ -142,15 +145,15 @@ def test_copy_calls_a_trigger_that_may_raise_once_for_each_row(db, at_most, rows
     assert result(db, "SELECT count(*) FROM doc") == [(2 * rows,)]
 
 
-def test_a_trigger_without_tables_or_notices_never_pauses(quiet_node, db, rows):
+def test_a_trigger_without_tables_or_notices_never_pauses(counted_node, db, rows):
     """Each pause would send the rows so far to their leader."""
 
     def requests():
-        before = metric(quiet_node, "phantomdb_leader_requests_total")
+        before = metric(counted_node, "phantomdb_leader_requests_total")
         with db.transaction(force_rollback=True):
             copy_in(db, lines, "COPY doc FROM STDIN")
             db.execute("UPDATE doc SET n = n + 1")
-        return metric(quiet_node, "phantomdb_leader_requests_total") - before
+        return metric(counted_node, "phantomdb_leader_requests_total") - before
 
     # Long enough for a bulk load.
     lines = [f"{-key}\t0\t{'0' * 100}\n" for key in range(rows)]
@@ -193,15 +196,15 @@ def test_a_condition_reaches_the_scan_inside_a_set_function(db, at_most, securit
 
 
 @pytest.mark.parametrize("security", ["INVOKER", "DEFINER SET search_path = public"])
-def test_a_policy_function_of_one_query_runs_no_statements(quiet_node, db, rows, security):
+def test_a_policy_function_of_one_query_runs_no_statements(counted_node, db, rows, security):
     db.execute(f"""
         CREATE FUNCTION is_readable(doc int) RETURNS bool STABLE SECURITY {security}
             LANGUAGE plpgsql
             AS 'BEGIN RETURN EXISTS (SELECT FROM member WHERE team = doc % 10); END';
         CREATE POLICY readable ON doc USING (is_readable(id)); SET ROLE {ROLE}""")
-    before = metric(quiet_node, "phantomdb_statements_total")
+    before = metric(counted_node, "phantomdb_statements_total")
     assert result(db, "SELECT count(*) FROM doc") == [(rows // 2,)]
-    assert metric(quiet_node, "phantomdb_statements_total") - before < PAGE_ROWS
+    assert metric(counted_node, "phantomdb_statements_total") - before < PAGE_ROWS
 
 
 @pytest.mark.parametrize(
@@ -212,11 +215,11 @@ def test_a_policy_function_of_one_query_runs_no_statements(quiet_node, db, rows,
         "SELECT nextval('ids') FROM (SELECT nextval('jobs')) j, generate_series(1, 999) LIMIT 999",
     ],
 )
-def test_values_under_a_limit_are_drawn_in_batches_if_none_is_left_over(quiet_node, db, query):
+def test_values_under_a_limit_are_drawn_in_batches_if_none_is_left_over(counted_node, db, query):
     db.execute("CREATE SEQUENCE ids; CREATE SEQUENCE jobs")
-    before = metric(quiet_node, "phantomdb_statements_total")
+    before = metric(counted_node, "phantomdb_statements_total")
     db.execute(query.format("(SELECT nextval('ids') id FROM generate_series(1, 1000)) drawn"))
-    assert metric(quiet_node, "phantomdb_statements_total") - before < 100
+    assert metric(counted_node, "phantomdb_statements_total") - before < 100
 
 
 def switches(node, thread=""):
@@ -225,24 +228,24 @@ def switches(node, thread=""):
     return sum(int(SWITCHES.search(it)[1]) for it in statuses if it.startswith(f"Name:\t{thread}"))
 
 
-def test_a_repeated_execute_is_not_parsed_again(quiet_node, db):
+def test_a_repeated_execute_is_not_parsed_again(counted_node, db):
     db.execute("PREPARE one AS SELECT n FROM doc WHERE id = $1")
-    before = switches(quiet_node, "parse")
+    before = switches(counted_node, "parse")
     for _ in range(200):
         assert db.execute("EXECUTE one (7)", prepare=False).fetchall() == [(0,)]
-    assert switches(quiet_node, "parse") - before < 100
+    assert switches(counted_node, "parse") - before < 100
 
 
-def test_a_page_with_calls_stays_on_one_thread(quiet_node, db):
+def test_a_page_with_calls_stays_on_one_thread(counted_node, db):
     """A hand-over to a worker and back would cost two context switches for each call."""
     db.execute(
         "CREATE FUNCTION noted(k int) RETURNS int LANGUAGE plpgsql "
         "AS $$ BEGIN RAISE DEBUG 'call'; RETURN k; END $$"
     )
     calls = 1000
-    before = switches(quiet_node)
+    before = switches(counted_node)
     assert len(result(db, f"SELECT noted(id) FROM doc ORDER BY id LIMIT {calls}")) == calls
-    assert switches(quiet_node) - before < calls
+    assert switches(counted_node) - before < calls
 
 
 def test_rounds_of_deferred_triggers_do_not_each_check_the_deferred_keys(db, rows, at_most):
@@ -259,3 +262,16 @@ def test_rounds_of_deferred_triggers_do_not_each_check_the_deferred_keys(db, row
     with at_most(calls=rounds, keys=16 * rows):
         db.execute(f"INSERT INTO link SELECT id FROM doc; INSERT INTO audit VALUES ({rounds})")
     assert result(db, "SELECT count(*) FROM link") == [(rows + rounds,)]
+
+
+@pytest.mark.slow
+def test_the_node_reads_few_keys_by_itself_after_schema_changes(counted_node, port):
+    """Otherwise the bounds of this file would hold only between its garbage collections."""
+    with fresh_database(port) as database, database.connect() as db:
+        db.execute("CREATE TABLE event (day int PRIMARY KEY) PARTITION BY LIST (day)")
+        for day in range(100):
+            db.execute(f"CREATE TABLE event_{day} PARTITION OF event FOR VALUES IN ({day})")
+        for _ in range(2 * COLLECTION_S):
+            before = metric(counted_node, "phantomdb_keys_read_total")
+            time.sleep(1)
+            assert metric(counted_node, "phantomdb_keys_read_total") - before <= KEYS_SPARE

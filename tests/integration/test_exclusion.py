@@ -116,13 +116,13 @@ def test_drawn_writes_have_postgresqls_results(node, oracle, column):
 
 
 @pytest.mark.parametrize("rows", [1_000, pytest.param(100_000, marks=pytest.mark.slow)])
-def test_a_row_is_compared_only_with_its_neighbours(quiet_node, rows):
+def test_a_row_is_compared_only_with_its_neighbours(counted_node, rows):
     def keys_read(sql):
-        before = metric(quiet_node, "phantomdb_keys_read_total")
+        before = metric(counted_node, "phantomdb_keys_read_total")
         db.execute(sql)
-        return metric(quiet_node, "phantomdb_keys_read_total") - before
+        return metric(counted_node, "phantomdb_keys_read_total") - before
 
-    with fresh_database(quiet_node.pg.port) as made, made.connect() as db:
+    with fresh_database(counted_node.pg.port) as made, made.connect() as db:
         create_stays(db)
         new = f"SELECT n, 1, int4range(4 * n, 4 * n + 1) FROM generate_series(1, {rows}) n"
         assert keys_read(f"INSERT INTO stays {new}") < 20 * rows
@@ -168,9 +168,9 @@ def test_ranges_of_all_widths_conflict_as_in_postgresql(node, oracle, rule):
 
 @pytest.mark.parametrize("rows", [1_000, pytest.param(100_000, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("rule", WIDER_RULES)
-def test_a_range_is_compared_only_with_those_nearby(quiet_node, rule, rows):
+def test_a_range_is_compared_only_with_those_nearby(counted_node, rule, rows):
     add = f"ALTER TABLE t ADD EXCLUDE USING gist ({rule})"
-    with fresh_database(quiet_node.pg.port) as made, made.connect() as db:
+    with fresh_database(counted_node.pg.port) as made, made.connect() as db:
         db.execute(
             "CREATE EXTENSION btree_gist; CREATE TABLE t (room int, a int4range, b int4range)"
         )
@@ -178,7 +178,7 @@ def test_a_range_is_compared_only_with_those_nearby(quiet_node, rule, rows):
         new = f"SELECT 1, int4range(9 * n, 9 * n + 1), '[1,2)' FROM generate_series(1, {rows}) n"
         db.execute(f"INSERT INTO t {new}")
 
-        before = metric(quiet_node, "phantomdb_keys_read_total")
+        before = metric(counted_node, "phantomdb_keys_read_total")
         db.execute("UPDATE t SET a = int4range(lower(a), upper(a) + 4)")
         db.execute(add)
-        assert metric(quiet_node, "phantomdb_keys_read_total") - before < 40 * rows
+        assert metric(counted_node, "phantomdb_keys_read_total") - before < 40 * rows

@@ -27,8 +27,8 @@ STATEMENTS = [
 
 
 @pytest.fixture(scope="module", params=slow_except([4, 256], {4}))
-def sessions(quiet_node, request):
-    with connections(quiet_node, quiet_node, quiet_node) as opened:
+def sessions(counted_node, request):
+    with connections(counted_node, counted_node, counted_node) as opened:
         db = opened[0]
         db.execute("""
             CREATE TABLE people (id int PRIMARY KEY, email text UNIQUE, boss int, visits int);
@@ -45,11 +45,13 @@ def sessions(quiet_node, request):
 
 
 @pytest.mark.parametrize(("statement", "expected", "requests"), STATEMENTS)
-def test_requests_do_not_grow_with_the_shards(quiet_node, sessions, statement, expected, requests):
-    before = metric(quiet_node, "phantomdb_leader_requests_total")
+def test_requests_do_not_grow_with_the_shards(
+    counted_node, sessions, statement, expected, requests
+):
+    before = metric(counted_node, "phantomdb_leader_requests_total")
     for n in range(RUNS):
         assert result(sessions[0], statement.format(n=n)) == expected
-    assert metric(quiet_node, "phantomdb_leader_requests_total") - before <= requests * RUNS
+    assert metric(counted_node, "phantomdb_leader_requests_total") - before <= requests * RUNS
 
 
 def test_a_statement_that_outgrows_its_guess_returns_each_row_once(sessions):
@@ -103,7 +105,7 @@ def test_a_write_that_finds_no_row_waits_for_a_table_lock(sessions, email, tag):
     assert finish() == tag
 
 
-def test_a_long_statement_is_not_repeated_for_each_shard(quiet_node, sessions):
+def test_a_long_statement_is_not_repeated_for_each_shard(counted_node, sessions):
     db = sessions[0]
     db.execute("INSERT INTO notes SELECT 600, generate_series(1, 300)")
     count = "SELECT count(*) FROM notes WHERE person = 600 AND n + g > 0"
@@ -111,9 +113,9 @@ def test_a_long_statement_is_not_repeated_for_each_shard(quiet_node, sessions):
     lookups = ", ".join(f"({BOSS} a.email = 'e{n}')" for n in range(3))
 
     def keys_read(query):
-        before = metric(quiet_node, "phantomdb_keys_read_total")
+        before = metric(counted_node, "phantomdb_keys_read_total")
         assert result(db, query)[0][0] == 180_000
-        return metric(quiet_node, "phantomdb_keys_read_total") - before
+        return metric(counted_node, "phantomdb_keys_read_total") - before
 
     assert keys_read(f"SELECT ({slow}), {lookups}") < 1.5 * keys_read(slow)
 

@@ -12,8 +12,8 @@ KEYS_SPARE = 50
 
 
 @pytest.fixture(scope="module")
-def database(quiet_node):
-    with fresh_database(quiet_node.pg.port) as database, database.connect() as db:
+def database(counted_node):
+    with fresh_database(counted_node.pg.port) as database, database.connect() as db:
         db.execute(
             "CREATE TABLE event (id int, day int, n int, PRIMARY KEY (id, day)) "
             "PARTITION BY RANGE (day)"
@@ -43,11 +43,11 @@ def database(quiet_node):
     ],
     ids=["ranges in order", "merged", "join keys", "outer row"],
 )
-def test_a_query_reads_few_keys_of_other_partitions(quiet_node, database, query, rows, keys):
+def test_a_query_reads_few_keys_of_other_partitions(counted_node, database, query, rows, keys):
     with database.connect() as db:
-        before = metric(quiet_node, "phantomdb_keys_read_total")
+        before = metric(counted_node, "phantomdb_keys_read_total")
         assert len(result(db, query)) == rows
-        assert metric(quiet_node, "phantomdb_keys_read_total") - before <= keys + KEYS_SPARE
+        assert metric(counted_node, "phantomdb_keys_read_total") - before <= keys + KEYS_SPARE
 
 
 @pytest.mark.parametrize(

@@ -19,15 +19,15 @@ COUNTS = "SELECT tableoid::regclass::text, count(*) FROM events GROUP BY 1 ORDER
 
 
 @pytest.fixture
-def made(quiet_node):
-    with fresh_database(quiet_node.pg.port) as made:
+def made(counted_node):
+    with fresh_database(counted_node.pg.port) as made:
         with made.connect() as db:
             db.execute(SCHEMA)
         yield made
 
 
 @pytest.mark.parametrize("is_distributed", [False, pytest.param(True, marks=pytest.mark.slow)])
-def test_copy_routes_rows_and_parameters_prune_partitions(quiet_node, made, is_distributed):
+def test_copy_routes_rows_and_parameters_prune_partitions(counted_node, made, is_distributed):
     with made.connect() as db:
         if is_distributed:
             db.execute("SELECT create_distributed_table('events', 'id', shard_count => 2)")
@@ -41,10 +41,10 @@ def test_copy_routes_rows_and_parameters_prune_partitions(quiet_node, made, is_d
         assert db.execute(COUNTS).fetchall() == [("early", 100), ("late", 100), ("rest", 1800)]
         for verb in ("SELECT id", "DELETE"):
             for day in (3, 13):
-                before = metric(quiet_node, "phantomdb_keys_read_total")
+                before = metric(counted_node, "phantomdb_keys_read_total")
                 found = db.execute(f"{verb} FROM events WHERE day = %s", [day], prepare=True)
                 assert found.rowcount == 10
-                assert metric(quiet_node, "phantomdb_keys_read_total") - before < 500
+                assert metric(counted_node, "phantomdb_keys_read_total") - before < 500
 
 
 @pytest.mark.slow

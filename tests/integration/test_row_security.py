@@ -27,8 +27,8 @@ def _secured(port):
 
 
 @pytest.fixture
-def db(quiet_node):
-    yield from _secured(quiet_node.pg.port)
+def db(counted_node):
+    yield from _secured(counted_node.pg.port)
 
 
 @pytest.fixture
@@ -36,14 +36,14 @@ def cluster_db(shared_cluster):
     yield from _secured(shared_cluster.nodes[0].pg.port)
 
 
-def test_a_prepared_statement_reads_only_the_keys_of_the_current_tenant(quiet_node, db):
+def test_a_prepared_statement_reads_only_the_keys_of_the_current_tenant(counted_node, db):
     db.execute("ANALYZE notes")  # Otherwise an automatic one would read the table meanwhile.
     db.execute(AS_TENANT)
     for tenant in (1, 2, 3):
         db.execute(f"SET app.tenant = {tenant}")
-        before = metric(quiet_node, "phantomdb_keys_read_total")
+        before = metric(counted_node, "phantomdb_keys_read_total")
         assert db.execute("SELECT tenant FROM notes", prepare=True).fetchall() == [(tenant,)] * 10
-        assert metric(quiet_node, "phantomdb_keys_read_total") - before < 100
+        assert metric(counted_node, "phantomdb_keys_read_total") - before < 100
 
 
 def test_a_policy_on_the_distribution_column_selects_one_shard(db):

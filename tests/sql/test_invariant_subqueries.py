@@ -34,12 +34,12 @@ STATEMENTS = {
 
 
 @pytest.mark.parametrize("name", STATEMENTS)
-def test_keys_are_bounded_by_the_size_of_the_table(oracle, quiet_node, name):
+def test_keys_are_bounded_by_the_size_of_the_table(oracle, counted_node, name):
     with fresh_database(oracle) as made, made.connect() as db:
         db.execute(TABLE)
         wanted = db.execute(STATEMENTS[name]).fetchall()
-    with fresh_database(quiet_node.pg.port) as made, made.connect() as db:
+    with fresh_database(counted_node.pg.port) as made, made.connect() as db:
         db.execute(TABLE)
-        before = metric(quiet_node, "phantomdb_keys_read_total")
+        before = metric(counted_node, "phantomdb_keys_read_total")
         assert db.execute(STATEMENTS[name]).fetchall() == wanted
-        assert ROWS <= metric(quiet_node, "phantomdb_keys_read_total") - before <= KEYS_MAX
+        assert ROWS <= metric(counted_node, "phantomdb_keys_read_total") - before <= KEYS_MAX

@@ -92,8 +92,8 @@ def wanted(oracle):
 
 
 @pytest.fixture(scope="module")
-def local(quiet_node):
-    with shop(quiet_node.pg.port) as db:
+def local(counted_node):
+    with shop(counted_node.pg.port) as db:
         yield db
 
 
@@ -117,8 +117,8 @@ def test_the_corpus_has_a_hundred_statements():
 
 
 @pytest.mark.parametrize("author", AUTHORS)
-def test_keys_are_bounded_by_the_rows_needed(wanted, local, quiet_node, author):
-    check(wanted, local, [quiet_node], author)
+def test_keys_are_bounded_by_the_rows_needed(wanted, local, counted_node, author):
+    check(wanted, local, [counted_node], author)
 
 
 @pytest.mark.slow

@@ -14,13 +14,13 @@ KEYS_PER_TRANSACTION = 200
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("style", driver.STYLES)
-def test_the_standard_mix_keeps_the_database_consistent(quiet_node, style):
-    with fresh_database(quiet_node.pg.port) as made, made.connect() as db:
+def test_the_standard_mix_keeps_the_database_consistent(counted_node, style):
+    with fresh_database(counted_node.pg.port) as made, made.connect() as db:
         data.create(db)
         data.load(db, SCALE)
-        before = metric(quiet_node, "phantomdb_keys_read_total")
+        before = metric(counted_node, "phantomdb_keys_read_total")
         done = driver.run(made.url, style, SCALE, clients=CLIENTS, seconds=300, most=EACH)
-        keys = metric(quiet_node, "phantomdb_keys_read_total") - before
+        keys = metric(counted_node, "phantomdb_keys_read_total") - before
         assert (done.counts.total(), done.counts.keys()) == (CLIENTS * EACH, driver.MIX.keys())
         assert keys < KEYS_PER_TRANSACTION * CLIENTS * EACH
         assert data.violated_conditions(db) == []
