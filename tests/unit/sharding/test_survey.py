@@ -1,4 +1,4 @@
-"""What a node reports about the groups of its cluster."""
+"""The survey lists the groups that still count a removed node as a voter."""
 
 from unittest.mock import Mock
 

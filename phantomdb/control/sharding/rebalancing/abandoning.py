@@ -1,6 +1,6 @@
 """Gives up shards whose copies are all lost, so that their tables can be used again.
 
-A group that no table uses is given up once it has no quorum, although a copy may survive.
+A group that no table uses can be given up once it has no quorum, although a copy may survive.
 One entry removes the lost nodes and places the groups on others, which found them again, empty.
 The new replicas have greater ids and terms than any former one, so routes and reports of the former
 life are superseded. `repairs` then makes the tables whole.

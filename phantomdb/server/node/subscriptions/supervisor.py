@@ -137,7 +137,7 @@ class _Supervised:
             where = f"at {format_lsn(failure.lsn)}" if failure.lsn else "in its copy"
             why = f"error {failure.sqlstate} of {failure.table or 'a commit'} {where}"
 
-        # The write fails if the subscription was dropped, which can be what failed its worker.
+        # Dropping a subscription can fail its worker. This write then fails, and is not logged.
         store, is_written = self._supervisor.store, False
         try:
             await store.change(self._stored, paused)
