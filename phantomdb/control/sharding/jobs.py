@@ -148,6 +148,15 @@ class ClusterState:
         groups = [placement.group] if placement.is_shard else [placement.group, ROWS_GROUP]
         return [self.actual.get(group) for group in groups]
 
+    def can_elect(self, placement: Placement, *, without: int = 0) -> bool:
+        """Whether a majority of the reported voters is reachable, not counting one node.
+
+        They differ from the wanted voters during a move, and while a stand-in votes.
+        """
+        reachable = {it.id for it in self.hosts.values() if it.is_reachable} - {without}
+        voters = [it.voters if it else set(placement.voters) for it in self.reports(placement)]
+        return all(2 * len(it & reachable) > len(it) for it in voters)
+
 
 def basis(hosts: Hosts, excused: frozenset[int]) -> str:
     """Describe the nodes' conditions, counting the `excused` ones as up."""

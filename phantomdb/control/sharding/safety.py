@@ -1,12 +1,14 @@
 """Refuses a drain or removal that would lose a group's last copy or its quorum. Pure.
 
-These checks give operators a reason in advance. The core refuses an unsafe step regardless.
+The core refuses an unsafe step of a drain regardless, so that check only gives a reason in advance.
+Nothing else guards a removal without a drain.
 """
 
 from collections.abc import Sequence
 from dataclasses import replace
 
 from phantomdb.base.errors import Refused
+from phantomdb.control.sharding.jobs import ClusterState
 from phantomdb.control.sharding.placement import Condition, Hosts, Placement, has_quorum
 from phantomdb.control.sharding.planner import Kind, Move, Rules, apply, awaited_hosts, plan
 from phantomdb.control.sharding.policy import DEFAULT_POLICY, Policy
@@ -54,9 +56,25 @@ def check_loss(node: int, hosts: Hosts, placements: Sequence[Placement]) -> None
             raise _obstacle(node, hosts, placement)
 
 
+def check_removal(node: int, cluster: ClusterState, placements: Sequence[Placement]) -> None:
+    """Raise as `check_loss` does, and also if a used group's reported voters need the node."""
+    check_loss(node, cluster.hosts, placements)
+    for placement in placements:
+        is_used = not placement.is_shard or placement.group in cluster.sizes
+        votes = any(it and node in it.voters for it in cluster.reports(placement))
+        if is_used and votes and not cluster.can_elect(placement, without=node):
+            name, what = cluster.hosts[node].name, _subject(placement)
+            message = f"{name} cannot leave: {what} would have no quorum without its vote"
+            hint = f"Start {name}. If it is lost for good, see `phantomdb recover`."
+            raise CannotLeave(message, hint=hint)
+
+
+def _subject(placement: Placement) -> str:
+    return f"group {placement.group}" if placement.is_shard else "the catalog"
+
+
 def _obstacle(node: int, hosts: Hosts, placement: Placement) -> CannotLeave:
-    host, rest = hosts[node], placement.nodes - {node}
-    what = f"group {placement.group}" if placement.is_shard else "the catalog"
+    host, rest, what = hosts[node], placement.nodes - {node}, _subject(placement)
     cannot = f"{host.name} cannot leave"
     if not rest and not host.is_reachable:
         message = f"{cannot}: it is unreachable, and has the last copy of {what}"

@@ -1,4 +1,4 @@
-"""Abandoning a group removes its unreachable nodes, which other groups must not need."""
+"""Abandoning a group or replacing a node removes a member, which other groups must not need."""
 
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
@@ -6,26 +6,36 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from phantomdb.base.errors import Refused
+from phantomdb.control.consensus.members import Actual
 from phantomdb.control.sharding.jobs import ClusterState
 from phantomdb.control.sharding.placement import Host, Placement
 from phantomdb.control.sharding.rebalancing.abandoning import assess
+from phantomdb.control.sharding.rebalancing.operations import Operations
 
 DOWN, USED, UNUSED = 1, 3, 4
+REMOVED = 9
 
 
-def survey_with(voters_in_use):
-    """Return a survey of the moment after a node has gone: the used group still has a leader."""
+def survey_with(voters_in_use, reported=None, unused=(DOWN, 2)):
+    """Return a survey of the moment after a node has gone: the used group still has a leader.
+
+    `reported` has the voters that groups have now, where they differ from the wanted ones.
+    """
     hosts = {node: Host(node, f"n{node}") for node in (1, 2, 3)}
     hosts[DOWN] = replace(hosts[DOWN], is_reachable=False)
-    voters = {USED: voters_in_use, UNUSED: [DOWN, 2]}
+    voters = {USED: voters_in_use, UNUSED: unused}
     placements = {
         group: Placement.founded(group, it, USED, len(it)) for group, it in voters.items()
     }
+    actual = {
+        group: Actual(it[0], frozenset(it), frozenset(), frozenset(it))
+        for group, it in (reported or {}).items()
+    }
     survey = Mock(
         node=AsyncMock(distributed_tables=AsyncMock(return_value=[])),
-        look=AsyncMock(return_value=ClusterState("", hosts, placements, {}, {USED: 1})),
+        look=AsyncMock(return_value=ClusterState("", hosts, placements, actual, {USED: 1})),
         leaders=lambda: {USED: voters_in_use[-1]},
-        holders=voters.get,
+        holders=(voters | (reported or {})).get,
         is_heard=lambda node: node != DOWN,
     )
     survey.store.state.running = None
@@ -45,3 +55,38 @@ async def test_an_unused_group_is_abandoned_although_a_copy_survives():
 async def test_a_node_stays_if_a_used_group_needs_it(voters, reason):
     with pytest.raises(Refused, match=reason):
         await assess(survey_with(voters), [UNUSED])
+
+
+async def abandon_the_unused_group(survey):
+    await assess(survey, [UNUSED])
+
+
+async def replace_the_node(survey):
+    await Operations.check_loss(Mock(survey=survey), DOWN)
+
+
+@pytest.mark.parametrize("remove", [abandon_the_unused_group, replace_the_node])
+@pytest.mark.parametrize(
+    ("wanted", "reported"),
+    [
+        pytest.param([2], [DOWN], id="the only copy is moving away"),
+        pytest.param([2, 3], [DOWN, 3], id="one of two copies is moving away"),
+        pytest.param([2], [2, DOWN], id="a stand-in votes"),
+        pytest.param([DOWN, 2, 3], [DOWN, 2, REMOVED], id="a removed node still votes"),
+    ],
+)
+async def test_a_node_stays_if_a_used_group_needs_its_present_vote(remove, wanted, reported):
+    with pytest.raises(Refused, match="group 3 would have no quorum without its vote"):
+        await remove(survey_with(wanted, {USED: reported}))
+
+
+async def test_a_node_goes_if_the_other_present_voters_are_a_majority():
+    loss = await assess(survey_with([2, 3], {USED: [DOWN, 2, 3]}), [UNUSED])
+    assert loss.nodes == [DOWN]
+
+
+async def test_an_unused_group_is_abandoned_if_its_present_voters_have_no_quorum():
+    survey = survey_with([DOWN, 2, 3], {UNUSED: [2, DOWN]}, unused=[2])
+    await replace_the_node(survey)
+    loss = await assess(survey, [UNUSED])
+    assert (loss.tables, loss.nodes) == ({UNUSED: []}, [DOWN])

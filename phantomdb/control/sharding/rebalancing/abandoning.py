@@ -69,7 +69,8 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
 
     # Refuse if a needed copy survives, or if the request omits another lost shard.
     led = survey.leaders()
-    dead = {it.group for it in shards if it.group not in led and not has_quorum(it.voters, hosts)}
+    electing = {it.group for it in shards if has_quorum(it.voters, hosts) and cluster.can_elect(it)}
+    dead = {it.group for it in shards} - led.keys() - electing
     holders = {it: _holders(survey, cluster.placements[it]) for it in dead | set(groups)}
     for group in sorted(it for it in holders if tables[it] or it not in dead):
         if alive := sorted(it for it in holders[group] if survey.is_heard(it)):
@@ -93,7 +94,7 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
     # A group that has just lost its quorum still has a leader, so it does not count as dead.
     kept = [it for it in cluster.needed() if it.group not in holders]
     for node in lost:
-        safety.check_loss(node, hosts, kept)
+        safety.check_removal(node, cluster, kept)
     return Loss(cluster, {group: sorted(tables[group]) for group in sorted(holders)}, lost)
 
 
