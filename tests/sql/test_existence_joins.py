@@ -17,8 +17,8 @@ ANALYZE
 
 
 @pytest.mark.parametrize("shards", [0, 3])
-def test_one_row_proves_a_key(sharding_node, shards):
-    with fresh_database(sharding_node.pg.port) as database, database.connect() as db:
+def test_one_row_proves_a_key(counted_node, shards):
+    with fresh_database(counted_node.pg.port) as database, database.connect() as db:
         db.execute(TABLES)
         if shards:
             db.execute(f"SELECT create_distributed_table('sale', 'id', shard_count => {shards})")
@@ -28,8 +28,8 @@ def test_one_row_proves_a_key(sharding_node, shards):
             sales = f"SELECT FROM sale WHERE customer = c.id AND {condition}"
             return db.execute(f"SELECT count(*) FROM customer c WHERE {test} ({sales})").fetchone()
 
-        before = metric(sharding_node, "phantomdb_keys_read_total")
+        before = metric(counted_node, "phantomdb_keys_read_total")
         assert [count("EXISTS"), count("NOT EXISTS")] == [(20,), (10,)]
-        assert metric(sharding_node, "phantomdb_keys_read_total") - before < 1_000
+        assert metric(counted_node, "phantomdb_keys_read_total") - before < 1_000
         assert count("EXISTS", "id % 5000 > 4990") == (9,)
         assert count("EXISTS", "id > c.id * 1000") == (10,)

@@ -52,10 +52,10 @@ def counting(node):
 
 
 @pytest.fixture(scope="module")
-def both(oracle, quiet_node):
+def both(oracle, counted_node):
     with (
         fresh_database(oracle, "short") as theirs,
-        fresh_database(quiet_node.pg.port, "short") as ours,
+        fresh_database(counted_node.pg.port, "short") as ours,
         theirs.connect() as wanted,
         ours.connect() as found,
     ):
@@ -66,9 +66,9 @@ def both(oracle, quiet_node):
 
 
 @pytest.mark.parametrize("name", STATEMENTS)
-def test_a_warm_statement_needs_no_planning_and_no_worker(both, quiet_node, name):
+def test_a_warm_statement_needs_no_planning_and_no_worker(both, counted_node, name):
     both.warm_up(STATEMENTS[name], 1)
-    with counting(quiet_node) as counts:
+    with counting(counted_node) as counts:
         for value in range(1, RUNS + 1):
             both.compare(STATEMENTS[name], value)
 
@@ -81,9 +81,9 @@ def test_a_warm_statement_needs_no_planning_and_no_worker(both, quiet_node, name
 
 
 @pytest.mark.parametrize("name", WRITES)
-def test_a_warm_write_needs_no_planning_and_no_worker(both, quiet_node, name):
+def test_a_warm_write_needs_no_planning_and_no_worker(both, counted_node, name):
     both.warm_up(WRITES[name], 1)
-    with counting(quiet_node) as counts:
+    with counting(counted_node) as counts:
         for value in range(1, RUNS + 1):
             both.compare(WRITES[name], value)
     assert counts["worker_queries"] <= BACKGROUND
@@ -119,7 +119,7 @@ def test_reused_writers_forget_their_last_execution(both, sql):
 
 
 @pytest.mark.parametrize("rows", slow_except([1_000, 100_000], {1_000}))
-def test_a_kept_plan_that_meets_a_common_value_reads_few_keys(both, quiet_node, rows):
+def test_a_kept_plan_that_meets_a_common_value_reads_few_keys(both, counted_node, rows):
     both.execute(f"""
         DROP TABLE IF EXISTS job; CREATE TABLE job (id int PRIMARY KEY, state int, queue int);
         INSERT INTO job SELECT k, k % 2 * k, (1 - k % 2) * k FROM generate_series(1, {rows}) k;
@@ -129,7 +129,7 @@ def test_a_kept_plan_that_meets_a_common_value_reads_few_keys(both, quiet_node, 
     for common in (0, 2), (3, 0):
         for _ in range(5):
             both.warm_up(sql, 1, 2)
-        with counting(quiet_node) as counts:
+        with counting(counted_node) as counts:
             both.compare(sql, *common)
         assert counts["keys_read"] <= 100
 
@@ -143,9 +143,9 @@ def test_a_kept_plan_that_meets_a_common_value_reads_few_keys(both, quiet_node, 
         "SELECT (SELECT max(day) FROM post WHERE author = a) FROM (SELECT $1::int a OFFSET 0) s",
     ],
 )
-def test_subqueries_keep_their_plans(both, quiet_node, sql):
+def test_subqueries_keep_their_plans(both, counted_node, sql):
     both.warm_up(sql, 1)
-    with counting(quiet_node) as counts:
+    with counting(counted_node) as counts:
         for value in range(1, RUNS + 1):
             both.compare(sql, value)
     assert counts["kept_plan_queries"] >= RUNS
@@ -189,12 +189,12 @@ def test_a_kept_plan_finds_each_row_of_a_list_once(both, rest):
         both.warm_up(f"SELECT id, day FROM post WHERE {rest}", *values)
 
 
-def test_a_reused_writer_moves_between_shards(both, quiet_node):
+def test_a_reused_writer_moves_between_shards(both, counted_node):
     both.execute("CREATE TABLE tag (k int, id int, v int, PRIMARY KEY (k, id), UNIQUE (k, v))")
     both.sessions[1].execute("SELECT create_distributed_table('tag', 'k', shard_count => 4)")
     upsert = "INSERT INTO tag VALUES ($1, $2, $2) ON CONFLICT (k, id) DO UPDATE SET v = tag.v + 10"
     update = "UPDATE tag SET v = v + 100 * $2::int WHERE k = $1"
-    with counting(quiet_node) as counts:
+    with counting(counted_node) as counts:
         for value in range(RUNS):
             for sql in upsert, update:
                 both.compare(f"{sql} RETURNING *", value % 7, value % 3)
@@ -202,12 +202,12 @@ def test_a_reused_writer_moves_between_shards(both, quiet_node):
     both.compare("SELECT * FROM tag")
 
 
-def test_a_warm_deferred_check_needs_no_worker(both, quiet_node):
+def test_a_warm_deferred_check_needs_no_worker(both, counted_node):
     both.execute(
         "CREATE TABLE vote (id int PRIMARY KEY, post int REFERENCES post INITIALLY DEFERRED)"
     )
     for first in 1, 1 + RUNS:
-        with counting(quiet_node) as counts:
+        with counting(counted_node) as counts:
             for value in range(first, first + RUNS):
                 both.execute("BEGIN")
                 both.compare("INSERT INTO vote VALUES ($1::int, $1) RETURNING id", value)
@@ -230,9 +230,9 @@ def test_a_kept_plan_follows_writes_and_schema_changes(both):
 
 
 @pytest.mark.parametrize("seed", slow_except(range(20), {0, 1}))
-def test_drawn_queries_keep_their_answers_when_warm(both, quiet_node, seed):
+def test_drawn_queries_keep_their_answers_when_warm(both, counted_node, seed):
     drawn = drawn_plans.Queries(seed)
-    with counting(quiet_node) as counts:
+    with counting(counted_node) as counts:
         for _ in range(50):
             both.warm_up(drawn.statement())
     assert counts["kept_plan_queries"] > 0
@@ -255,8 +255,8 @@ def test_a_count_checks_the_entries_of_an_index_with_another_collation(both):
         "(WITH RECURSIVE r AS (SELECT id UNION SELECT 0 FROM r) SELECT count(*) FROM r)",
     ],
 )
-def test_work_without_a_budget_is_left_to_workers(both, quiet_node, value):
-    with counting(quiet_node) as counts:
+def test_work_without_a_budget_is_left_to_workers(both, counted_node, value):
+    with counting(counted_node) as counts:
         for _ in range(RUNS):
             both.compare(f"SELECT {value} FROM author WHERE number = $1", 1)
     assert counts["worker_queries"] >= RUNS
