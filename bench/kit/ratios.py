@@ -105,6 +105,7 @@ def main(arguments: list[str], results: Path = ROOT / "test-results") -> int:
         recorded.unlink(missing_ok=True)
         tests = [""] if options.all else sorted(it["test"] for it in RATIOS.values())
         command = [sys.executable, "-P", "-m", "pytest", "-s", "--no-skips", "--benchmark-quiet"]
+        command.append("--runxfail")  # A known miss would otherwise count as a skip.
         command += [f"--benchmark-json={recorded}", *(f"bench/suites/{it}" for it in tests)]
         status = subprocess.run([*command, *for_pytest], cwd=ROOT, check=False).returncode
     text = recorded.read_text() if recorded.exists() else ""

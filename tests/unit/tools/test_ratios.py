@@ -33,6 +33,29 @@ def test_a_run_without_ratios_fails(tmp_path):
     assert ratios.main([f"--results={tmp_path}/run"], tmp_path) == 1
 
 
+SUITE = """
+import pytest
+from kit.targets import known_miss
+
+def test_copy(benchmark):
+    benchmark.pedantic(int)
+    benchmark.extra_info["local / postgres"] = 0.1
+    {ending}
+"""
+
+
+@pytest.mark.parametrize(
+    ("ending", "status"), [("known_miss(['copy: MISSED'])", 0), ("pytest.skip('no peer')", 1)]
+)
+def test_a_skip_fails_a_run_but_a_known_miss_does_not(tmp_path, monkeypatch, ending, status):
+    suite = tmp_path / "bench" / "suites" / "test_shards.py"
+    suite.parent.mkdir(parents=True)
+    suite.write_text(SUITE.format(ending=ending))
+    options = ["-c", str(ratios.ROOT / "pyproject.toml"), f"--rootdir={tmp_path}"]
+    monkeypatch.setattr(ratios, "ROOT", tmp_path)
+    assert ratios.main(["--all", *options], tmp_path) == status
+
+
 def test_the_picture_in_the_manual_is_of_the_saved_run():
     saved = json.loads(ratios.SAVED.read_text())
     assert saved.keys() == ratios.RATIOS.keys()
