@@ -53,6 +53,8 @@ def test_a_skip_fails_a_run_but_a_known_miss_does_not(tmp_path, monkeypatch, end
     suite.write_text(SUITE.format(ending=ending))
     options = ["-c", str(ratios.ROOT / "pyproject.toml"), f"--rootdir={tmp_path}"]
     monkeypatch.setattr(ratios, "ROOT", tmp_path)
+    # pytest-benchmark measures nothing in what it takes for a parallel worker.
+    monkeypatch.delenv("PYTEST_XDIST_WORKER", raising=False)
     assert ratios.main(["--all", *options], tmp_path) == status
 
 
