@@ -4,16 +4,17 @@ The core refuses an unsafe step of a drain regardless, so that check only gives 
 Nothing else guards a removal without a drain.
 """
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from phantomdb.base.errors import Refused
+from phantomdb.base.errors import NoLeader, Refused
 from phantomdb.control.sharding.jobs import ClusterState
 from phantomdb.control.sharding.placement import Condition, Hosts, Placement, has_quorum
 from phantomdb.control.sharding.planner import Kind, Move, Rules, apply, awaited_hosts, plan
 from phantomdb.control.sharding.policy import DEFAULT_POLICY, Policy
 
 _START_THEM = "Start the unreachable nodes, or remove them first."
+_RECOVER = "If a node is lost for good, see `phantomdb recover`."
 
 
 class CannotLeave(Refused):
@@ -56,17 +57,28 @@ def check_loss(node: int, hosts: Hosts, placements: Sequence[Placement]) -> None
             raise _obstacle(node, hosts, placement)
 
 
-def check_removal(node: int, cluster: ClusterState, placements: Sequence[Placement]) -> None:
-    """Raise as `check_loss` does, and also if a used group's reported voters need the node."""
+def check_removal(
+    node: int, cluster: ClusterState, placements: Sequence[Placement], led: Collection[int]
+) -> None:
+    """Raise as `check_loss` does, and also if a used group's present voters need the node.
+
+    `led` has the groups with a leader. Only a leader reports voters, and only committed ones. So if
+    a shard should be able to elect but has no leader, its voters are in doubt: raises `NoLeader`.
+    """
     check_loss(node, cluster.hosts, placements)
-    for placement in placements:
-        is_used = not placement.is_shard or placement.group in cluster.sizes
+    name = cluster.hosts[node].name
+    used = [it for it in placements if not it.is_shard or it.group in cluster.sizes]
+    for placement in used:
         votes = any(it and node in it.voters for it in cluster.reports(placement))
-        if is_used and votes and not cluster.can_elect(placement, without=node):
-            name, what = cluster.hosts[node].name, _subject(placement)
+        if votes and not cluster.can_elect(placement, without=node):
+            what = _subject(placement)
             message = f"{name} cannot leave: {what} would have no quorum without its vote"
-            hint = f"Start {name}. If it is lost for good, see `phantomdb recover`."
-            raise CannotLeave(message, hint=hint)
+            raise CannotLeave(message, hint=f"Start {name}, or let a running move end. {_RECOVER}")
+    for placement in (it for it in used if it.is_shard and it.group not in led):
+        if cluster.can_elect(placement, without=node):
+            message = f"group {placement.group} has no leader, and may need the vote of {name}"
+            hint = f"If that lasts, start the unreachable nodes. {_RECOVER}"
+            raise NoLeader(message, hint=hint)
 
 
 def _subject(placement: Placement) -> str:

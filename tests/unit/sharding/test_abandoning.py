@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from phantomdb.base.errors import Refused
+from phantomdb.base.errors import NoLeader, Refused
 from phantomdb.control.consensus.members import Actual
 from phantomdb.control.sharding.jobs import ClusterState
 from phantomdb.control.sharding.placement import Host, Placement
@@ -90,3 +90,38 @@ async def test_an_unused_group_is_abandoned_if_its_present_voters_have_no_quorum
     await replace_the_node(survey)
     loss = await assess(survey, [UNUSED])
     assert (loss.tables, loss.nodes) == ({UNUSED: []}, [DOWN])
+
+
+@pytest.mark.parametrize("remove", [abandon_the_unused_group, replace_the_node])
+@pytest.mark.parametrize(
+    "reported",
+    [
+        pytest.param({}, id="this node has started since the last report"),
+        pytest.param({USED: [2]}, id="a promotion is in the log, but not committed"),
+    ],
+)
+async def test_a_node_stays_while_a_used_group_that_should_elect_has_no_leader(remove, reported):
+    survey = survey_with([2], reported)
+    await remove(survey)
+    survey.leaders = dict
+    with pytest.raises(NoLeader, match="group 3 has no leader, and may need the vote of n1"):
+        await remove(survey)
+
+
+async def test_a_group_that_waits_for_another_node_delays_no_replacement():
+    survey = survey_with([3], {USED: [3]})
+    survey.leaders = dict
+    with pytest.raises(NoLeader):
+        await replace_the_node(survey)
+    hosts = (await survey.look()).hosts
+    hosts[3] = replace(hosts[3], is_reachable=False)
+    await replace_the_node(survey)
+
+
+async def test_a_refusal_during_a_move_says_to_wait():
+    survey = survey_with([2], {USED: [DOWN]})
+    survey.leaders = dict
+    survey.store.state.running = Mock(previous={USED: Placement.founded(USED, [DOWN], USED, 1)})
+    with pytest.raises(Refused, match="has a copy of group 3") as refusal:
+        await abandon_the_unused_group(survey)
+    assert "Try again when" in refusal.value.hint

@@ -116,7 +116,7 @@ class Admission:
                 logger.warning("%s at %s may not join: %s", join.name, join.address, error)
             return error.refusal
         except PhantomError as error:
-            why = error.message
+            why = f"{error.message}. {error.hint}" if error.hint else error.message
         # A node that rejoins must not return to an id whose removal may still commit.
         code = "IN_DOUBT" if join.former_id and proposed.is_set() else "NOT_READY"
         return Refusal(code, f"cannot add a node yet: {why}")

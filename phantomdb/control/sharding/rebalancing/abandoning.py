@@ -25,6 +25,8 @@ from phantomdb.core.changes import Changes
 #: A group's replica ids skip this many additions, since its last member list may be unknown.
 _SKIPPED_ADDITIONS = 1_024
 _ADDITIONS_MAX = 65_535
+_KEEP_THE_COPY = "Start the other nodes, or stop all and use `phantomdb recover`, which keeps it."
+_AWAIT_THE_MOVE = "It is moving. Try again when `phantomdb rebalance status` shows no running job."
 
 
 class CannotAbandon(Refused):
@@ -74,7 +76,8 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
     holders = {it: _holders(survey, cluster.placements[it]) for it in dead | set(groups)}
     for group in sorted(it for it in holders if tables[it] or it not in dead):
         if alive := sorted(it for it in holders[group] if survey.is_heard(it)):
-            hint = "Start the other nodes, or stop all and use `phantomdb recover`, which keeps it."
+            job = survey.store.state.running
+            hint = _AWAIT_THE_MOVE if job and group in job.previous else _KEEP_THE_COPY
             message = f"{survey.membership.nodes.name_of(alive[0])} has a copy of group {group}"
             raise CannotAbandon(message, hint=hint if group in dead else "")
     if others := sorted(it for it in dead if tables[it] and it not in groups):
@@ -94,7 +97,7 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
     # A group that has just lost its quorum still has a leader, so it does not count as dead.
     kept = [it for it in cluster.needed() if it.group not in holders]
     for node in lost:
-        safety.check_removal(node, cluster, kept)
+        safety.check_removal(node, cluster, kept, led)
     return Loss(cluster, {group: sorted(tables[group]) for group in sorted(holders)}, lost)
 
 

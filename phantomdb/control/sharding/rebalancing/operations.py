@@ -243,7 +243,7 @@ class Operations:
     async def check_loss(self, node: int) -> None:
         """Raise `Refused` unless the cluster can do without a node's copies at once."""
         cluster = await self.survey.look()
-        safety.check_removal(node, cluster, cluster.needed())
+        safety.check_removal(node, cluster, cluster.needed(), self.survey.leaders())
 
 
 def single_move(cluster: ClusterState, group: int, source: int, target: int) -> list[Move]:
