@@ -13,7 +13,7 @@ import pathlib, sys
 from phantomdb import core
 from phantomdb.cli import main
 if pathlib.Path(sys.argv.pop(1)).exists() and "n3" in sys.argv:
-    core.FEATURES &= ~(1 << 60)
+    core.FEATURES &= ~(15 << 60)
 main()
 """
 ROUTINE = """

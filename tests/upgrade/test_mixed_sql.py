@@ -22,7 +22,7 @@ if pathlib.Path(sys.argv.pop(1)).exists() and "n3" in sys.argv:
 main()
 """
 #: Likewise, a node of release level 0.
-START_AT_LEVEL_0 = START.replace("67108864 | 3 << 38 | 1 << 44 | 1 << 48 | 15 << 54", "1 << 60")
+START_AT_LEVEL_0 = START.replace("67108864 | 3 << 38 | 1 << 44 | 1 << 48 | 15 << 54", "15 << 60")
 
 
 @pytest.mark.slow

@@ -293,6 +293,8 @@ POLICY = 1_048_576
 RECOVERY = 134_217_728
 #: Release level 1, as a feature (`rust_core/base/src/release.rs`).
 LEVEL_1 = 1 << 60
+#: Release level 2.
+LEVEL_2 = 1 << 61
 
 
 @message(tag=10)

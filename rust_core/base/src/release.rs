@@ -12,7 +12,7 @@ pub struct ReleaseLevel(pub usize);
 
 impl ReleaseLevel {
     /// The level of this build.
-    pub const CURRENT: Self = Self(1);
+    pub const CURRENT: Self = Self(2);
     /// The highest level that a feature word can hold.
     pub const MAX: Self = Self(POSITIONS.len());
 

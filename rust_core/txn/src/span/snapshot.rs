@@ -114,7 +114,7 @@ impl Fences {
             .caller
             .transaction
             .as_ref()
-            .filter(|_| is_serializable && level >= ReleaseLevel::CURRENT);
+            .filter(|_| is_serializable && level >= ReleaseLevel(1));
         self.reads =
             recording.map(|it| it.reads.clone()).or_else(|| query.pushdown.as_ref()?.reads());
         for group in groups {
@@ -452,8 +452,7 @@ fn fence_of(query: &Query, set: u32, at: Timestamp, level: ReleaseLevel) -> Fenc
         skips.push(range(RelationId::schema(set)));
     }
     // An older leader lacks `WaitPolicy::Pass`.
-    let conflicts =
-        planned.awaited_conflicts().filter(|_| level >= ReleaseLevel::CURRENT).collect();
+    let conflicts = planned.awaited_conflicts().filter(|_| level >= ReleaseLevel(1)).collect();
     let is_here = |oid| planned.tables.iter().any(|it| it.oid == oid && it.reads_set(set));
     let mut repeated_reads = query.repeated_reads.clone();
     repeated_reads.again.retain(|(oid, _)| is_here(*oid));

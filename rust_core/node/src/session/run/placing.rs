@@ -285,7 +285,7 @@ fn needs_newer_leader(planned: &Planned, features: u64) -> bool {
     // An earlier release has other system relations.
     let reads_system =
         || features & SHARDS != 0 && planned.tables.iter().any(|it| it.colocation == NO_COLOCATION);
-    ReleaseLevel::of(features) < ReleaseLevel::CURRENT
+    ReleaseLevel::of(features) < ReleaseLevel(1)
         && (planned.query.needs_current_leader() || reads_system())
 }
 
@@ -298,7 +298,7 @@ pub(super) fn note_rewritten_reads(
 ) {
     let is_needed =
         session.transaction.as_ref().is_some_and(|it| it.changes_catalog && it.has_savepoint())
-            && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel::CURRENT
+            && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1)
             && session.isolation(services).0 == Level::Serializable;
     let planned = session.running.as_ref().and_then(|it| it.query()).filter(|_| is_needed);
     let Some((planned, transaction)) = planned.zip(session.transaction.as_ref()) else { return };

@@ -90,7 +90,7 @@ fn a_rollback_is_answered_when_its_link_breaks() {
 #[test]
 fn an_older_node_is_asked_for_no_confirmation() {
     let mut cluster = Cluster::new(1, 3);
-    cluster.features &= !ReleaseLevel(1).bits();
+    cluster.features &= !ReleaseLevel::MAX.bits();
     let mut bank = Bank::on(cluster);
     let mut holder = bank.transfer();
     delay_gateway(&mut bank, true);
