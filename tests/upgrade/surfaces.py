@@ -76,7 +76,7 @@ def read(node):
             found[f"{name} nearest"] = db.execute(NEAREST.format(s=name)).fetchall()
             for command in KEYS.format(s=name).split(","):
                 found[command.strip()] = cache.execute_command(*command.split())
-            # The time itself moves, because the cluster's clock stops while all nodes are down.
+            # Earlier releases stored it by the cluster's clock, which may have lagged.
             found[f"{name} expires"] = cache.expiretime(f"{name}:text") >= EXPIRES_AT - 60
             wait_green(node, name)
             result = send(node.search, "POST", f"/{name}/_search", SEARCH)[1]

@@ -172,10 +172,6 @@ class CoreConnection:
         """Set whether the cache is full, and whether uses are recorded."""
         self._post("configure", is_full, tracks_uses)
 
-    def set_clock_gain(self, gain_ms: int) -> None:
-        """Set the time that the cluster's clock has yet to gain."""
-        self._post("set_clock_gain", gain_ms)
-
     def set_bound_gets(self, number: int, texts: list[tuple[str, str]]) -> None:
         """Answer `RespBindings`."""
         self._post("set_bound_gets", number, texts)

@@ -52,10 +52,6 @@ class Resp:
         """Set whether the shortcut leaves writes to Python, and whether uses are recorded."""
         self._core.configure(is_full, tracks_uses)
 
-    def set_clock_gain(self, gain_ms: int) -> None:
-        """Set the time that the cluster's clock has yet to gain, which lengthens times to live."""
-        self._core.set_clock_gain(gain_ms)
-
     def set_bound_gets(self, number: int, texts: Mapping[str, str]) -> None:
         """Answer `RespBindings` with a SELECT for each key prefix, so that the shortcut can GET.
 

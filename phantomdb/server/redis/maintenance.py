@@ -49,7 +49,6 @@ class Maintenance:
 
     async def load(self) -> None:
         """Read the settings."""
-        self._watch_clock()
         await self.settings.read()
         self._apply()
         await self._store.tables.read_shards()
@@ -68,7 +67,6 @@ class Maintenance:
 
     async def report(self) -> None:
         """Send the bytes written since the last report, and whether writes are refused."""
-        self._watch_clock()
         written_bytes = self._store.counts.bytes_written + self._resp.counters()["bytes_written"]
         new_bytes, self._reported_bytes = written_bytes - self._reported_bytes, written_bytes
         self._evictor.add_written(new_bytes)
@@ -125,12 +123,6 @@ class Maintenance:
         needs_writes = self._store.is_full or bool(self._store.published_events & {"set", "new"})
         self._resp.configure(is_full=needs_writes, tracks_uses=self._tracks_uses())
         self._store.touch = self._resp.touch if self._tracks_uses() else None
-
-    def _watch_clock(self) -> None:
-        """Tell the shortcut the clock's gain. That shrinks, so a late value is safe."""
-        clock = self._store.clock
-        clock.observe(trio.current_time())
-        self._resp.set_clock_gain(clock.gain_ms())
 
     async def _uses(self, ids: list[bytes]) -> list[tuple[int, int]]:
         """Return each key's latest use and highest frequency on any node."""

@@ -29,14 +29,13 @@ from phantomdb.server.redis.clients.shared import SharedClient, shared_commands
 from phantomdb.server.redis.clients.state import Client, Server
 from phantomdb.server.redis.commands import execute
 from phantomdb.server.redis.commands.table import Args
-from phantomdb.server.redis.maintenance import REFRESH_S, UNLIMITED_S, Maintenance
+from phantomdb.server.redis.maintenance import REFRESH_S, Maintenance
 from phantomdb.server.redis.peers import Peers
 from phantomdb.server.redis.replies import ReplyError, encode, encode_scalar
 from phantomdb.server.redis.scripts import evaluation
 from phantomdb.server.redis.scripts.evaluation import Evaluator
 from phantomdb.server.redis.scripts.library import Library
 from phantomdb.server.redis.store.bindings import FILL_S, Bindings, Misses, select_json
-from phantomdb.server.redis.store.clock import ExpiryClock
 from phantomdb.server.redis.store.job import Job, Request
 from phantomdb.server.redis.store.keyspace import Store
 from phantomdb.server.redis.store.runner import Runner
@@ -92,7 +91,6 @@ class CacheService:
             tables,
             Bindings(pool, misses, is_upgraded),
             random,
-            ExpiryClock(self._clock_lag_ms),
             self._publish_event,
             is_upgraded,
             has_level,
@@ -157,15 +155,10 @@ class CacheService:
         self._nursery = nursery
         self._server.runner.start(nursery)
         nursery.start_soon(self._repeat, "read the shards of keys", self._read_shards)
-        nursery.start_soon(self._repeat, "watch the clock", self._watch_clock)
 
     async def _read_shards(self) -> None:
         await self._server.store.tables.read_shards()
         await trio.sleep(REFRESH_S)
-
-    async def _watch_clock(self) -> None:
-        self._server.store.clock.observe(trio.current_time())
-        await trio.sleep(UNLIMITED_S)
 
     def take_shared(self, event: SharedCommands, catalog_version: int) -> None:
         """Start a batch in a secondary process, without waiting."""
@@ -303,10 +296,6 @@ class CacheService:
             if has_failed:
                 self._server.store.tables.forget()
                 await trio.sleep(RETRY_S)
-
-    def _clock_lag_ms(self) -> int:
-        stats = self._node.stats()
-        return stats["wall_clock_ms"] - stats["clock_ms"]
 
 
 async def _has_run(

@@ -60,10 +60,6 @@ impl Resp {
         self.reactor().post(vec![self.configured(is_full, tracks_uses)]);
     }
 
-    fn set_clock_gain(&self, gain_ms: i64) {
-        self.post(RespCommand::SetClockGain(gain_ms));
-    }
-
     fn set_bound_gets(&self, number: u64, texts: Vec<(String, String)>) {
         self.post(RespCommand::SetBoundGets(number, texts));
     }

@@ -16,7 +16,8 @@ impl Replica for Replication {
     }
 
     fn clock_ms(&mut self) -> u64 {
-        self.clock_now().ms()
+        let now = self.clock_now();
+        Self::wall_ms(self, now)
     }
 
     fn leader(&self, group: GroupId) -> NodeId {
@@ -108,6 +109,10 @@ impl gateway::Leaders for Replication {
 }
 
 impl Cluster for Replication {
+    fn wall_ms(&self, cluster_time: Timestamp) -> u64 {
+        Self::wall_ms(self, cluster_time)
+    }
+
     fn node(&self) -> NodeId {
         Self::node(self)
     }

@@ -27,6 +27,8 @@ pub trait Cluster: Leaders {
     fn is_settled(&self) -> bool;
     /// The clock now, at or above all stamps that this node has seen.
     fn clock_now(&mut self) -> Timestamp;
+    /// The agreed wall time in Unix milliseconds, given the cluster's time. Keys expire by it.
+    fn wall_ms(&self, cluster_time: Timestamp) -> u64;
     /// Issues a timestamp; `None` until the clock's bound is durable.
     fn tick(&mut self) -> Option<Timestamp>;
 }
@@ -185,6 +187,10 @@ impl ReadClock for ClusterView {
     fn present(&self) -> Option<Timestamp> {
         self.0.hlc.present(self.0.clock.monotonic_ns())
     }
+
+    fn wall_ms(&self, cluster_time: Timestamp) -> u64 {
+        Cluster::wall_ms(self, cluster_time)
+    }
 }
 
 impl Cluster for ClusterView {
@@ -214,6 +220,10 @@ impl Cluster for ClusterView {
 
     fn clock_now(&mut self) -> Timestamp {
         self.0.hlc.now(self.0.clock.monotonic_ns())
+    }
+
+    fn wall_ms(&self, cluster_time: Timestamp) -> u64 {
+        self.0.hlc.wall_ms(cluster_time, &*self.0.clock)
     }
 
     fn tick(&mut self) -> Option<Timestamp> {

@@ -70,12 +70,11 @@ async def _type(db: Keyspace, args: Args) -> Reply:
 async def _expire(db: Keyspace, args: Args, *, command: str) -> Reply:
     options = _expire_options(args[2:]) if args[2:] else set()
     given_ms = integer(args[1]) * (1 if command.startswith("p") else 1_000)
-    clock = db.store.clock
     is_plain = not options and not command.endswith("at") and 0 < given_ms < INT_MAX // 2
     if is_plain and db.transaction.access is Access.OPTIMISTIC:
-        return _expire_after_commit(db, args[0], clock.expiry_in(0, given_ms))
+        return _expire_after_commit(db, args[0], given_ms)
 
-    expires = (clock.expiry_at if command.endswith("at") else clock.expiry_in)(db.now_ms, given_ms)
+    expires = given_ms if command.endswith("at") else db.now_ms + given_ms
     if given_ms < INT_MIN or max(given_ms, expires) > INT_MAX:
         raise ReplyError(f"ERR invalid expire time in '{command}' command")
     entry = db[args[0]]
@@ -124,8 +123,7 @@ async def _ttl(db: Keyspace, args: Args, *, unit_ms: int, is_absolute: bool) -> 
     entry = db[args[0]]
     if entry.expires is None:
         return -1 if entry.exists else -2
-    clock = db.store.clock
-    time_ms = (clock.wall_ms if is_absolute else clock.left_ms)(db.now_ms, entry.expires)
+    time_ms = entry.expires if is_absolute else entry.expires - db.now_ms
     return min((time_ms + unit_ms // 2) // unit_ms, INT_MAX)
 
 

@@ -45,13 +45,12 @@ def parse_options(words: Args, allowed: tuple[bytes, ...]) -> dict[bytes, bytes]
 
 
 def _expiry(db: Keyspace, options: dict[bytes, bytes], name: str) -> int | None:
-    """Return the time that the options give, by the cluster's clock."""
+    """Return the time that the options give, in Unix milliseconds."""
     unit = next((word for word in _TIMES if word in options), None)
     if unit is None:
         return None
     given_ms = integer(options[unit]) * (1_000 if unit.startswith(b"e") else 1)
-    clock = db.store.clock
-    expires = (clock.expiry_at if unit.endswith(b"at") else clock.expiry_in)(db.now_ms, given_ms)
+    expires = given_ms if unit.endswith(b"at") else db.now_ms + given_ms
     if given_ms <= 0 or max(given_ms, expires) > INT_MAX:
         raise ReplyError(f"ERR invalid expire time in '{name}' command")
     return expires

@@ -17,7 +17,6 @@ from phantomdb.server.redis.scripts.messages import (
     Request,
 )
 from phantomdb.server.redis.store.bindings import Bindings
-from phantomdb.server.redis.store.clock import ExpiryClock
 from phantomdb.server.redis.store.entry import Entry
 from phantomdb.server.redis.store.keyspace import (
     Counts,
@@ -57,7 +56,6 @@ class _BorrowedStore(Store):
     def __init__(self, conditions: Conditions, random: Random, touched: list[bytes]) -> None:
         self.bindings = _NoBindings()
         self.random = random
-        self.clock = ExpiryClock.frozen(*conditions.clock)
         self.is_upgraded = lambda: conditions.is_upgraded
         self.has_level = lambda: conditions.has_level
         self.touch = touched.extend if conditions.tracks_uses else None

@@ -17,7 +17,6 @@ def conditions_of(databases: Databases) -> Conditions:
         has_level=store.has_level(),
         tracks_uses=store.touch is not None,
         published_events=store.published_events,
-        clock=store.clock.freeze(),
         prefixes=(*store.bindings.bound, *store.bindings.followed),
     )
 

@@ -78,7 +78,6 @@ class Conditions(NamedTuple):
     has_level: bool
     tracks_uses: bool
     published_events: frozenset[str]
-    clock: tuple[int, int]
     #: The prefixes of the keys of database 0 that belong to tables.
     prefixes: tuple[bytes, ...]
 

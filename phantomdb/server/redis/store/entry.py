@@ -55,7 +55,7 @@ class Entry:
         self.kind = _NONE
         #: A string, the items of a small collection, or the root of a large sorted set's `Ranks`.
         self.value = b""
-        #: Milliseconds by the cluster's clock.
+        #: Unix milliseconds.
         self.expires: int | None = None
         #: A time to live that starts with an optimistic commit. Until then, `expires` is unknown.
         self.ttl_ms: int | None = None

@@ -19,7 +19,6 @@ from phantomdb.core.sql.pool import integer_rows
 from phantomdb.server.redis.limits import ELEMENT_BYTES, KEY_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.store.bindings import Bindings
-from phantomdb.server.redis.store.clock import ExpiryClock
 from phantomdb.server.redis.store.entry import KINDS, Entry, EntryState, Items
 from phantomdb.server.redis.store.tables import (
     HASH_BYTES,
@@ -106,7 +105,6 @@ class Store:
     tables: Tables
     bindings: Bindings
     random: Random
-    clock: ExpiryClock
     #: Publishes a keyspace notification, given the database, its name and keys.
     on_event: Callable[[int, str, list[bytes]], None]
     #: Returns whether all nodes can read streams, long fields and ranks.
@@ -370,7 +368,7 @@ class Keyspace:
                 entry.is_changed = was_changed
 
     async def clock_ms(self) -> int:
-        """Return the cluster's time."""
+        """Return the agreed wall time, in Unix milliseconds."""
         if not self._now_ms:
             self._now_ms = integer_rows(await self.transaction.query("SELECT phantom.clock()"))[0][
                 0

@@ -160,7 +160,7 @@ impl Front<'_> {
         }
         let leaders = self.host.cluster();
         state.sessions.set_standby(state.is_standby);
-        state.sessions.clock_ms = leaders.hlc().ms();
+        state.sessions.clock_ms = leaders.wall_ms(leaders.hlc());
         let wall_ns = state.resources.clock.wall_ns();
         let services = TxnServices {
             gateway: &mut state.gateway,

@@ -82,7 +82,6 @@ fn command(name: &str, input: &mut Decoder<'_>) -> Result<Command, Error> {
                 reserved_texts: input.decode()?,
             }),
             "close" => RespCommand::Close(conn(input)?),
-            "set_clock_gain" => RespCommand::SetClockGain(input.i64()?),
             "set_bound_gets" => RespCommand::SetBoundGets(input.u64()?, input.decode()?),
             _ => return Err(Error::message(format!("unknown command {name}"))),
         }),

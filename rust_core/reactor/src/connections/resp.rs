@@ -37,8 +37,7 @@ impl Listener {
     pub fn for_thread(&self) -> Self {
         let mut listener = Self::default();
         listener.shared.usage = Arc::clone(&self.shared.usage);
-        (listener.shared.is_full, listener.shared.clock_gain_ms) =
-            (self.shared.is_full, self.shared.clock_gain_ms);
+        listener.shared.is_full = self.shared.is_full;
         listener
     }
 
@@ -288,7 +287,6 @@ impl Connections {
                 self.write_one(net, id, now);
             }
             RespCommand::SetFull(is_full) => self.resp.shared.is_full = is_full,
-            RespCommand::SetClockGain(gain_ms) => self.resp.shared.clock_gain_ms = gain_ms,
             RespCommand::SetBoundGets(change, texts) if change == self.resp.changes => {
                 let bindings = self.resp.shared.bindings.clone();
                 self.threads.order_all(|| Order::BoundGets(bindings.clone(), texts.clone()));

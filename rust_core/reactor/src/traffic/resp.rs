@@ -36,8 +36,6 @@ pub enum RespCommand {
     Close(ConnId),
     /// Sets whether `maxmemory` is exceeded.
     SetFull(bool),
-    /// Sets the milliseconds that the cluster's clock has yet to gain.
-    SetClockGain(i64),
     /// Answers `Bindings` with the statement for GET of each key prefix.
     SetBoundGets(u64, Vec<(String, String)>),
     /// Sends the events of this listener and of search to a new serving process.

@@ -143,6 +143,12 @@ impl Replication {
         self.stamps.now(&*self.clock)
     }
 
+    /// The agreed wall time in Unix milliseconds, given the cluster's time.
+    #[inline]
+    pub fn wall_ms(&self, cluster_time: Timestamp) -> u64 {
+        self.stamps.wall_ms(cluster_time, &*self.clock)
+    }
+
     /// Merges a stamp into the clock; false if it is too far ahead.
     #[inline]
     pub fn observe(&mut self, stamp: Timestamp) -> bool {

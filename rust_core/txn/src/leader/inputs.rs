@@ -121,7 +121,7 @@ pub trait Replica {
     /// Issues a timestamp above all that this node has issued or seen. Returns `None` until the
     /// clock's durable upper bound covers it.
     fn tick(&mut self) -> Option<Timestamp>;
-    /// The cluster's time in Unix milliseconds.
+    /// The agreed wall time in Unix milliseconds, by which keys expire.
     fn clock_ms(&mut self) -> u64;
     /// The last known leader of a group.
     fn leader(&self, group: GroupId) -> NodeId;

@@ -77,6 +77,8 @@ pub trait ReadClock {
     fn last(&self) -> Timestamp;
     /// The current time; `None` while the clock cannot be trusted.
     fn present(&self) -> Option<Timestamp>;
+    /// The agreed wall time in Unix milliseconds, given the cluster's time.
+    fn wall_ms(&self, cluster_time: Timestamp) -> u64;
 }
 
 /// One session thread's access to the rows of the groups that its node leads.
@@ -212,7 +214,7 @@ impl LeaseReads {
         }
         let eval = &mut query.eval;
         eval.draws =
-            VolatileState::of(&mut self.random).at(now.ms()).with_clock(self.clock.clone());
+            VolatileState::of(&mut self.random).at(hlc.wall_ms(now)).with_clock(self.clock.clone());
         if !query.is_point {
             let at = (fragment.group, (hlc, now));
             let answer = self.run_short(at, planned, parameters, eval, &mut query.needs_worker);

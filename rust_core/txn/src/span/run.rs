@@ -160,7 +160,8 @@ pub(super) fn input_of(
     flows: &mut Flows<'_, '_>,
 ) -> FragmentInput {
     let Query { planned, parameters, eval, defers, .. } = query;
-    let clock_ms = flows.context.cluster.clock_now().ms();
+    let cluster_time = flows.context.cluster.clock_now();
+    let clock_ms = flows.context.cluster.wall_ms(cluster_time);
     let node = &mut *flows.context.node;
     let draws =
         VolatileState::of(&mut node.random).at(clock_ms).with_clock(Some(Arc::clone(&node.clock)));

@@ -78,9 +78,6 @@ pub struct Binding {
 pub struct Shared {
     /// Whether `maxmemory` is exceeded, so that writes go to the control plane.
     pub is_full: bool,
-    /// The milliseconds that the cluster's clock has yet to gain after an outage. Times to live are
-    /// lengthened by their share of it, so that they do not end early.
-    pub clock_gain_ms: i64,
     /// The bound tables.
     pub bindings: Vec<Binding>,
     /// For a `key_prefix`, the statement that selects a row's value by the rest of the key.

@@ -24,8 +24,6 @@ pub const JOINED_BYTES_MAX: usize = 256 << 10;
 const REPLY_BYTES_MAX: usize = RESULT_BYTES_MAX;
 /// Longer times to live go to the control plane, which checks for overflow: about 35,000 years.
 const TTL_MS_MAX: i64 = 1 << 50;
-/// While the cluster's clock catches up, it gains one millisecond in this many.
-const SLEW_PART: i64 = 20;
 
 /// Whether a row counts as a key, and the opposite for the existing row of an upsert. The kinds are
 /// `Entry::FOLLOWER` here and `Entry::STRING` below.
@@ -78,10 +76,7 @@ pub enum SimpleCommand {
 impl SimpleCommand {
     /// Recognises a command. `None` leaves it to the control plane.
     pub fn of(command: &Command, mode: &Mode, shared: &Shared) -> Option<Self> {
-        let mut plain = Self::by_name(command)?;
-        if let Self::Set { ttl_ms: Some(ttl_ms), .. } = &mut plain {
-            *ttl_ms += gained_ms(*ttl_ms, SLEW_PART, shared.clock_gain_ms);
-        }
+        let plain = Self::by_name(command)?;
         let is_short = |key: &[u8]| key.len() <= KEY_BYTES_MAX;
         let size_bytes: usize = command.iter().map(Vec::len).sum();
         let adds_data = matches!(plain, Self::Set { .. } | Self::Add(_));
@@ -168,12 +163,6 @@ impl SimpleCommand {
 
 fn ttl_ms(amount: &[u8], unit_ms: i64) -> Option<i64> {
     integer(amount)?.checked_mul(unit_ms).filter(|ms| (1..=TTL_MS_MAX).contains(ms))
-}
-
-/// The milliseconds that the cluster's clock gains during a duration: one in `part`, rounded up, and
-/// `gain_ms` at most. `phantomdb/server/redis/store/clock.py` has the same rule.
-fn gained_ms(duration_ms: i64, part: i64, gain_ms: i64) -> i64 {
-    (duration_ms.saturating_add(part - 1) / part).min(gain_ms).max(0)
 }
 
 /// The kinds of statements.
@@ -289,7 +278,6 @@ impl Context<'_> {
 struct Answer {
     read: Read,
     is_resp3: bool,
-    clock_gain_ms: i64,
     keys: usize,
     hits: usize,
 }
@@ -299,8 +287,7 @@ impl Answer {
         if read == Read::Many {
             reply::length(out, b'*', keys);
         }
-        let (is_resp3, clock_gain_ms) = (context.mode.is_resp3, context.shared.clock_gain_ms);
-        Self { read, is_resp3, clock_gain_ms, keys, hits: 0 }
+        Self { read, is_resp3: context.mode.is_resp3, keys, hits: 0 }
     }
 
     fn add(&mut self, entry: Option<Entry<'_>>, out: &mut Vec<u8>) {
@@ -312,9 +299,7 @@ impl Answer {
             }
             (Read::Exists, _) => {}
             (Read::Ttl(unit_ms), entry) => {
-                let gain_ms = self.clock_gain_ms;
-                let real = |ms: i64| ms - gained_ms(ms, SLEW_PART + 1, gain_ms);
-                let rounded = |ms: i64| real(ms).saturating_add(unit_ms / 2) / unit_ms;
+                let rounded = |ms: i64| ms.saturating_add(unit_ms / 2) / unit_ms;
                 reply::number(out, b':', entry.map_or(-2, |it| it.ttl_ms.map_or(-1, rounded)));
             }
         }

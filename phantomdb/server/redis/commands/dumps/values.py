@@ -168,8 +168,8 @@ def _options(words: Args) -> set[bytes]:
 def _expiry(db: Keyspace, text: bytes, *, is_absolute: bool) -> int | None:
     if (given_ms := integer(text)) < 0:
         raise ReplyError("ERR Invalid TTL value, must be >= 0")
-    convert = db.store.clock.expiry_at if is_absolute else db.store.clock.expiry_in
-    return min(convert(db.now_ms, given_ms), INT_MAX) if given_ms else None
+    expires = given_ms if is_absolute else db.now_ms + given_ms
+    return min(expires, INT_MAX) if given_ms else None
 
 
 @TABLE.add("restore", -4, GROW)

@@ -12,7 +12,6 @@ from phantomdb.server.redis.commands.streams.model import (
     listed,
     parse_bound,
     parse_id,
-    wall_ms,
 )
 from phantomdb.server.redis.commands.table import GROW, READ, WRITE, Args, Table, wrong_arity
 from phantomdb.server.redis.replies import NULL_ARRAY, OK, Reply, ReplyError
@@ -139,7 +138,7 @@ async def _xadd(db: Keyspace, args: Args) -> Reply:
         raise ReplyError(
             "ERR The stream has exhausted the last possible ID, unable to add more items"
         )
-    least = await wall_ms(db) << SEQUENCE_BITS if args[at] == b"*" else allowed.start
+    least = await db.clock_ms() << SEQUENCE_BITS if args[at] == b"*" else allowed.start
     new_id = max(least, stream.header.last_id + 1)
     if new_id >= allowed.stop:
         raise ReplyError(

@@ -9,7 +9,6 @@ from phantomdb.server.redis.commands.streams.model import (
     id_text,
     listed,
     parse_id,
-    wall_ms,
 )
 from phantomdb.server.redis.commands.table import GROW, READ, WRITE, Args, Table, bad_subcommand
 from phantomdb.server.redis.replies import OK, Reply, ReplyError, shown
@@ -100,7 +99,7 @@ async def _createconsumer(db: Keyspace, args: Args) -> Reply:
     check_names([consumer])
     if await deliveries.consumer(consumer):
         return 0
-    await deliveries.seen(consumer, await wall_ms(db))
+    await deliveries.seen(consumer, await db.clock_ms())
     deliveries.save()
     return 1
 
@@ -150,7 +149,7 @@ async def _groups(db: Keyspace, args: Args) -> Reply:
 @TABLE.add("xinfo|consumers", 4, READ)
 async def _consumers(db: Keyspace, args: Args) -> Reply:
     deliveries = await _named(await _described(db, args[1]), args[1], args[2])
-    now_ms = await wall_ms(db)
+    now_ms = await db.clock_ms()
     return [
         {b"name": it.name, b"pending": it.pending, b"idle": max(0, now_ms - it.seen_ms)}
         for it in await deliveries.consumers()

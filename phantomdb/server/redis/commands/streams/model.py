@@ -75,11 +75,6 @@ async def listed(entries: Iterable[StreamEntry]) -> list[Reply]:
     return [[id_text(number), words] async for some in Slices(entries) for number, words in some]
 
 
-async def wall_ms(db: Keyspace) -> int:
-    """Return the time for IDs and deliveries."""
-    return await db.clock_ms() + db.store.clock.offset_ms()
-
-
 @dataclass(slots=True)
 class Header:
     """The totals of a stream."""

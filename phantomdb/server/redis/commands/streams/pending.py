@@ -15,7 +15,6 @@ from phantomdb.server.redis.commands.streams.model import (
     open_group,
     parse_bound,
     parse_id,
-    wall_ms,
 )
 from phantomdb.server.redis.commands.table import READ, WRITE, Args, Table
 from phantomdb.server.redis.limits import INT_MAX
@@ -68,7 +67,7 @@ async def _xpending(db: Keyspace, args: Args) -> Reply:
             raise syntax_error()
     count = integer(rest[2])
     first, last = parse_bound(rest[0], is_end=False), parse_bound(rest[1], is_end=True)
-    deliveries, now_ms = await _group(db, args), await wall_ms(db)
+    deliveries, now_ms = await _group(db, args), await db.clock_ms()
     consumer = await deliveries.consumer(rest[3]) if rest[3:] else None
     if rest[3:] and not consumer:
         return []
@@ -152,7 +151,7 @@ def _leading_ids(words: Args) -> list[int]:
 
 @TABLE.add("xclaim", -6, WRITE)
 async def _xclaim(db: Keyspace, args: Args) -> Reply:
-    deliveries, now_ms = await _group(db, args), await wall_ms(db)
+    deliveries, now_ms = await _group(db, args), await db.clock_ms()
     idle_ms = integer(args[3], "Invalid min-idle-time argument for XCLAIM")
     claim, numbers = _Claim(deliveries, args[2], now_ms, idle_ms, now_ms), _leading_ids(args[4:])
     last_id = claim.parse(args[4 + len(numbers) :])
@@ -185,7 +184,7 @@ async def _xautoclaim(db: Keyspace, args: Args) -> Reply:
         else:
             raise syntax_error()
 
-    deliveries, now_ms = await _group(db, args), await wall_ms(db)
+    deliveries, now_ms = await _group(db, args), await db.clock_ms()
     check_names(args[2:3])
     claim = _Claim(deliveries, args[2], now_ms, idle_ms, now_ms, has_only_ids=has_only_ids)
 

@@ -14,7 +14,6 @@ from phantomdb.server.redis.commands.streams.model import (
     no_group,
     open_group,
     parse_id,
-    wall_ms,
 )
 from phantomdb.server.redis.commands.table import NO_KEY, READ, WRITE, Args, Table
 from phantomdb.server.redis.limits import INT_MAX
@@ -165,7 +164,7 @@ async def _xreadgroup(db: Keyspace, args: Args) -> Reply:
     found: list[tuple[bytes, Reply]] = []
     for key, text in zip(reading.keys, reading.ids, strict=True):
         await db.pacer.pause()
-        deliveries, now_ms = await _group(db, key, reading), await wall_ms(db)
+        deliveries, now_ms = await _group(db, key, reading), await db.clock_ms()
         if text != b">" and parse_id(text) < ID_MAX:
             found.append((key, await _redeliver(deliveries, reading, parse_id(text), now_ms)))
         elif entries := await _deliver(deliveries, reading, now_ms):

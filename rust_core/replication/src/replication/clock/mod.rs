@@ -25,6 +25,10 @@
 //!   learns of it steps forward to it. No such time is later than a majority of wall clocks, so one
 //!   wrong wall clock misleads no node. Nobody follows a learner, so it takes only the voters'
 //!   settled times, and waits if it is ahead.
+//!
+//! So physical time lags after an outage of all nodes. Keys expire by the *agreed wall time* instead:
+//! the time nearest to physical time that the wall clocks of no majority are all ahead of, or all
+//! behind. It stamps nothing, so it may jump in either direction.
 
 mod peers;
 mod physical;
@@ -61,6 +65,8 @@ const FOLLOW_NS: Nanos = 2 * peers::SAMPLE_NS;
 const JUDGE_EVERY_NS: Nanos = 50_000_000;
 /// Smaller steps forward are not reported.
 const TOLD_FROM_NS: Nanos = 1_000_000_000;
+/// Wall clocks that are this close to physical time agree with it.
+const WALL_NOISE_NS: Nanos = 20_000_000;
 const MS: Nanos = 1_000_000;
 
 /// A durable upper bound of all issued timestamps, which was `slack_ms` ahead of the clock when it
@@ -285,6 +291,11 @@ impl Stamps {
         self.is_settled().then(|| Bound { at: self.shared.hlc.last(), slack_ms: 0 })
     }
 
+    /// The agreed wall time in Unix milliseconds, given the cluster's time.
+    pub fn wall_ms(&self, cluster_time: Timestamp, clock: &dyn Clock) -> u64 {
+        self.shared.wall_ms(cluster_time, clock)
+    }
+
     /// The clock for other threads.
     pub fn shared(&self) -> Arc<SharedClock> {
         Arc::clone(&self.shared)
@@ -317,6 +328,7 @@ impl Stamps {
             is_unconfirmed: self.is_unconfirmed,
             is_asking: !self.peers.has_reported(to),
             network: self.network,
+            wall_lead_ns: clock.wall_ns().checked_signed_diff(physical_ns),
         }
     }
 
@@ -351,6 +363,7 @@ impl Stamps {
             self.events.push(ClockEvent::Settled);
         }
         self.go_forward(clock, now);
+        self.agree_on_wall(clock, now);
         let far_ahead_since = self.far_ahead_since.take().unwrap_or(now);
         if !self.is_settled() {
             return;
@@ -375,6 +388,23 @@ impl Stamps {
             self.far_ahead_since = Some(far_ahead_since);
         }
         self.slew = if own > heard + LEAD_MAX_NS { Slew::Back } else { Slew::ToWall };
+    }
+
+    /// Renews the agreed wall time. Without a majority, it runs on as it is.
+    fn agree_on_wall(&mut self, clock: &dyn Clock, now: Nanos) {
+        let own = self.physical.look(clock, self.slew);
+        let Some((earliest, latest)) = self.peers.wall_range(own, clock.wall_ns(), now) else {
+            return;
+        };
+        let agreed = own
+            .min(latest.saturating_add(WALL_NOISE_NS))
+            .max(earliest.saturating_sub(WALL_NOISE_NS));
+
+        // A small step back comes from a delayed report, and would revive keys that have just expired.
+        let step_back = self.shared.separate_wall_ns(clock).and_then(|it| it.checked_sub(agreed));
+        if step_back.is_none_or(|it| it == 0 || it > OFFSET_MAX_MS * MS) {
+            self.shared.publish_wall((agreed != own).then_some(agreed), now);
+        }
     }
 
     /// Steps forward to a majority's time, or to a new node's unconfirmed time.

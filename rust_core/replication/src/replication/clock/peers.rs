@@ -25,7 +25,8 @@ pub const SAMPLE_NS: Nanos = 2_000_000_000;
 /// A node's report of its clock and its sync latency.
 ///
 /// 25 bytes: physical u64, ahead i64, sync u64, flags u8 (1: settled, then two bits of the network:
-/// 0 lan, 1 shared, 2 wan, then 8: unconfirmed, 16: asking).
+/// 0 lan, 1 shared, 2 wan, then 8: unconfirmed, 16: asking). The write pressure and the lead of the
+/// wall clock may follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockReport {
     /// The sender's physical time.
@@ -45,7 +46,12 @@ pub struct ClockReport {
     pub is_asking: bool,
     /// The sender's configured network profile.
     pub network: Network,
+    /// How far the sender's wall clock is ahead of its physical time, from release level 2 on.
+    pub wall_lead_ns: Option<i64>,
 }
+
+/// The offset of the wall clock's lead in a report.
+const WALL_LEAD_AT: usize = 26;
 
 /// The position and mask of the network profile in the flags.
 const NETWORK_AT: u8 = 1;
@@ -75,6 +81,14 @@ impl ClockReport {
         bytes
     }
 
+    /// Adds the lead of the wall clock to an encoded report, after the byte of the write pressure.
+    pub fn append_wall_lead(&self, bytes: &mut Vec<u8>) {
+        if let Some(lead_ns) = self.wall_lead_ns {
+            bytes.resize(WALL_LEAD_AT, 0);
+            bytes.extend_from_slice(&lead_ns.to_le_bytes());
+        }
+    }
+
     /// Decodes a report, refusing a time that does not fit an `i64`.
     pub fn decode(bytes: &[u8]) -> Result<Self, BadFrame> {
         let mut r = Reader::new(bytes);
@@ -86,7 +100,18 @@ impl ClockReport {
         let (sync_ns, flags) = (r.u64()?, r.u8()?);
         let (is_settled, is_unconfirmed) = (flags & SETTLED != 0, flags & UNCONFIRMED != 0);
         let (is_asking, network) = (flags & ASKING != 0, network_of(flags));
-        Ok(Self { physical_ns, ahead_ns, sync_ns, is_settled, is_unconfirmed, is_asking, network })
+        let wall_lead = bytes.get(WALL_LEAD_AT..).and_then(<[u8]>::first_chunk);
+        let wall_lead_ns = wall_lead.copied().map(i64::from_le_bytes);
+        Ok(Self {
+            physical_ns,
+            ahead_ns,
+            sync_ns,
+            is_settled,
+            is_unconfirmed,
+            is_asking,
+            network,
+            wall_lead_ns,
+        })
     }
 }
 
@@ -305,6 +330,26 @@ impl PeerClocks {
         of_majority(times, self.members(now))
     }
 
+    /// The latest time that a majority's wall clocks have reached, and the earliest one that a majority's
+    /// have not passed. Both are the median if an odd number of voters all report.
+    pub fn wall_range(&self, own: Nanos, own_wall: Nanos, now: Nanos) -> Option<(Nanos, Nanos)> {
+        let bounds = |known: &PeerClock| {
+            let is_current = known.is_fresh(now) && known.newest.is_settled;
+            let lead_ns = known.newest.wall_lead_ns.filter(|_| is_current)?;
+            // A delayed report makes the peer's physical time seem early, but leaves its lead as it is.
+            let physical = known.at_least(now);
+            let wall = |physical: Nanos| physical.saturating_add_signed(lead_ns);
+            Some((wall(physical), wall(physical.max(own))))
+        };
+        let (lower, upper): (Vec<_>, Vec<_>) = self.counted(now).filter_map(bounds).unzip();
+        let members = self.members(now);
+        let reached = of_majority(self.with_own(lower.into_iter(), own_wall), members)?;
+
+        let mut upper = self.with_own(upper.into_iter(), own_wall);
+        upper.sort_unstable();
+        Some((reached, *upper.get(members / 2)?))
+    }
+
     /// The slowest known network profile of any member; `own` is this node's.
     pub fn network(&self, own: Network) -> Network {
         self.networks.values().copied().fold(own, Network::max)
@@ -359,6 +404,7 @@ mod tests {
             is_unconfirmed: false,
             is_asking: false,
             network: Network::Lan,
+            wall_lead_ns: None,
         };
         let mut peers = PeerClocks::default();
         peers.hear(NodeId(2), report(100 * S, true), S);
@@ -383,6 +429,7 @@ mod tests {
             is_unconfirmed: false,
             is_asking: false,
             network: Network::Lan,
+            wall_lead_ns: None,
         };
         let mut peers = PeerClocks::default();
         assert_eq!(peers.first(S, 0), None, "its own wall clock is no majority");
@@ -408,6 +455,7 @@ mod tests {
             is_unconfirmed: false,
             is_asking: false,
             network,
+            wall_lead_ns: None,
         };
         let mut peers = PeerClocks::default();
         assert_eq!(peers.network(Network::Shared), Network::Shared);
@@ -431,6 +479,7 @@ mod tests {
             is_unconfirmed: false,
             is_asking: false,
             network: Network::Lan,
+            wall_lead_ns: None,
         };
         for (network, marks) in Network::ALL.into_iter().flat_map(|n| (0..8).map(move |m| (n, m))) {
             let (is_settled, is_unconfirmed) = (marks & 1 != 0, marks & 2 != 0);

@@ -4,7 +4,7 @@
 //! it also advances while the thread that keeps it is asleep or stuck.
 
 use phantom_base::sync::{AtomicU64, Ordering};
-use phantom_base::{Hlc, Nanos, Timestamp};
+use phantom_base::{Clock, Hlc, Nanos, Timestamp};
 
 use super::MS;
 
@@ -19,6 +19,8 @@ pub struct SharedClock {
     bound: AtomicU64,
     /// Physical time less monotonic time, wrapping.
     offset_ns: AtomicU64,
+    /// The agreed wall time less monotonic time, wrapping; 0 while it is the cluster's time.
+    wall_offset_ns: AtomicU64,
 }
 
 impl SharedClock {
@@ -31,6 +33,27 @@ impl SharedClock {
         if self.bound.load(Ordering::Relaxed) != bound.0 {
             self.bound.store(bound.0, Ordering::Release);
         }
+    }
+
+    /// Sets the agreed wall time; `None` if it is the cluster's time.
+    pub(super) fn publish_wall(&self, wall_ns: Option<Nanos>, now: Nanos) {
+        let offset_ns = wall_ns.map_or(0, |it| it.wrapping_sub(now).max(1));
+        if self.wall_offset_ns.load(Ordering::Relaxed) != offset_ns {
+            self.wall_offset_ns.store(offset_ns, Ordering::Release);
+        }
+    }
+
+    /// The agreed wall time, unless it is the cluster's time.
+    #[inline]
+    pub(super) fn separate_wall_ns(&self, clock: &dyn Clock) -> Option<Nanos> {
+        let offset_ns = self.wall_offset_ns.load(Ordering::Acquire);
+        (offset_ns != 0).then(|| clock.monotonic_ns().wrapping_add(offset_ns))
+    }
+
+    /// The agreed wall time in Unix milliseconds, given the cluster's time.
+    #[inline]
+    pub fn wall_ms(&self, cluster_time: Timestamp, clock: &dyn Clock) -> u64 {
+        self.separate_wall_ns(clock).map_or(cluster_time.ms(), |it| it / MS)
     }
 
     /// The newest timestamp that the node has issued or seen.

@@ -50,6 +50,7 @@ fn report(at_ms: u64, we_are_ahead_ms: i64) -> ClockReport {
         is_unconfirmed,
         is_asking,
         network,
+        wall_lead_ns: None,
     }
 }
 
@@ -434,4 +435,41 @@ fn a_new_learner_that_is_ahead_waits_because_no_voter_follows_it() {
 
     assert!(!stamps.is_settled());
     assert_eq!(physical_ms(&mut stamps, &clock), 20_000);
+}
+
+/// The agreed wall time of a node less its physical time, after two peers have reported these leads of
+/// their wall clocks. `None` is a silent peer.
+fn agreed_lead_ms(own_lead_ms: u64, peers: [Option<i64>; 2]) -> i64 {
+    let clock = Set::at(99_000, own_lead_ms);
+    let mut stamps = settled(&clock);
+    let own = physical_ms(&mut stamps, &clock);
+    for (peer, lead_ms) in (2..).zip(peers).filter_map(|(peer, it)| Some((peer, it?))) {
+        let wall_lead_ns = Some(lead_ms * MS.cast_signed());
+        stamps.hear(NodeId(peer), ClockReport { wall_lead_ns, ..report(own, 0) }, &clock);
+    }
+    let now = stamps.now(&clock);
+    stamps.wall_ms(now, &clock).cast_signed() - now.ms().cast_signed()
+}
+
+#[test]
+fn the_agreed_wall_time_follows_a_majority_of_wall_clocks_and_no_single_one() {
+    let (hour, noise) = (HOUR_MS.cast_signed(), (WALL_NOISE_NS / MS).cast_signed());
+    assert_eq!(agreed_lead_ms(HOUR_MS, [Some(hour), Some(hour)]), hour - noise, "after an outage");
+    assert_eq!(agreed_lead_ms(HOUR_MS, [Some(hour), None]), hour - noise, "with one node down");
+    assert_eq!(agreed_lead_ms(HOUR_MS, [Some(9 * hour), Some(0)]), hour - noise, "the median");
+    assert_eq!(agreed_lead_ms(0, [Some(-hour), Some(-hour)]), noise - hour, "clocks were set back");
+    assert_eq!(agreed_lead_ms(HOUR_MS, [None, None]), 0, "one node is no majority");
+    assert_eq!(agreed_lead_ms(HOUR_MS, [Some(0), Some(0)]), 0);
+    for wrong in [hour, -hour] {
+        assert_eq!(agreed_lead_ms(0, [Some(wrong), None]), 0, "a tie keeps the cluster's time");
+    }
+}
+
+#[test]
+fn the_lead_of_the_wall_clock_follows_the_bytes_that_older_nodes_read() {
+    let sent = ClockReport { wall_lead_ns: Some(-7), ..report(1, 2) };
+    let mut bytes = sent.encode();
+    assert_eq!(ClockReport::decode(&bytes).unwrap(), report(1, 2));
+    sent.append_wall_lead(&mut bytes);
+    assert_eq!((ClockReport::decode(&bytes).unwrap(), bytes[25]), (sent, 0));
 }

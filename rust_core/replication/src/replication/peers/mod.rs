@@ -195,8 +195,13 @@ impl Replication {
         };
         *due = now + self.report_every;
         let features = self.announced(peer);
-        let mut clock = self.stamps.report(peer, &*self.clock).encode();
+        let report = self.stamps.report(peer, &*self.clock);
+        let mut clock = report.encode();
         self.pressures.append_to(&mut clock, features);
+        // Older nodes judge expiry by the cluster's time, so all do until the last one is upgraded.
+        if ReleaseLevel::of(self.common_features()) >= ReleaseLevel(2) {
+            report.append_wall_lead(&mut clock);
+        }
         let mut reports = vec![(Section::Clock, clock)];
         if ReleaseLevel::of(features) >= ReleaseLevel(1) {
             reports.extend(self.own_voters().map(|list| (Section::Voters, list.encode())));

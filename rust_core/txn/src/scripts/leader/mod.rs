@@ -137,6 +137,10 @@ impl Replica for FakeReplica {
 }
 
 impl ReadClock for FakeReplica {
+    fn wall_ms(&self, cluster_time: Timestamp) -> u64 {
+        cluster_time.ms()
+    }
+
     fn last(&self) -> Timestamp {
         Timestamp(self.last)
     }

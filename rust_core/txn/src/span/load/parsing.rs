@@ -91,7 +91,8 @@ impl Parsing {
         hidden_keys: Vec<[u8; 12]>,
         flows: &mut Flows<'_, '_>,
     ) -> FragmentInput {
-        let clock_ms = flows.context.cluster.clock_now().ms();
+        let cluster_time = flows.context.cluster.clock_now();
+        let clock_ms = flows.context.cluster.wall_ms(cluster_time);
         let node = &mut *flows.context.node;
         let clock = Some(Arc::clone(&node.clock));
         let draws = VolatileState::of(&mut node.random).at(clock_ms).with_clock(clock.clone());
