@@ -1,12 +1,13 @@
 //! The encryption and authentication policy for incoming and outgoing connections.
 //!
 //! - A client certificate names the client's role. Without one, the role's password is required.
-//! - Local clients are trusted by default, encrypted or not. An insecure node trusts all clients.
+//! - Clients of the Unix socket are trusted, and those on `localhost` if the node has no certificates.
+//!   An insecure node trusts all clients.
 //! - The node's own child processes are always trusted.
 //! - A remote connection must be encrypted before authentication starts.
 //! - If this node has a certificate, peer connections use mutual TLS.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use phantom_base::{Error, Severity, sqlstate};
@@ -24,7 +25,7 @@ pub struct Security {
     pub certificates: Option<Arc<Certificates>>,
     /// Trusts every client without authentication.
     pub is_insecure: bool,
-    /// Requires authentication from local clients too.
+    /// Requires authentication from all local clients, even those of the Unix socket.
     pub distrusts_loopback: bool,
 }
 
@@ -47,6 +48,15 @@ impl Security {
         certificates.map_or(Filter::Plain, |it| Filter::tls(it.dial_side()))
     }
 
+    /// Whether the clients at an address need no login.
+    ///
+    /// Only the node's user can open its Unix socket. A proxy or a sidecar makes remote clients seem
+    /// local, so no network address is trusted with certificates. Without them, only `localhost` is.
+    fn trusts(&self, address: &str) -> bool {
+        !self.distrusts_loopback
+            && (is_path(address) || self.certificates.is_none() && is_localhost(address))
+    }
+
     /// Decides how a client must authenticate, from its address and TLS state.
     pub(super) fn admission(&self, socket: &Socket) -> Admission {
         let encryption = socket.filter().encryption();
@@ -64,13 +74,14 @@ impl Security {
             }
             Some(it) => Admission::Role(it.name.clone()),
             None if self.is_insecure => Admission::Anyone,
-            None if !self.distrusts_loopback && is_loopback(&socket.address) => Admission::Anyone,
+            None if self.trusts(&socket.address) => Admission::Anyone,
             None => match encryption {
                 Some(tls) => Admission::Password(tls.end_point().map(<[u8]>::to_vec)),
                 // A Unix socket cannot be eavesdropped on.
                 None if is_path(&socket.address) => Admission::Password(None),
+                None if own.is_none() && is_loopback(&socket.address) => Admission::Password(None),
                 None => refused(
-                    "remote connections must be encrypted".to_owned(),
+                    "connections must be encrypted".to_owned(),
                     "Connect with sslmode=verify-full, and a password or a client certificate.",
                 ),
             },
@@ -88,6 +99,12 @@ fn refused(why: String, hint: &str) -> Admission {
 /// Whether a connection comes from this machine.
 fn is_loopback(address: &str) -> bool {
     address.parse().map_or(true, |it: SocketAddr| it.ip().to_canonical().is_loopback())
+}
+
+/// Whether a connection comes from 127.0.0.1 or `::1`. Service meshes dial from other loopback addresses.
+fn is_localhost(address: &str) -> bool {
+    let ip = address.parse().map(|it: SocketAddr| it.ip().to_canonical());
+    matches!(ip, Ok(IpAddr::V4(Ipv4Addr::LOCALHOST) | IpAddr::V6(Ipv6Addr::LOCALHOST)))
 }
 
 /// Whether a client came through a Unix socket, which has no numeric address.
