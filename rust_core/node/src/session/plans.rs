@@ -112,7 +112,6 @@ impl Sessions {
         };
         let is_write = prepared.is_write();
         let pieces = vec![Piece { text, offset: 0, is_write, prepared: Some(prepared), values }];
-        keep_text(&mut session.timing, &pieces);
         self.resume(id, Outcome::Text(pieces));
     }
 
@@ -253,10 +252,7 @@ impl Sessions {
                     self.cache.keep(session.pg.settings(), &wanted, &bound);
                 }
                 let outcome = match (bound, &wanted) {
-                    (Bound::Pieces(pieces), _) => {
-                        keep_text(&mut session.timing, &pieces);
-                        Outcome::Text(pieces)
-                    }
+                    (Bound::Pieces(pieces), _) => Outcome::Text(pieces),
                     (Bound::Statement(new), PreparePurpose::Renewed(old)) => {
                         renewed_outcome(old, new, version)
                     }
@@ -379,11 +375,4 @@ pub(super) enum Awaited {
     Commit,
     /// Look up the role that a client logs in as.
     Login,
-}
-
-/// Logs the client's text for a shared statement, whose own text lacks the literals.
-fn keep_text(timing: &mut Timing, pieces: &[Piece]) {
-    if pieces.iter().any(|piece| !piece.values.is_empty()) {
-        timing.keep_text();
-    }
 }

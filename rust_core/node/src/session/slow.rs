@@ -5,7 +5,7 @@
 //! its client is not counted.
 //!
 //! - Timing is cheap: it uses the time of the node's turn, and never reads a clock.
-//! - Parameter values are not logged, because a reader of the log may have no right to read rows.
+//! - Neither literals nor parameter values are logged, because a reader of the log may have no right to read rows.
 //! - The log is rate-limited. The number of omitted statements is logged at the end of the second.
 
 use minicbor::Encoder;
@@ -21,6 +21,7 @@ use phantom_wire::pg::{PgSession, Progress};
 use super::directory::Directory;
 use super::state::Session;
 use super::statistics::Execution;
+use super::statistics::normalize::{last_parameter, normalize};
 use crate::health::Tally;
 
 /// The limit on logged statements per second and front. People read the log, and a slow node has other work.
@@ -61,8 +62,6 @@ pub struct Timing {
     /// The start time; `None` between statements.
     since: Option<Nanos>,
     text: Option<Arc<str>>,
-    /// Whether `text` is the client's, with literals that the shared statement's text lacks.
-    keeps_text: bool,
     /// The current wait and its start time.
     waits: Option<(Wait, Nanos)>,
     /// The wait that was interrupted by waiting for the client.
@@ -80,9 +79,7 @@ impl Timing {
     /// Starts timing a statement, unless it is timed already, and records its text.
     pub fn begin(&mut self, now: Nanos, text: &Arc<str>) {
         self.since.get_or_insert(now);
-        if !self.keeps_text {
-            self.text = Some(Arc::clone(text));
-        }
+        self.text = Some(Arc::clone(text));
     }
 
     /// Has `pg_stat_statements` count the statement that is being timed.
@@ -113,11 +110,6 @@ impl Timing {
         if let Some(execution) = &mut self.execution {
             execution.rows_read = execution.rows_read.saturating_add(count);
         }
-    }
-
-    /// Keeps the recorded text, which has literals that the shared statement's text lacks.
-    pub fn keep_text(&mut self) {
-        self.keeps_text = true;
     }
 
     /// Ends the current wait and starts the wait `what`, if any.
@@ -371,6 +363,7 @@ fn encode(took_ns: Nanos, timing: &Timing, pg: &PgSession, from: &str) -> Vec<u8
     const MS: Nanos = 1_000_000;
     let application = pg.settings().show("application_name").unwrap_or_default();
     let text = timing.text.as_deref().unwrap_or_default();
+    let text = normalize(text, last_parameter(text));
     let waited = || Wait::NAMES.iter().zip(timing.waited).filter(|(_, ns)| *ns >= MS);
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
@@ -382,7 +375,7 @@ fn encode(took_ns: Nanos, timing: &Timing, pg: &PgSession, from: &str) -> Vec<u8
         out.str("database")?.str(pg.database())?;
         out.str("application_name")?.str(&application)?;
         out.str("client")?.str(from)?;
-        out.str("statement")?.str(cut(text))?;
+        out.str("statement")?.str(cut(&text))?;
         out.str("rows")?.u64(timing.rows)?;
         out.str("sqlstate")?.str(timing.failed.as_ref().map_or("", SqlState::as_str))?;
         out.str("waited_ms")?.map(waited().count() as u64)?;

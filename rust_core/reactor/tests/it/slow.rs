@@ -98,7 +98,7 @@ fn a_slow_statement_is_logged_in_full_except_for_its_values() {
 
     let report = take_one_report(&mut cluster);
     let find = |name: &str| report.get(name).map(String::as_str);
-    assert_eq!(find("statement"), Some(INSERT));
+    assert_eq!(find("statement"), Some("INSERT INTO rows VALUES ($2, $1)"));
     assert_eq!((find("user"), find("database")), (Some("postgres"), Some("postgres")));
     assert_eq!((find("application_name"), find("rows")), (Some("shop"), Some("1")));
     assert_eq!(find("sqlstate"), Some(""));
@@ -200,8 +200,9 @@ fn the_wait_for_a_slow_client_is_logged_separately() {
 fn reports_are_rate_limited_and_omitted_ones_are_counted() {
     let mut cluster = started();
     let mut clients: Vec<_> = (0..13).map(|_| connected(&mut cluster, 0)).collect();
+    let columns = vec![format!("id AS {}", "é".repeat(30)); 40].join(", ");
     for (at, client) in clients.iter_mut().enumerate() {
-        client.query(&format!("INSERT INTO rows VALUES ({at}, '{}')", "é".repeat(2_000)));
+        client.query(&format!("INSERT INTO rows VALUES ({at}, 'a') RETURNING {columns}"));
     }
     cluster.until("all wait for the disk", |cluster| cluster.counter(0, "flows") == 13);
     nothing_is_worked(&mut cluster, SLOW_MS);

@@ -4,7 +4,7 @@
 //! look-ups; only a new one is normalized. When the table is full, the tenth with the least recent time is
 //! evicted. The control plane adds up the tables of all nodes (`phantomdb/control/cluster/activity`).
 
-mod normalize;
+pub(super) mod normalize;
 
 use minicbor::Encode;
 use phantom_base::sync::Arc;

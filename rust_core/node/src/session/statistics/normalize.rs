@@ -101,6 +101,20 @@ fn is_among(word: &str, words: &[&str]) -> bool {
     words.iter().any(|it| word.eq_ignore_ascii_case(it))
 }
 
+/// The highest number of any parameter in the part of a text that `normalize` keeps, or 0.
+pub fn last_parameter(text: &str) -> usize {
+    let (mut left, mut last, mut tokens) = (text, 0, 0);
+    while !left.is_empty() && tokens < BYTES_MAX {
+        let (kind, length) = token(left);
+        let Some((token, rest)) = left.split_at_checked(length) else { break };
+        let number = token.strip_prefix('$').and_then(|digits| digits.parse::<u16>().ok());
+        last = last.max(number.map_or(0, usize::from));
+        tokens += usize::from(kind != Kind::Blank);
+        left = rest;
+    }
+    last
+}
+
 /// The normalized text of a statement that has `parameters` of its own.
 pub fn normalize(text: &str, mut parameters: usize) -> String {
     let (mut left, mut out) = (text, String::new());
