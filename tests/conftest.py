@@ -20,7 +20,7 @@ from phantomdb.client.admin import Admin
 from phantomdb.tools import processes
 from phantomdb.tools.processes import Cluster, NodeProcess
 
-ALL_LISTENERS = {"serves_resp": True, "serves_search": True}
+ALL_LISTENERS = {"serves_resp": True, "serves_search": True, "serves_readers": True}
 
 # Otherwise each node of an editable install would compile the whole package when it starts.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

@@ -137,6 +137,7 @@ class NodeProcess:
         sql_memory_bytes: int = SQL_MEMORY_BYTES,
         resp: Address | None = None,
         search: Address | None = None,
+        pg_read: Address | None = None,
     ) -> None:
         self.name = name
         self.directory = directory
@@ -147,6 +148,7 @@ class NodeProcess:
         #: The address of the Redis listener, if there is one.
         self.resp = resp
         self.search = search
+        self.pg_read = pg_read
         self._clock = clock
         self._command = [
             *command,
@@ -155,6 +157,7 @@ class NodeProcess:
             *("--listen-pg", str(pg), "--listen-peer", str(peer), "--listen-admin", str(admin)),
             *(("--listen-resp", str(resp)) if resp else ()),
             *(("--listen-search", str(search)) if search else ()),
+            *(("--listen-pg-read", str(pg_read)) if pg_read else ()),
             *(("--join", ",".join(map(str, join))) if list(join) not in ([], [peer]) else ()),
         ]
         self._process: subprocess.Popen[bytes] | None = None
@@ -307,10 +310,12 @@ class Cluster:
         sql_memory_bytes: int = SQL_MEMORY_BYTES,
         serves_resp: bool = False,
         serves_search: bool = False,
+        serves_readers: bool = False,
     ) -> None:
         assert nodes > 0, "a cluster needs at least one node"
-        ports = free_ports((3 + serves_resp + serves_search) * nodes, random)
+        ports = free_ports((3 + serves_resp + serves_search + serves_readers) * nodes, random)
         addresses = [Address("127.0.0.1", port) for port in ports]
+        optional = iter(addresses[3 * nodes :])
         self._clock = clock
         self._random = random
         self._new_node = partial(
@@ -329,8 +334,9 @@ class Cluster:
                 peer=addresses[3 * at + 1],
                 admin=addresses[3 * at + 2],
                 join=addresses[1 : 3 * nodes : 3],
-                resp=addresses[3 * nodes + at] if serves_resp else None,
-                search=addresses[at - nodes] if serves_search else None,
+                resp=next(optional) if serves_resp else None,
+                search=next(optional) if serves_search else None,
+                pg_read=next(optional) if serves_readers else None,
             )
             for at in range(nodes)
         )
@@ -369,7 +375,9 @@ class Cluster:
             join = str(next(node.peer for node in self.nodes if node.is_running))
         # A stopped node keeps its ports, though they look free.
         taken = {it.port for node in self.nodes for it in (node.pg, node.peer, node.admin)}
-        taken |= {it.port for node in self.nodes for it in (node.resp, node.search) if it}
+        taken |= {
+            it.port for node in self.nodes for it in (node.resp, node.search, node.pg_read) if it
+        }
         ports = [port for port in free_ports(4 + len(taken), self._random) if port not in taken]
         pg, peer, admin, search = (Address("127.0.0.1", port) for port in ports[:4])
         folder = f"n{len(self.nodes) + 1}"

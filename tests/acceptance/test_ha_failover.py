@@ -48,7 +48,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(120 + 30 * SPLITS)]
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with lent_cluster(tmp_path_factory.mktemp("ha")) as running:
+    with lent_cluster(tmp_path_factory.mktemp("ha"), serves_readers=True) as running:
         with session(running.nodes[0]) as db:
             db.execute("CREATE TABLE notes (k int PRIMARY KEY)")
         yield running
@@ -122,20 +122,21 @@ class TestPatroniClusterHealth:
 class TestReadWriteSplitting:
     @pytest.mark.portable
     def test_write_to_primary(self, nodes: list[NodeProcess]) -> None:
+        for node in nodes:
+            with session(node) as db:
+                assert value(db, "SELECT pg_is_in_recovery()") is False
+                assert value(db, "SHOW transaction_read_only") == "off"
         with session(nodes[0]) as db:
-            assert value(db, "SELECT pg_is_in_recovery()") is False
-            assert value(db, "SHOW transaction_read_only") == "off"
             assert value(db, "INSERT INTO notes VALUES (1) RETURNING k") == 1
 
     def test_read_from_replica(self, nodes: list[NodeProcess]) -> None:
         primary = switch(nodes)
         _, replica, other = settled(nodes)
-        with session(primary) as writer, session(replica) as reader:
+        with session(primary) as writer, connect(replica.pg_read) as reader:
             assert value(reader, "SELECT pg_is_in_recovery()") is True
             assert value(reader, "SELECT pg_is_wal_replay_paused()") is False
             writer.execute("INSERT INTO notes VALUES (2)")
             token = value(writer, "SELECT phantom_session_token()")
-            reader.execute("SET phantom.follower_reads = bounded")
             reader.execute("SET phantom.read_staleness = '1min'")
             reader.execute(f"SET phantom.session_token = '{token}'")
             assert value(reader, "SELECT k FROM notes WHERE k = 2") == 2

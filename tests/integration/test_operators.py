@@ -67,6 +67,7 @@ def test_a_switchover_is_asked_for_anywhere_and_explained(cluster: Cluster) -> N
     old, new, asked = settled(cluster.nodes)
     assert command(asked, "ha", "switchover").returncode == 1, "nobody has said yes"
     with session(old) as db:
+        db.execute("SET phantom.show_node_role = on")
         said(asked, "ha", "switchover", "--candidate", new.name, "--yes")
         db.execute("SET work_mem = '1MB'; RESET ALL")
         assert db.info.parameter_status("in_hot_standby") == "on"
@@ -189,6 +190,7 @@ def test_drivers_find_primary_and_standbys_by_themselves_also_after_a_kill(
     def check() -> None:
         for wanted, is_standby in (("primary", False), ("read-write", False), ("standby", True)):
             url = f"postgresql://postgres@{hosts}/postgres?target_session_attrs={wanted}"
+            url += "&options=-c%20phantom.show_node_role%3Don"
             with psycopg.connect(url) as db:
                 assert db.execute(asked).fetchall() == [(is_standby,)]
             assert asyncio.run(by_asyncpg(url)) is is_standby

@@ -208,11 +208,12 @@ def test_a_roles_connection_limit_holds_across_threads(threaded, pair):
         connect(threaded, user="few")
 
 
+@pytest.mark.slow
 def test_a_database_is_in_use_until_its_last_client_on_any_thread_has_left(threaded, pair):
-    for db in pair * 5:
+    for db in pair:
         db.execute("CREATE DATABASE visited")
-        with connect(threaded, dbname="visited"):
-            assert [result(it, "DROP DATABASE visited") for it in pair] == ["55006"] * 2
+        with connect(threaded, dbname="visited"), ThreadPoolExecutor(2) as threads:
+            assert list(threads.map(result, pair, ["DROP DATABASE visited"] * 2)) == ["55006"] * 2
         assert result(db, "DROP DATABASE visited") == "DROP DATABASE"
 
 

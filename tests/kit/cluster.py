@@ -55,6 +55,7 @@ def running_cluster(
     sql_memory_bytes: int = SQL_MEMORY_BYTES,
     serves_resp: bool = False,
     serves_search: bool = False,
+    serves_readers: bool = False,
 ) -> Iterator[Cluster]:
     """Run a cluster that serves; afterwards its nodes are ended and have ended well."""
     cluster = Cluster(
@@ -67,6 +68,7 @@ def running_cluster(
         sql_memory_bytes=sql_memory_bytes,
         serves_resp=serves_resp,
         serves_search=serves_search,
+        serves_readers=serves_readers,
     )
     try:
         with cluster:

@@ -84,8 +84,10 @@ class Decision:
     notices: tuple[Notice, ...] = ()
     #: The statements that then run in the same transaction, after those that the binder wrote.
     steps: tuple[str, ...] = ()
-    #: The OID and name of a database that must have no prepared transactions.
+    #: The OID and name of a database that must have no sessions or prepared transactions.
     unused_database: tuple[int, str] | None = None
+    #: Whether that database may have sessions, which then end.
+    ends_sessions: bool = False
     template: TemplateCopy | None = None
 
     def decide(self, numbers: Sequence[int]) -> Decision:

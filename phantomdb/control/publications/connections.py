@@ -23,7 +23,7 @@ logger = logging.getLogger("phantomdb.publications")
 _QUERY, _COPY_DATA = b"Qd"
 #: The least interval between two writes of a stream's position.
 _SAVE_S = 0.25
-#: Every role can read these columns in `pg_stat_replication`, so the address is left out.
+#: The columns of `pg_stat_replication` that are stored with the slot.
 _CLIENT = """
     SELECT usesysid, usename, application_name, backend_start::text
     FROM pg_catalog.pg_stat_activity WHERE pid = $1
@@ -140,6 +140,7 @@ class Connection:
         if wanted.has_other_encoding:
             raise unsupported("logical replication with a client_encoding other than UTF8")
         with await self._node.connect() as db:
+            await db.execute("SET phantom.activity_scope = node")
             found = await db.execute(_CLIENT, wanted.pid)
         client = {
             name: it for row in found.rows for name, it in zip(found.columns, row, strict=True)

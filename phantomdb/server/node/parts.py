@@ -9,6 +9,7 @@ from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import World
 from phantomdb.control.cluster.activity import peers as activity
 from phantomdb.control.cluster.activity.citus import CitusActivity
+from phantomdb.control.cluster.activity.databases import check_unused
 from phantomdb.control.cluster.activity.sessions import Sessions
 from phantomdb.control.cluster.activity.statements import Statements
 from phantomdb.control.cluster.analyzer import Analyzer
@@ -295,6 +296,7 @@ class Parts:
                 decide=self._migration.decide,
                 prepared=self._prepared,
                 check_droppable=self._prepare_drop,
+                check_sessions=partial(check_unused, self._activity),
                 replicate=partial(self._slots.on_request, nursery),
             ),
             self._elections,

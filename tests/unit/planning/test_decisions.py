@@ -46,6 +46,7 @@ class Fixture:
             decide=lambda it, oids: it.decide(oids),
             prepared=AsyncMock(),
             check_droppable=AsyncMock(),
+            check_sessions=AsyncMock(),
             replicate=Mock(),
         )
 

@@ -1,4 +1,4 @@
-"""CREATE, ALTER, DROP and COMMENT ON DATABASE. The core has already looked for open sessions."""
+"""CREATE, ALTER, DROP and COMMENT ON DATABASE."""
 
 from collections.abc import Container
 from dataclasses import replace
@@ -258,8 +258,10 @@ def setting_warnings(context: Context, clause: VariableSetStmt) -> tuple[Notice,
     return (Notice(WARNING, message, hint="Nodes log statements by --slow-statement-ms."),)
 
 
-def drop(context: Context, *, dbname: str, missing_ok: bool) -> Change:
-    """DROP DATABASE, with all its contents."""
+def drop(
+    context: Context, *, dbname: str, missing_ok: bool, options: tuple[DefElem, ...]
+) -> Change:
+    """DROP DATABASE, with all its contents. FORCE is the only option."""
     if dbname == context.session.database:
         raise InUse("cannot drop the currently open database")
     _refuse_initial(dbname)
@@ -271,5 +273,7 @@ def drop(context: Context, *, dbname: str, missing_ok: bool) -> Change:
         raise WrongObjectType("cannot drop a template database")
     contents = context.look_up({"database_contents": database.oid}, tuple[int, ...])
     return Decision(
-        dict.fromkeys([*contents, database.oid]), unused_database=(database.oid, dbname)
+        dict.fromkeys([*contents, database.oid]),
+        unused_database=(database.oid, dbname),
+        ends_sessions=bool(options),
     )

@@ -4,17 +4,18 @@ import cbor2
 
 from phantomdb.base.errors import Notice
 from phantomdb.control.catalog.decisions import WARNING
-from phantomdb.control.cluster.activity.peers import WAIT_S, Peers
+from phantomdb.control.cluster.activity.peers import OWN_SESSIONS_ONLY, WAIT_S, Peers
 
-_COLUMNS = """datid datname pid leader_pid usesysid usename application_name client_addr
+_ACTIVITY = """datid datname pid leader_pid usesysid usename application_name client_addr
 client_hostname client_port backend_start xact_start query_start state_change wait_event_type
 wait_event state backend_xid backend_xmin query_id query backend_type"""
+COLUMNS = ("global_pid", "nodeid", "worker_query", *_ACTIVITY.split())
 #: A pid is unique in the cluster, so it is also the `global_pid`.
 _SESSIONS = f"""
-    SELECT pid::text, $1::int4::text, 'f', {", ".join(f"{it}::text" for it in _COLUMNS.split())}
+    SELECT pid::text, $1::int4::text, 'f', {", ".join(f"{it}::text" for it in _ACTIVITY.split())}
     FROM pg_catalog.pg_stat_activity
     WHERE pid <> pg_catalog.pg_backend_pid()"""  # noqa: S608 - constants
-_TOPIC = "citus activity"
+TOPIC = "citus activity"
 
 
 class CitusActivity:
@@ -22,17 +23,17 @@ class CitusActivity:
 
     def __init__(self, peers: Peers) -> None:
         self._peers = peers
-        peers.topics[_TOPIC] = self._own
+        peers.topics[TOPIC] = self._own
 
     async def _own(self, role: str) -> bytes:
         node = self._peers.node
         with await node.connect(role, WAIT_S) as session:
-            await session.execute("SET DateStyle = ISO")
+            await session.execute_many([("SET DateStyle = ISO", ()), (OWN_SESSIONS_ONLY, ())])
             return cbor2.dumps((await session.execute(_SESSIONS, node.id)).rows)
 
     async def rows(self, role: str) -> tuple[list[list[str | None]], list[Notice]]:
         """Return the rows as a role may see them, and a warning for each node that is missing."""
-        shares = await self._peers.gather(_TOPIC, role)
+        shares = await self._peers.gather(TOPIC, role)
         rows = [row for share in shares.answers.values() for row in cbor2.loads(share)]
         missed = (
             f"{it} has not answered, so its sessions are not included" for it in shares.missing

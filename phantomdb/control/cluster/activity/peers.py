@@ -18,6 +18,8 @@ logger = logging.getLogger("phantomdb.cluster.activity")
 
 #: How long a request waits for a node that is linked but does not answer.
 WAIT_S = 2.0
+#: Limits the views of sessions to the share of the node that runs the statement.
+OWN_SESSIONS_ONLY = "SET phantom.activity_scope = node"
 _PART_BYTES = 256 << 10
 #: The largest answer: all tracked statements at their longest.
 _ANSWER_BYTES_MAX = 32 << 20
@@ -63,6 +65,12 @@ class Peers:
         names = {node: name for node, (name, _) in sorted(self.node.members.items())}
         answers = {name: found[node] for node, name in names.items() if found.get(node)}
         return Shares(answers, [name for name in names.values() if name not in answers])
+
+    def is_linked(self, name: str) -> bool:
+        """Whether the member with a name is connected, and reads the requests."""
+        return any(
+            name == it for node, (it, _) in self.node.members.items() if node in self._linked()
+        )
 
     def on_message(self, nursery: trio.Nursery, peer: int, message: ActivityMessage) -> None:
         """Handle a peer's message; nothing here waits."""

@@ -4,7 +4,7 @@ from typing import Any
 
 import cbor2
 
-from phantomdb.control.cluster.activity.peers import WAIT_S, Peers
+from phantomdb.control.cluster.activity.peers import OWN_SESSIONS_ONLY, WAIT_S, Peers
 from phantomdb.core.sql import Result
 
 #: The most sessions of one node, and the most characters of a statement.
@@ -24,7 +24,11 @@ _SESSIONS = f"""
 _PROGRESS = """
     SELECT pid, command, relname::text AS table, phase, rows_done, rows_total, bytes_done
     FROM phantom_stat_progress WHERE command IS NOT NULL"""
-_SETTINGS = ("SET search_path = pg_catalog", "SET application_name = 'phantomdb activity'")
+_SETTINGS = (
+    "SET search_path = pg_catalog",
+    "SET application_name = 'phantomdb activity'",
+    OWN_SESSIONS_ONLY,
+)
 
 
 def _records(result: Result) -> list[dict[str, Any]]:

@@ -81,13 +81,17 @@ class Decisions:
         decide: Callable[[Change, Sequence[int]], Decision],
         prepared: TwoPhaseCoordinator,
         check_droppable: Callable[[int, str], Awaitable[None]],
+        check_sessions: Callable[[int, str, int], Awaitable[None]],
         replicate: Callable[[int, SlotRequest], None],
     ) -> None:
         """`nursery` has the decisions in progress. `place` finds shards; `call` runs functions.
 
         `decide` decides a schema change, given its fresh OIDs. `check_droppable` may refuse to
-        drop the database with an OID and a name. `replicate` takes the requests on slots.
+        drop the database with an OID and a name. `check_sessions` raises if a database, given by
+        its OID and its description, keeps more than a number of sessions. `replicate` takes the
+        requests on slots.
         """
+        self._check_sessions = check_sessions
         self._check_droppable = check_droppable
         self._replicate = replicate
         self._decide = decide
@@ -147,7 +151,8 @@ class Decisions:
         if not isinstance(change, CopyDatabase):
             return change
         await self._prepared.check_unused(change.template.oid, change.template.name)
-        await templates.check_unused(self._node, change)
+        subject = f'source database "{change.template.name}"'
+        await self._check_sessions(change.template.oid, subject, int(change.is_from_inside))
         await templates.check_stored_oids(self._node, change)
         return replace(change, positions=await templates.positions(self._node, change))
 
@@ -158,6 +163,8 @@ class Decisions:
             if isinstance(change, Decision) and change.unused_database:
                 database, name = change.unused_database
                 await self._prepared.check_unused(database, name)
+                if not change.ends_sessions:
+                    await self._check_sessions(database, f'database "{name}"', 0)
                 if change.objects[database] is None:
                     await self._check_droppable(database, name)
             wanted = change.oids_needed

@@ -1,8 +1,5 @@
-"""Reads the state of a template that its descriptors lack: its sessions, sequences and rows."""
+"""Reads the state of a template that its descriptors lack: its sequences and rows."""
 
-import trio
-
-from phantomdb.base.errors import InUse
 from phantomdb.control.catalog import keys
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.templates.copy import CopyDatabase
@@ -10,37 +7,10 @@ from phantomdb.control.catalog.templates.stored_oids import StoredOids
 from phantomdb.core import Node
 from phantomdb.core.rows import RowSpan
 
-#: As in PostgreSQL, sessions get this long to end, since their clients may just have left.
-SESSIONS_WAIT_S = 5.0
-_POLL_S = 0.1
-_SESSIONS = """
-    SELECT pid FROM pg_catalog.citus_stat_activity
-    WHERE datid = $1::oid AND client_port IS NOT NULL"""
 #: The size of a stored position that is the last value. The next value has one more byte.
 _POSITION_BYTES = 8
 #: The longest search of one column for OIDs.
 _SEARCH_S = 3600.0
-
-
-async def check_unused(node: Node, copy: CopyDatabase) -> None:
-    """Raise `InUse` if other clients of any reachable node stay connected to the template."""
-    deadline = trio.current_time() + SESSIONS_WAIT_S
-    with await node.connect() as session:
-        await session.execute("SET search_path = pg_catalog")
-        while True:
-            found = await session.execute(_SESSIONS, copy.template.oid)
-            others = len(found.rows) - copy.is_from_inside
-            if others <= 0:
-                return
-            if trio.current_time() >= deadline:
-                break
-            await trio.sleep(_POLL_S)
-
-    counted = "is 1 other session" if others == 1 else f"are {others} other sessions"
-    raise InUse(
-        f'source database "{copy.template.name}" is being accessed by other users',
-        detail=f"There {counted} using the database.",
-    )
 
 
 async def check_stored_oids(node: Node, copy: CopyDatabase) -> None:

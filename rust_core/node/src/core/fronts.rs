@@ -145,6 +145,7 @@ impl NodeCore {
             Outbound::Cancel(node, session) => self.send_cancel(node, session),
             Outbound::Signal(node, pid, ends) => self.send_signal(node, pid, ends),
             Outbound::Termination(message) => super::terminations::send(self, message),
+            Outbound::Census(message) => super::censuses::send(self, now, message),
             Outbound::Notified(notified) => self.queue_notifications(now, &notified),
             Outbound::BadMessage(peer) => {
                 mark!("a_message_of_a_fragment_did_not_decode");

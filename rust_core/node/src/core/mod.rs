@@ -13,6 +13,7 @@
 //! - `barriers`: the core's own read barriers
 //! - `cancels`: query cancellations between nodes
 //! - `terminations`: waits for the end of another node's session
+//! - `censuses`: the sessions of other nodes
 //! - `collection`: garbage collection of old versions
 //! - `departures`: planned transfers of leadership
 //! - `pacing`: bulk writes yield to the log
@@ -23,6 +24,7 @@
 
 mod barriers;
 mod cancels;
+mod censuses;
 mod close;
 mod collection;
 mod commands;
@@ -104,6 +106,7 @@ pub struct NodeCore {
     index_files: integrity::IndexFiles,
     announcements: effects::Announcements,
     relay: effects::Relay,
+    censuses: censuses::PeerCensuses,
     parts: Parts,
     catalog: Catalog,
     runtime: Arc<Runtime>,
@@ -255,6 +258,7 @@ impl NodeCore {
             index_files: integrity::IndexFiles::new(),
             announcements: effects::Announcements::new(&runtime),
             relay: effects::Relay::default(),
+            censuses: censuses::PeerCensuses::default(),
             rendered: runtime.mailbox(),
             collection,
             status: status::StatusWriter::default(),
@@ -383,6 +387,7 @@ impl NodeCore {
         moved |= self.front().run_sessions(now);
         self.empty_outbox(now);
         self.send_notifications(now);
+        censuses::report(self, now);
         self.barriers.ask_again(&mut self.replication, now);
         self.report_barriers();
 

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! [76, target, caller, until, null]     the request
+//! [76, target, caller, until, 0]        from release level 2 on: a request that only waits
 //! [76, target, caller, until, ended]    the reply; `ended` is false if no session has that pid
 //! ```
 //!
@@ -23,8 +24,8 @@ pub(super) fn send(core: &mut NodeCore, message: TerminationMessage) {
     let pid_node = node_part(message.addressee());
     let (call, outcome) = match (owner_of_pids(core, pid_node), message) {
         (None, TerminationMessage::Reply(..)) => return,
-        // A `Wait` leaves its front only if the pid belongs to no node.
-        (None, TerminationMessage::Request(call)) | (_, TerminationMessage::Wait(call)) => {
+        // Only a complete census, which needs release level 2, makes a `Wait` for a peer.
+        (None, TerminationMessage::Request(call) | TerminationMessage::Wait(call)) => {
             (call, TerminationOutcome::NoSession)
         }
         (Some(peer), TerminationMessage::Request(call))
@@ -46,18 +47,18 @@ pub(super) fn take(core: &NodeCore, bytes: &[u8]) -> bool {
 }
 
 fn encode(message: TerminationMessage) -> Vec<u8> {
-    let (call, has_ended) = match message {
-        TerminationMessage::Request(call) => (call, None),
-        TerminationMessage::Wait(_) => unreachable!("a wait stays on its node"),
-        TerminationMessage::Reply(call, outcome) => {
-            (call, Some(outcome == TerminationOutcome::Ended))
-        }
-    };
+    let (TerminationMessage::Request(call)
+    | TerminationMessage::Wait(call)
+    | TerminationMessage::Reply(call, _)) = message;
     let mut bytes = Vec::new();
     Encoder::new(&mut bytes)
         .array(5)
         .and_then(|out| out.u8(TAG)?.u32(call.target)?.u32(call.caller)?.u64(call.until))
-        .and_then(|out| out.encode(has_ended))
+        .and_then(|out| match message {
+            TerminationMessage::Request(_) => out.null(),
+            TerminationMessage::Wait(_) => out.u8(0),
+            TerminationMessage::Reply(_, outcome) => out.bool(outcome == TerminationOutcome::Ended),
+        })
         .expect(WRITES);
     bytes
 }
@@ -69,8 +70,10 @@ fn decode(bytes: &[u8]) -> Option<TerminationMessage> {
     }
     let (target, caller) = (input.u32().ok()?, input.u32().ok()?);
     let call = TerminationCall { target, caller, until: input.u64().ok()? };
-    if input.datatype().ok()? == Type::Null {
-        return Some(TerminationMessage::Request(call));
+    match input.datatype().ok()? {
+        Type::Null => return Some(TerminationMessage::Request(call)),
+        Type::U8 => return Some(TerminationMessage::Wait(call)),
+        _ => {}
     }
     let has_ended = input.bool().ok()?;
     let outcome = if has_ended { TerminationOutcome::Ended } else { TerminationOutcome::NoSession };
@@ -86,7 +89,10 @@ mod tests {
         let call = TerminationCall { target: 2 << 21, caller: 1 << 21, until: u64::MAX };
         let replies = [TerminationOutcome::Ended, TerminationOutcome::NoSession];
         let replies = replies.map(|outcome| TerminationMessage::Reply(call, outcome));
-        for message in replies.into_iter().chain([TerminationMessage::Request(call)]) {
+        for message in replies
+            .into_iter()
+            .chain([TerminationMessage::Request(call), TerminationMessage::Wait(call)])
+        {
             let bytes = encode(message);
             assert_eq!(decode(&bytes), Some(message));
             assert!((0..bytes.len()).all(|cut| decode(&bytes[..cut]).is_none()));

@@ -9,7 +9,7 @@ use phantom_txn::leader::work::{FlowId, Reply};
 use phantom_wire::pg::{Identity, Notified};
 
 use crate::health::Profile;
-use crate::session::{BuildWait, CatalogWait, SessionId, TerminationMessage};
+use crate::session::{BuildWait, CatalogWait, CensusMessage, SessionId, TerminationMessage};
 
 /// A message for the core.
 #[expect(clippy::large_enum_variant, reason = "nearly every message is the large one")]
@@ -30,6 +30,8 @@ pub enum Outbound {
     Signal(u32, u32, bool),
     /// A message of a termination with a timeout, for the node that it names.
     Termination(TerminationMessage),
+    /// A census's question for all peers, or its answer for one.
+    Census(CensusMessage),
     /// Notifications for all peers.
     Notified(Arc<Notified>),
     /// A peer's message does not decode, so its link must close.

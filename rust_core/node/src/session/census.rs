@@ -1,41 +1,52 @@
-//! A *census*: a copy of the state of a node's sessions, for `pg_stat_activity` and its kin.
+//! A *census*: a copy of the state of the cluster's sessions, for `pg_stat_activity` and its kin.
 //!
-//! A statement that needs one asks the other fronts, and waits for their answers. A front answers one
-//! turn after it was asked, so the census lacks every client that had disconnected before the question.
+//! A statement that needs one asks the other fronts of its node, and has the core ask the other nodes. There,
+//! front 0 asks its own node's fronts in turn. A front answers one turn after it was asked, so the census lacks
+//! every client that had disconnected before the question.
 
-use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Result, sqlstate};
+use minicbor::{Decode, Encode};
+use phantom_base::{Map, NodeId};
 use phantom_query::catalog::CatalogSnapshot;
-use phantom_sql::schema::SchemaChange;
 use phantom_system::progress::Progress;
 use phantom_system::{self as system, Usage};
 
-use super::directory::FrontMessage;
+use super::directory::{FrontMessage, LoginClaim};
 use super::state::{Running, Session};
 use super::{SessionId, Sessions, TxnServices};
 
 /// The OID of the role `pg_read_all_stats`.
-const READ_ALL_STATS: u32 = 3375;
+pub(super) const READ_ALL_STATS: u32 = 3375;
 
-/// A session that has logged in.
+/// A session that has logged in. Nodes send this to each other.
+#[derive(Decode, Encode)]
 pub struct CountedSession {
+    #[n(0)]
     pub pid: u32,
     /// The OID of the role that it has logged in as.
-    role: u32,
-    pub database: Arc<str>,
-    /// The OID of its database, unless that is the first.
-    other_database: Option<u32>,
+    #[n(1)]
+    pub role: u32,
+    #[n(2)]
+    pub database: String,
+    #[n(3)]
     pub progress: Option<Progress>,
-    inbox_bytes: usize,
-    usage: Usage,
+    #[n(4)]
     application: String,
-    from: Box<str>,
-    encryption: Option<Arc<system::Encryption>>,
+    #[n(5)]
+    from: String,
+    #[n(6)]
+    encryption: Option<system::Encryption>,
+    #[n(7)]
     began: Option<i64>,
+    /// When its transaction and its last statement began.
+    #[n(8)]
     times: (Option<i64>, Option<i64>),
-    state: &'static str,
-    waits: Option<(&'static str, &'static str)>,
-    text: Arc<str>,
+    #[n(9)]
+    state: String,
+    /// The type and the name of its wait event.
+    #[n(10)]
+    waits: Option<(String, String)>,
+    #[n(11)]
+    text: String,
 }
 
 impl CountedSession {
@@ -51,19 +62,16 @@ impl CountedSession {
         Self {
             pid: pg.identity().pid,
             role: pg.settings().login_role_oid(),
-            database: Arc::clone(pg.settings().database()),
-            other_database: pg.settings().other_database(),
+            database: pg.settings().database().to_string(),
             progress: progress.cloned(),
-            inbox_bytes: phantom_wire::pg::inbox_bytes(pg),
-            usage: pg.usage(),
             application: pg.settings().show("application_name").unwrap_or_default(),
-            from: session.from.clone(),
-            encryption: session.transport.encryption.clone(),
+            from: session.from.to_string(),
+            encryption: session.transport.encryption.as_deref().cloned(),
             began: session.began,
             times: pg.times(),
-            state,
-            waits,
-            text: Arc::clone(&session.text),
+            state: state.to_owned(),
+            waits: waits.map(|(kind, name)| (kind.to_owned(), name.to_owned())),
+            text: session.text.to_string(),
         }
     }
 
@@ -74,137 +82,240 @@ impl CountedSession {
 
     /// Its row in `pg_stat_ssl`, if it has a client.
     pub fn encryption(&self) -> Option<(u32, Option<&system::Encryption>)> {
-        self.began.map(|_| (self.pid, self.encryption.as_deref()))
+        self.began.map(|_| (self.pid, self.encryption.as_ref()))
     }
 
-    /// Its row in `pg_stat_activity`. The text is hidden unless the session `is_open` to the reader.
+    /// Its row in `pg_stat_activity`. That only names the session, unless it `is_open` to the reader.
     pub fn activity(&self, is_open: bool) -> system::Activity<'_> {
-        let (address, port) = match self.from.rsplit_once(':') {
-            Some((address, port)) => (Some(address), port.parse().ok()),
-            None => (None, (&*self.from == "local").then_some(-1)),
-        };
-        system::Activity {
+        let named = system::Activity {
             pid: self.pid,
             database: &self.database,
             role: self.role,
-            application: self.application.clone(),
+            application: &self.application,
+            query: "<insufficient privilege>",
+            ..system::Activity::default()
+        };
+        if !is_open {
+            return named;
+        }
+
+        let (address, port) = match self.from.rsplit_once(':') {
+            Some((address, port)) => (Some(address), port.parse().ok()),
+            None => (None, (self.from == "local").then_some(-1)),
+        };
+        system::Activity {
             address: address.map(|address| address.trim_matches(['[', ']'])),
             port,
             began: self.began,
             transaction: self.times.0,
             statement: self.times.1,
-            state: self.state,
-            waits: self.waits,
-            query: if is_open { &self.text } else { "<insufficient privilege>" },
+            state: Some(&self.state),
+            waits: self.waits.as_ref().map(|(kind, name)| (kind.as_str(), name.as_str())),
+            query: &self.text,
+            ..named
         }
     }
 }
 
-/// The sessions of some fronts.
+/// The sessions that a census covers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum CensusScope {
+    /// Those of this node.
+    #[default]
+    Node,
+    /// Those of all nodes.
+    Cluster,
+}
+
+/// A question for other nodes.
+#[derive(Clone, Copy, Debug, Decode, Encode)]
+pub enum CensusQuestion {
+    /// Asks for all sessions.
+    #[n(0)]
+    Sessions,
+    /// Asks for the number of sessions that count against a login's connection limit.
+    #[n(1)]
+    Rivals(#[n(0)] LoginClaim),
+}
+
+/// The answers of some fronts and nodes.
 #[derive(Default)]
 pub struct Census {
+    scope: CensusScope,
     pub sessions: Vec<CountedSession>,
-    /// The usage counters of closed sessions, by database.
-    closed: Vec<(u32, Usage)>,
+    /// The answer to `CensusQuestion::Rivals`.
+    pub rivals: usize,
+    /// The names of the nodes that have not answered.
+    pub missing: Vec<String>,
+    /// The usage counters of this node's sessions, each with the OID of its database.
+    usage: Vec<(u32, Usage)>,
+    /// The pid and the unread bytes of notifications of each session of this node.
+    inboxes: Vec<(u32, usize)>,
 }
 
 impl Census {
     fn add(&mut self, other: Self) {
         self.sessions.extend(other.sessions);
-        self.closed.extend(other.closed);
+        self.rivals += other.rivals;
+        self.missing.extend(other.missing);
+        self.usage.extend(other.usage);
+        self.inboxes.extend(other.inboxes);
     }
 
-    /// Refuses to drop or rename a database that sessions of this node use. Sessions of other nodes end once
-    /// their database is gone.
-    pub fn check_empty(&self, change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<()> {
-        let Some(name) = change.unused_database() else { return Ok(()) };
-        let Some(database) = catalog.database_named(name).map(|it| it.oid) else { return Ok(()) };
-        let inside = self.sessions.iter().filter(|it| it.other_database == Some(database));
-        let detail = match inside.count() {
-            0 => return Ok(()),
-            1 => "There is 1 other session using the database.".to_owned(),
-            count => format!("There are {count} other sessions using the database."),
-        };
-        let message = format!("database \"{name}\" is being accessed by other users");
-        Err(Error::new(sqlstate::OBJECT_IN_USE, message).with_detail(detail))
+    /// Whether it has every session of the cluster.
+    pub fn is_complete(&self) -> bool {
+        self.scope == CensusScope::Cluster && self.missing.is_empty()
     }
 
     /// The rows of `phantom_notification_queues`.
-    pub fn notification_queues(&self) -> Result<phantom_types::EncodedRows> {
-        let queues = self.sessions.iter().map(|it| (it.pid, it.inbox_bytes));
-        system::notification_queues(queues, phantom_wire::pg::INBOX_BYTES_MAX)
+    pub fn notification_queues(&self) -> phantom_base::Result<phantom_types::EncodedRows> {
+        let mut inboxes = self.inboxes.clone();
+        inboxes.sort_unstable();
+        system::notification_queues(inboxes.into_iter(), phantom_wire::pg::INBOX_BYTES_MAX)
     }
 
     /// Usage counters since the node started, by database.
-    pub fn usage(&self, catalog: &CatalogSnapshot) -> Map<u32, Usage> {
-        let of_open =
-            |it: &CountedSession| Some((catalog.database_named(&it.database)?.oid, it.usage));
+    pub fn usage(&self) -> Map<u32, Usage> {
         let mut all: Map<u32, Usage> = Map::new();
-        for (database, usage) in self.sessions.iter().filter_map(of_open).chain(self.closed.clone())
-        {
-            *all.entry(database).or_default() += usage;
+        for (database, usage) in &self.usage {
+            *all.entry(*database).or_default() += *usage;
         }
         all
     }
 }
 
-/// The statement that waits for a census: its session, and its number.
-pub(super) type CensusWaiter = (SessionId, u64);
+/// Identifies a census on its node.
+#[derive(Clone, Copy, Debug)]
+pub struct CensusId {
+    /// The index of the front that collects the answers.
+    pub(super) front: usize,
+    number: u64,
+}
+
+/// A front's message to the core about a census.
+pub enum CensusMessage {
+    /// A question for all other nodes. The core answers with `Directory::post_census`.
+    Ask(CensusId, CensusQuestion),
+    /// This node's sessions, for the peer that has asked for them with this token.
+    Answer(NodeId, u64, Vec<CountedSession>),
+}
 
 /// The step of a statement that follows its census.
 pub(super) type CensusFollowUp = fn(&mut Sessions, &mut TxnServices<'_>, SessionId);
 
+/// The party that waits for a census.
+enum Questioner {
+    Statement { session: SessionId, number: u64, then: CensusFollowUp },
+    Login { session: SessionId, limit: usize },
+    Peer { node: NodeId, token: u64 },
+}
+
 struct Pending {
+    questioner: Questioner,
     census: Census,
     unanswered: usize,
-    then: CensusFollowUp,
 }
 
 /// The censuses in which a front takes part.
 #[derive(Default)]
 pub(super) struct Censuses {
-    pending: Map<CensusWaiter, Pending>,
-    /// The requests of other fronts that have come in this turn, and in the one before.
-    new: Vec<CensusWaiter>,
-    due: Vec<CensusWaiter>,
+    pending: Map<u64, Pending>,
+    last_number: u64,
+    /// The requests that have come in this turn, and in the one before.
+    new: Vec<CensusId>,
+    due: Vec<CensusId>,
+    outgoing: Vec<CensusMessage>,
 }
 
 impl Censuses {
-    pub fn note_request(&mut self, questioner: CensusWaiter) {
-        self.new.push(questioner);
+    pub fn note_request(&mut self, census: CensusId) {
+        self.new.push(census);
+    }
+
+    pub fn has_outgoing(&self) -> bool {
+        !self.outgoing.is_empty()
+    }
+
+    /// Starts to wait for a number of answers, which will be added to `census`.
+    fn begin(&mut self, front: usize, pending: Pending) -> CensusId {
+        self.last_number += 1;
+        self.pending.insert(self.last_number, pending);
+        CensusId { front, number: self.last_number }
     }
 }
 
 impl Sessions {
     /// The census for a session's statement. If it is `None`, the statement waits, and `then` resumes it.
-    pub(super) fn census(&mut self, id: SessionId, then: CensusFollowUp) -> Option<Census> {
+    pub(super) fn census(
+        &mut self,
+        id: SessionId,
+        scope: CensusScope,
+        then: CensusFollowUp,
+    ) -> Option<Census> {
         let running = self.live.get_mut(id)?.running.as_mut()?;
         let others = running.census.take().map(|it| *it);
-        let (questioner, fronts) = ((id, running.number), self.directory.fronts());
-        if others.is_none() && fronts > 1 {
-            let pending = Pending { census: Census::default(), unanswered: fronts - 1, then };
-            self.censuses.pending.insert(questioner, pending);
-            for front in (0..fronts).filter(|it| *it != self.front.index()) {
-                self.directory.post(front, FrontMessage::Count(questioner));
+        let (own, fronts) = (self.front.index(), self.directory.fronts());
+        let asks_peers = scope == CensusScope::Cluster;
+        let unanswered = fronts - 1 + usize::from(asks_peers);
+        if others.is_none() && unanswered > 0 {
+            let questioner = Questioner::Statement { session: id, number: running.number, then };
+            let census = Census { scope, ..Census::default() };
+            let census = self.censuses.begin(own, Pending { questioner, census, unanswered });
+            for front in (0..fronts).filter(|it| *it != own) {
+                self.directory.post(front, FrontMessage::Count(census));
+            }
+            if asks_peers {
+                self.censuses.outgoing.push(CensusMessage::Ask(census, CensusQuestion::Sessions));
             }
             return None;
         }
+
         let mut census = others.unwrap_or_default();
         census.add(self.own_census());
         census.sessions.sort_unstable_by_key(|it| it.pid);
         Some(census)
     }
 
+    /// Counts the sessions of a role on all nodes, and then admits its authenticated client or refuses it.
+    pub(super) fn check_connection_limit(&mut self, id: SessionId, role: u32, limit: usize) {
+        let claim = self.directory.claim(self.live[id].pg.identity().pid, role);
+        let census = Census { rivals: self.directory.rivals_of(claim), ..Census::default() };
+        let questioner = Questioner::Login { session: id, limit };
+        let pending = Pending { questioner, census, unanswered: 1 };
+        let census = self.censuses.begin(self.front.index(), pending);
+        self.censuses.outgoing.push(CensusMessage::Ask(census, CensusQuestion::Rivals(claim)));
+    }
+
+    /// Starts to collect the sessions of all fronts for a peer.
+    pub(crate) fn count_for_peer(&mut self, node: NodeId, token: u64) {
+        let fronts = self.directory.fronts();
+        let questioner = Questioner::Peer { node, token };
+        let pending = Pending { questioner, census: Census::default(), unanswered: fronts };
+        let census = self.censuses.begin(self.front.index(), pending);
+        for front in 0..fronts {
+            self.directory.post(front, FrontMessage::Count(census));
+        }
+    }
+
+    /// Takes the messages for the core.
+    pub(crate) fn take_census_messages(&mut self) -> Vec<CensusMessage> {
+        std::mem::take(&mut self.censuses.outgoing)
+    }
+
     fn own_census(&self) -> Census {
+        let catalog = self.snapshot();
         let closed = self.usage.iter().map(|(database, usage)| (*database, *usage));
-        let mut census = Census { sessions: Vec::new(), closed: closed.collect() };
+        let mut census = Census { usage: closed.collect(), ..Census::default() };
         for session in self.live.values().filter(|it| !it.pg.role().is_empty()) {
-            if !session.closing {
-                census.sessions.push(CountedSession::of(session));
-            } else if let Some(database) = self.snapshot().database_named(session.pg.database()) {
+            let (pg, mut usage) = (&session.pg, session.pg.usage());
+            if session.closing {
                 // It has ended, and only its connection lingers.
-                census.closed.push((database.oid, Usage { open: 0, ..session.pg.usage() }));
+                usage.open = 0;
+            } else {
+                census.sessions.push(CountedSession::of(session));
+                census.inboxes.push((pg.identity().pid, phantom_wire::pg::inbox_bytes(pg)));
             }
+            census.usage.extend(catalog.database_named(pg.database()).map(|it| (it.oid, usage)));
         }
         census
     }
@@ -212,31 +323,42 @@ impl Sessions {
     /// Answers the requests of the turn before. Call once a turn. Returns whether the next turn has some.
     pub fn answer_censuses(&mut self) -> bool {
         let new = std::mem::take(&mut self.censuses.new);
-        for questioner in std::mem::replace(&mut self.censuses.due, new) {
-            let letter = FrontMessage::Counted(questioner, self.own_census());
-            self.directory.post(self.front.owner_of(questioner.0), letter);
+        for census in std::mem::replace(&mut self.censuses.due, new) {
+            self.directory.post_census(census, self.own_census());
         }
         !self.censuses.due.is_empty()
     }
 
-    /// Takes a front's answer, and resumes the statement after the last one, unless it was abandoned.
+    /// Takes an answer. After the last one, it resumes the questioner, unless that has stopped waiting.
     pub(super) fn on_census(
         &mut self,
         services: &mut TxnServices<'_>,
-        questioner @ (id, statement): CensusWaiter,
+        CensusId { number, .. }: CensusId,
         answer: Census,
     ) {
-        let Some(mut pending) = self.censuses.pending.remove(&questioner) else { return };
+        let Some(mut pending) = self.censuses.pending.remove(&number) else { return };
         pending.census.add(answer);
         pending.unanswered -= 1;
         if pending.unanswered > 0 {
-            self.censuses.pending.insert(questioner, pending);
+            self.censuses.pending.insert(number, pending);
             return;
         }
-        let running = self.live.running_mut(id);
-        if let Some(running) = running.filter(|it| it.number == statement) {
-            running.census = Some(Box::new(pending.census));
-            (pending.then)(self, services, id);
+
+        let Pending { questioner, census, .. } = pending;
+        match questioner {
+            Questioner::Statement { session, number, then } => {
+                let running = self.live.running_mut(session);
+                if let Some(running) = running.filter(|it| it.number == number) {
+                    running.census = Some(Box::new(census));
+                    then(self, services, session);
+                }
+            }
+            Questioner::Login { session, limit } => {
+                self.end_admission(session, census.rivals < limit)
+            }
+            Questioner::Peer { node, token } => {
+                self.censuses.outgoing.push(CensusMessage::Answer(node, token, census.sessions));
+            }
         }
     }
 }

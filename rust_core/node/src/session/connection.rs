@@ -41,7 +41,7 @@ impl Sessions {
         }
         let id = self.front.take(&mut self.next);
         let pid = pid_of(self.node, id);
-        self.directory.listed.lock().insert(pid, DirectoryEntry { id, role: None });
+        self.directory.listed.lock().insert(pid, DirectoryEntry { id, role: None, claim: None });
         let mut session = Session::new(id, protocol, from, Identity { pid, secret });
         session.pg.see(CatalogView::of(Arc::new(self.catalog.clone())));
         session.pg.keep_temporary_in(self.temporary.schema_of(id).into());

@@ -5,12 +5,13 @@
 
 use std::sync::OnceLock;
 
+use minicbor::{Decode, Encode};
 use phantom_base::Map;
-use phantom_base::sync::{Arc, AtomicUsize, Mutex, Ordering};
+use phantom_base::sync::{Arc, AtomicU64, AtomicUsize, Mutex, Ordering};
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_wire::pg::{Identity, Notified};
 
-use super::census::{Census, CensusWaiter};
+use super::census::{Census, CensusId};
 use super::statistics::Statistics;
 use super::terminations::{self, TerminationMessage};
 use super::transaction::Exports;
@@ -29,15 +30,31 @@ pub(super) enum FrontMessage {
     /// Notifications of another node were lost.
     Missed,
     /// A request for a census, and its answer.
-    Count(CensusWaiter),
-    Counted(CensusWaiter, Census),
+    Count(CensusId),
+    Counted(CensusId, Census),
 }
 
 /// An open session.
 pub(super) struct DirectoryEntry {
     pub id: SessionId,
-    /// The OID of its role, once the client has logged in.
+    /// The OID of its role, once the client has proved it.
     pub role: Option<u32>,
+    /// The order of its claim, while its login waits for the count of its role's sessions.
+    pub claim: Option<u64>,
+}
+
+/// A login's claim to one of the connections that its role may have.
+///
+/// A claim counts against those that follow it, by order and then by pid. The order is a Lamport clock,
+/// so a node that has answered a claim orders all its later ones behind it.
+#[derive(Clone, Copy, Debug, Decode, Encode)]
+pub struct LoginClaim {
+    #[n(0)]
+    role: u32,
+    #[n(1)]
+    order: u64,
+    #[n(2)]
+    pid: u32,
 }
 
 /// All sessions of a node.
@@ -45,6 +62,8 @@ pub struct Directory {
     /// The sessions by pid.
     pub(super) listed: Mutex<Map<u32, DirectoryEntry>>,
     clients: AtomicUsize,
+    /// The highest order of any claim that this node has seen. It changes under the lock of `listed`.
+    last_claim: AtomicU64,
     pub(super) exports: Exports,
     /// The node's start time, in microseconds since 2000-01-01 UTC.
     pub(super) started: OnceLock<i64>,
@@ -62,6 +81,7 @@ impl Directory {
         Arc::new(Self {
             listed: Mutex::default(),
             clients: AtomicUsize::new(0),
+            last_claim: AtomicU64::new(0),
             exports: Exports::default(),
             started: OnceLock::new(),
             statistics: statistics.collect(),
@@ -96,6 +116,32 @@ impl Directory {
 
     pub(super) fn client_left(&self) {
         self.clients.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// Lists a session under a role that has a connection limit, before it is admitted.
+    pub(super) fn claim(&self, pid: u32, role: u32) -> LoginClaim {
+        let mut listed = self.listed.lock();
+        let order = self.last_claim.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
+        if let Some(entry) = listed.get_mut(&pid) {
+            (entry.role, entry.claim) = (Some(role), Some(order));
+        }
+        LoginClaim { role, order, pid }
+    }
+
+    /// The number of this node's sessions that count against a claim.
+    pub(crate) fn rivals_of(&self, claim: LoginClaim) -> usize {
+        let listed = self.listed.lock();
+        self.last_claim.fetch_max(claim.order, Ordering::Relaxed);
+        let is_rival = |(pid, entry): &(&u32, &DirectoryEntry)| {
+            entry.role == Some(claim.role)
+                && entry.claim.is_none_or(|order| (order, **pid) < (claim.order, claim.pid))
+        };
+        listed.iter().filter(is_rival).count()
+    }
+
+    /// Passes an answer to the front that collects a census.
+    pub(crate) fn post_census(&self, id: CensusId, answer: Census) {
+        self.post(id.front, FrontMessage::Counted(id, answer));
     }
 
     pub(super) fn fronts(&self) -> usize {

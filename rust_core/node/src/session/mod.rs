@@ -31,7 +31,7 @@
 //! roles                 logins and privileges
 //! temporary             the schemas of temporary tables
 //! directory             the state that all fronts share
-//! census                the sessions of all fronts, for `pg_stat_activity`
+//! census                the sessions of all fronts and nodes, for `pg_stat_activity`
 //! own                   internal sessions
 //! internal_requests     requests sent before a statement runs
 //! ```
@@ -113,10 +113,11 @@ pub type SessionId = u64;
 pub enum Protocol {
     /// The PostgreSQL protocol.
     Pg,
-    /// The PostgreSQL protocol for readers: sessions start read-only and read this node's replicas.
+    /// The PostgreSQL protocol for readers: sessions cannot write, and read this node's replicas.
     PgRead,
 }
 
+pub(crate) use census::{Census, CensusId, CensusMessage, CensusQuestion, CountedSession};
 pub use decisions::SessionEvent;
 pub use decisions::builds::BuildWait;
 pub(crate) use deferred_termination::serve_disconnected;
@@ -211,7 +212,7 @@ pub struct Sessions {
     logins: Logins,
     /// The internal sessions.
     own: own::OwnSessions,
-    /// The cluster's time in Unix milliseconds, for statements that read no table.
+    /// The agreed wall time in Unix milliseconds, for statements that read no table.
     pub(crate) clock_ms: u64,
     pub(crate) temporary: TemporarySchemas,
     /// Whether this node is a standby rather than the primary.
@@ -335,6 +336,7 @@ impl Sessions {
     pub fn has_ready(&self) -> bool {
         !(self.ready.is_empty() && self.catalog_waits.is_empty() && self.build_waits.is_empty())
             || self.listeners.has_outgoing()
+            || self.censuses.has_outgoing()
     }
 
     /// Steps a session until it must wait, or has used up its turn.
@@ -345,7 +347,7 @@ impl Sessions {
             let Some(session) = self.live.get_mut(id) else { return };
             let catalog_version = self.catalogs.version_of(session);
             session.pg.catalog_is(catalog_version);
-            session.pg.stands_by(self.is_standby);
+            session.pg.set_replica(self.is_standby);
             set_locks_at_start(&mut session.pg, has_older_node);
             let progress = session.pg.step(services.wall_us);
             self.metrics.tally.follow(&mut session.pg, &mut session.counted);
@@ -459,6 +461,7 @@ impl Sessions {
             Request::Login { role, database, by_password } => {
                 self.log_in(services, id, role, database, by_password);
             }
+            Request::Admit { role, limit } => self.check_connection_limit(id, role, limit),
             Request::WrongPassword(role) => {
                 self.logins.record_wrong_password(&session.from, role, services.now);
             }

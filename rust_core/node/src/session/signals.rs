@@ -95,6 +95,7 @@ impl Signals {
     /// # Errors
     /// `57014` if the statement has cancelled itself.
     pub(super) fn send(&mut self, sender: &mut Session, signals: &[(u32, bool)]) -> Result<()> {
+        let targets = sender.running.as_ref().and_then(|it| it.signal_targets.clone());
         for (pid, ends) in signals {
             let node = node_part(*pid);
             if *pid == sender.pg.identity().pid {
@@ -103,6 +104,9 @@ impl Signals {
                     self.post_signal(*pid, true);
                 }
                 return Err(interruption(false));
+            } else if !targets.as_ref().is_some_and(|it| it.has(*pid)) {
+                // A session may have got the pid since, and the sender's right to signal it is unchecked.
+                warn_of_no_session(sender, *pid);
             } else if node == self.pid_node && self.directory.listed.lock().contains_key(pid) {
                 self.post_signal(*pid, *ends);
             } else if node != self.pid_node && node > 0 {

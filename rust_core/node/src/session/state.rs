@@ -153,8 +153,10 @@ pub struct Running {
     pub original: Option<(Arc<Prepared>, Arc<[Datum]>)>,
     /// Set if the statement is a long operation, such as an index build.
     pub progress: Option<Box<Progress>>,
-    /// The sessions of the other fronts, once they have answered.
+    /// The sessions of the other fronts and nodes, once they have answered.
     pub census: Option<Box<Census>>,
+    /// The sessions against which its signals were checked.
+    pub signal_targets: Option<Arc<phantom_types::SignalTargets>>,
     /// Set if the query reads at the view of an enclosing statement.
     pub view: Option<Box<ViewRead>>,
     /// Whether the query has paused for calls with effects, so that only its session can start it again.
@@ -315,6 +317,7 @@ impl Running {
             original: None,
             progress: None,
             census: None,
+            signal_targets: None,
             view: None,
             has_effects: false,
         }
@@ -428,6 +431,7 @@ impl Session {
             self.is_listed = true;
             if let Some(listed) = directory.listed.lock().get_mut(&self.pg.identity().pid) {
                 listed.role = Some(self.pg.settings().login_role_oid());
+                listed.claim = None;
             }
         }
     }

@@ -4,10 +4,11 @@
 //! ends that sleep early. A session has ended once its locks and replication slots are free, and its temporary
 //! tables are gone.
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Nanos, sqlstate};
 use phantom_sql::statement::internal_requests::InternalRequest;
 use phantom_txn::gateway::Gateway;
-use phantom_types::Datum;
+use phantom_types::{Datum, SignalTargets};
 
 use super::internal_requests::activity::signal_targets;
 use super::senders::Senders;
@@ -46,7 +47,7 @@ pub enum TerminationOutcome {
 pub enum TerminationMessage {
     /// For the target's front.
     Request(TerminationCall),
-    /// Like `Request`, for a pid that its node no longer lists. It sends no signal, since a session that has
+    /// Like `Request`, for a pid that is no longer listed. It sends no signal, since a session that has
     /// got the pid meanwhile may be one that the caller must not terminate.
     Wait(TerminationCall),
     /// For the caller's front.
@@ -124,7 +125,12 @@ pub(super) fn begin(
     target: u32,
     timeout_ms: i64,
 ) -> Option<Datum> {
-    let result = signal(sessions, services, id, target, timeout_ms);
+    let scope = sessions.live[id].activity_scope();
+    let census = sessions.census(id, scope, Sessions::go_on_internal_requests)?;
+    let targets = Arc::new(signal_targets(sessions, id, &census));
+    sessions.live.running_mut(id)?.signal_targets = Some(Arc::clone(&targets));
+
+    let result = signal(sessions, services, id, &targets, target, timeout_ms);
     result.unwrap_or_else(|error| {
         sessions.fail_running(services, id, error);
         None
@@ -135,6 +141,7 @@ fn signal(
     sessions: &mut Sessions,
     services: &TxnServices<'_>,
     id: SessionId,
+    targets: &SignalTargets,
     target: u32,
     timeout_ms: i64,
 ) -> Result<Option<Datum>, Error> {
@@ -142,7 +149,6 @@ fn signal(
         Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "\"timeout\" must not be negative")
             .with_routine("pg_terminate_backend")
     })?;
-    let targets = signal_targets(sessions, id);
     targets.check_permission(target, true)?;
 
     let session = &mut sessions.live[id];

@@ -106,7 +106,7 @@ impl Tls {
             .peer_certificates()
             .and_then(|it| super::identity::described(it.first()?));
         Some(Encryption {
-            version,
+            version: version.to_owned(),
             cipher,
             bits: if suite.contains("AES_128") { 128 } else { 256 },
             client,

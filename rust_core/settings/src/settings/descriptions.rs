@@ -23,7 +23,7 @@ pub fn description(name: &str) -> &'static str {
             "How long a session may be idle inside a transaction."
         }
         "idle_session_timeout" => "How long a session may be idle outside a transaction.",
-        "in_hot_standby" => "Whether this node presents itself as a standby.",
+        "in_hot_standby" => "Whether this session presents its node as a standby.",
         "integer_datetimes" => "Whether times are stored as integers.",
         "IntervalStyle" => "How intervals are printed.",
         "lc_collate" | "lc_ctype" => "The database's locale.",

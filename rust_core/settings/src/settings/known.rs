@@ -100,6 +100,12 @@ pub(super) const THRESHOLDS: [&str; 3] = [
 /// Whether queries are split into fragments.
 const PUSHDOWN: &str = "phantom.pushdown";
 
+/// Whether a replica calls itself a standby, for drivers that look for the primary.
+const SHOW_NODE_ROLE: &str = "phantom.show_node_role";
+
+/// Whether the views of sessions cover the cluster or one node.
+const ACTIVITY_SCOPE: &str = "phantom.activity_scope";
+
 /// Whether new schemas get homes.
 const SCHEMA_HOMES: &str = "citus.enable_schema_based_sharding";
 
@@ -197,6 +203,16 @@ impl super::Settings {
     /// The value of `phantom.database_homes`; `None` for `auto`.
     pub fn database_homes(&self) -> Option<bool> {
         self.values.get(DATABASE_HOMES).filter(|value| *value != "auto").map(|value| value == "on")
+    }
+
+    /// The value of `phantom.show_node_role`.
+    pub fn shows_node_role(&self) -> bool {
+        self.values.get(SHOW_NODE_ROLE).is_some_and(|value| value == "on")
+    }
+
+    /// Whether `phantom.activity_scope` is `node`.
+    pub fn lists_only_own_node(&self) -> bool {
+        self.values.get(ACTIVITY_SCOPE).is_some_and(|value| value == "node")
     }
 
     /// The value of `phantom.pushdown`.
@@ -372,6 +388,8 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(READ_STALENESS, Kind::Integer(0, INT_MAX, Unit::Milliseconds), READ_STALENESS_DEFAULT)),
     hidden(setting(REPAIR_AFTER, Kind::Integer(1_000, INT_MAX, Unit::Milliseconds), "300000")),
     hidden(setting(SESSION_TOKEN, Kind::Token, "0")),
+    hidden(setting(SHOW_NODE_ROLE, Kind::Bool, "off")),
+    hidden(setting(ACTIVITY_SCOPE, Kind::Word(&["cluster", "node"]), "cluster")),
     hidden(setting(SHARD_COPIES, Kind::Integer(1, 5, Unit::None), "3")),
     setting("password_encryption", Kind::Word(&["scram-sha-256"]), "scram-sha-256"),
     setting("plan_cache_mode", Kind::Word(&["auto", "force_generic_plan", "force_custom_plan"]), "auto"),

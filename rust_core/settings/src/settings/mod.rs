@@ -32,6 +32,7 @@ pub use known::CLUSTER_SETTINGS;
 pub use known::facts;
 pub use known::is_foreign;
 use known::{IDEMPOTENCY_KEY, Kind, MAX_CONNECTIONS, SETTINGS, find};
+pub use modes::READ_LISTENER_HINT;
 use modes::{Modes, TransactionProgress};
 pub use networks::{LOGIN_FROM, Networks};
 use path::{Path, Temporary};
@@ -404,6 +405,7 @@ impl Settings {
         Modes {
             isolation: self.values.get("default_transaction_isolation").cloned(),
             is_read_only: is_on("default_transaction_read_only"),
+            is_read_only_for_good: self.modes.is_read_only_for_good,
             is_deferrable: is_on("default_transaction_deferrable"),
             ..Modes::default()
         }
@@ -651,7 +653,18 @@ impl Settings {
 
     /// Whether writes are refused (25006).
     pub fn is_read_only(&self) -> bool {
-        self.transaction.is_read_only
+        self.transaction.is_read_only || self.refuses_writes()
+    }
+
+    /// Makes all transactions of the session read-only, whatever its settings.
+    pub fn refuse_writes(&mut self) {
+        self.modes.is_read_only_for_good = true;
+        self.transaction.is_read_only_for_good = true;
+    }
+
+    /// Whether `refuse_writes` was called.
+    pub fn refuses_writes(&self) -> bool {
+        self.modes.is_read_only_for_good
     }
 
     /// The settings that a plan depends on, as text: `names_rest_on`, and those for reading literals. It is

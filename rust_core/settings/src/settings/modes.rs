@@ -5,12 +5,18 @@ use phantom_base::{Error, Result, sqlstate};
 use super::constraints::Constraints;
 use super::known::IDEMPOTENCY_KEY;
 
+/// The hint of an error that the listener for readers gives, as a standby would.
+pub const READ_LISTENER_HINT: &str =
+    "This address is for readers. Connect to the --listen-pg address of any node.";
+
 /// The `transaction_` settings: those of one transaction, which begins with the defaults.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Modes {
     /// The isolation level; `None` means the built-in default.
     pub(super) isolation: Option<String>,
     pub(super) is_read_only: bool,
+    /// Whether no statement can end the read-only mode, as on a standby.
+    pub(super) is_read_only_for_good: bool,
     pub(super) is_deferrable: bool,
     pub(super) constraints: Constraints,
     pub(super) course: TransactionProgress,
@@ -30,7 +36,7 @@ impl Modes {
         let on_or_off = |is_on| Some(if is_on { "on" } else { "off" }.to_owned());
         match lower {
             "transaction_isolation" => self.isolation.clone(),
-            "transaction_read_only" => on_or_off(self.is_read_only),
+            "transaction_read_only" => on_or_off(self.is_read_only || self.is_read_only_for_good),
             "transaction_deferrable" => on_or_off(self.is_deferrable),
             _ => None,
         }
@@ -45,6 +51,11 @@ impl Modes {
             // A retry would repeat the writes that were made before the key was set.
             IDEMPOTENCY_KEY if has_written => {
                 "phantom.idempotency_key must be set before the transaction writes"
+            }
+            "transaction_read_only" if value != "on" && self.is_read_only_for_good => {
+                let message = "cannot set transaction read-write mode during recovery";
+                let error = Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message);
+                return Err(error.with_hint(READ_LISTENER_HINT));
             }
             _ if !has_queried && !is_nested => return Ok(()),
             "transaction_isolation" if value == isolation => return Ok(()),

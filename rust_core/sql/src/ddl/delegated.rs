@@ -118,8 +118,6 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
     let steps = crate::bind::large_objects::steps_for_owners(binder, node);
     let mut bound = Delegated { tag, scope, session, steps, ..Delegated::default() };
 
-    // The handler refuses to drop or rename the current database.
-    let unless_current = |name: &str| (name != database).then(|| name.to_owned());
     let mut tree = node.clone();
     match &mut tree {
         _ if super::collation::resolve(binder, node, &mut bound)?
@@ -161,13 +159,6 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
         Node::ClusterStmt(protobuf::ClusterStmt { relation: Some(range), .. }) => {
             let table = relation_of(binder, range)?;
             bound.names.push((table.schema.clone(), table.name.clone()));
-        }
-        // FORCE is the only option.
-        Node::DropdbStmt(it) if it.options.is_empty() => {
-            bound.unused_database = unless_current(&it.dbname);
-        }
-        Node::RenameStmt(it) if it.rename_type() == ObjectType::ObjectDatabase => {
-            bound.unused_database = unless_current(&it.subname);
         }
         _ => {}
     }

@@ -28,8 +28,6 @@ pub struct Delegated {
     pub dropped_roles: Vec<String>,
     /// The OIDs of the tables of large objects in which its steps look for those roles.
     pub searched_tables: Vec<u32>,
-    /// A database that must have no sessions.
-    pub unused_database: Option<String>,
     /// The value of PASSWORD, unless it is NULL.
     pub password: Option<Password>,
     /// The value of VALID UNTIL, in microseconds since 2000-01-01 UTC.

@@ -614,14 +614,6 @@ impl SchemaChange {
         matches!(self, Self::Delegated(it) if it.scope != Scope::Database)
     }
 
-    /// The name of a database that must have no sessions during the change.
-    pub fn unused_database(&self) -> Option<&str> {
-        match self {
-            Self::Delegated(statement) => statement.unused_database.as_deref(),
-            _ => None,
-        }
-    }
-
     /// Whether it splits a shard.
     pub fn is_split(&self) -> bool {
         matches!(self, Self::Distribution(call) if call.function.is_split())

@@ -137,6 +137,12 @@ pub fn functions_named(name: &str) -> impl Iterator<Item = &'static ClusterFunct
 }
 
 impl ClusterFunction {
+    /// Whether it creates, drops or advances a replication slot.
+    pub(super) fn changes_slot(&self) -> bool {
+        matches!(self.parameters.first(), Some(&(SLOT | SOURCE_SLOT)))
+            && !self.name.starts_with("pg_logical_slot_peek")
+    }
+
     /// Whether it returns one value or record, and so can stand in a select list.
     pub fn is_scalar(&self) -> bool {
         self.parameters.first().is_some_and(|it| [SLOT, SOURCE_SLOT].contains(it))

@@ -97,8 +97,8 @@ static LOCKS: [([u32; 2], InternalRequest); 10] = [
 const UNLOCK_ALL: u32 = 2892;
 const SLEEP: u32 = 2626;
 const TERMINATE: u32 = 2096;
-const EMIT_TEXT: u32 = 3577;
-const EMIT_BYTES: u32 = 3578;
+pub(super) const EMIT_TEXT: u32 = 3577;
+pub(super) const EMIT_BYTES: u32 = 3578;
 /// A placeholder until the arguments supply the key.
 const NO_KEY: AdvisoryKey = AdvisoryKey { class: 0, object: 0, kind: 0 };
 

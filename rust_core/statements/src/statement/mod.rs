@@ -13,6 +13,7 @@ pub mod routine;
 mod session_calls;
 mod settings_read;
 mod shared_plan;
+mod standby;
 mod table_locks;
 mod text_settings;
 mod utility;

@@ -22,7 +22,7 @@ use crate::statement::{Body, Planned, Prepared};
 const CALLS: [u32; 7] = [2077, 3294, SET_CONFIG, SET_LIMIT, RAW, EXPORT_SNAPSHOT, IMPORT_SNAPSHOT];
 const SET_CONFIG: u32 = 2078;
 pub(super) const CURRENT_SETTING: [u32; 2] = [2077, 3294];
-const NOTIFY: u32 = 3036;
+pub(super) const NOTIFY: u32 = 3036;
 /// The OID of the call that returns a setting as `pg_settings` shows it.
 pub const RAW: u32 = 9063;
 /// The OIDs of calls about the session: `pg_backend_pid()`, `pg_conf_load_time()`,

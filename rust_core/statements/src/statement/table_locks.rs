@@ -33,7 +33,7 @@ impl LockTables {
 }
 
 /// PostgreSQL's table lock modes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TableLockMode {
     /// ACCESS SHARE
     AccessShare,

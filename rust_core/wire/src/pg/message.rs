@@ -74,6 +74,13 @@ pub enum Request {
         /// Whether password authentication is required.
         by_password: bool,
     },
+    /// Count the sessions of an authenticated client's role; answered with `Outcome::Admitted`.
+    Admit {
+        /// The role's OID.
+        role: u32,
+        /// Its connection limit.
+        limit: usize,
+    },
     /// Abort the running statement.
     Stop,
     /// Run a job on a worker, and step the session afterwards.
@@ -149,6 +156,8 @@ pub enum Outcome {
     Staged(Arc<Prepared>, Vec<Datum>),
     /// To `Login`.
     Login(Box<Login>),
+    /// Whether the client's role is below its connection limit.
+    Admitted(bool),
     /// Rows of the statement that runs; there may be more.
     Rows(Batch),
     /// Like `Rows`, for large rows that are still to be decoded.
@@ -205,6 +214,10 @@ pub struct Login {
     pub database: Option<u32>,
     /// Whether the role may open replication connections.
     pub may_replicate: bool,
+    /// The most sessions that the role may have in the cluster.
+    pub connection_limit: Option<usize>,
+    /// Whether the client came through the listener for readers, which acts as a standby.
+    pub is_read_only: bool,
 }
 
 /// A statement of a text that holds several.

@@ -78,10 +78,11 @@ pub(super) struct Transaction {
     reported: Option<Vec<(&'static str, String)>>,
 }
 
-/// Whether the session's node is a standby rather than the primary.
+/// The role of the session's node, and the role that its client is told.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Standby {
-    pub is_standby: bool,
+    /// Whether the node is a replica rather than the primary.
+    pub is_replica: bool,
     /// The current value of `in_hot_standby`.
     pub is_shown: bool,
 }
@@ -187,9 +188,15 @@ impl Transaction {
 pub(super) type CommandResult = (&'static str, bool);
 
 impl PgSession {
-    /// Sets whether the node is a standby. The client sees the change with its next transaction.
-    pub fn stands_by(&mut self, is_standby: bool) {
-        self.standby.is_standby = is_standby;
+    /// Sets whether the node is a replica. The client sees the change with its next transaction.
+    pub fn set_replica(&mut self, is_replica: bool) {
+        self.standby.is_replica = is_replica;
+    }
+
+    /// Whether the session presents its node as a standby: always on the listener for readers, and
+    /// otherwise only if its client has asked for the node's role.
+    pub fn is_standby(&self) -> bool {
+        self.settings.refuses_writes() || self.standby.is_replica && self.settings.shows_node_role()
     }
 
     /// Begins the next transaction, if none is in progress.
@@ -201,13 +208,13 @@ impl PgSession {
         }
     }
 
-    /// At the start of a transaction, updates `in_hot_standby` to the node's current role and
+    /// At the start of a transaction, updates `in_hot_standby` and
     /// reports the change to the client.
     fn follow_node(&mut self) {
-        if self.standby.is_shown != self.standby.is_standby {
-            self.standby.is_shown = self.standby.is_standby;
+        if self.standby.is_shown != self.is_standby() {
+            self.standby.is_shown = !self.standby.is_shown;
             self.transaction.reported.get_or_insert_with(|| self.settings.reported());
-            self.settings.stand_by(self.standby.is_standby);
+            self.settings.stand_by(self.standby.is_shown);
         }
     }
 
@@ -326,6 +333,13 @@ impl PgSession {
         {
             let message = format!("cannot execute {name} in a read-only transaction");
             return Some(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
+        }
+        if self.settings.refuses_writes()
+            && let Some(name) = statement.name_on_standby()
+        {
+            let message = format!("cannot execute {name} during recovery");
+            let error = Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message);
+            return Some(error.with_hint(phantom_sql::settings::READ_LISTENER_HINT));
         }
         let name = lone_command(statement).filter(|_| self.transaction.block != Block::None)?;
         let message = format!("{name} cannot run inside a transaction block");

@@ -193,6 +193,7 @@ impl NodeCore {
         if section == Section::Control {
             let is_taken = self.take_cancel(&bytes)
                 || super::terminations::take(self, &bytes)
+                || super::censuses::take(self, from, &bytes)
                 || self.take_notifications(from, &bytes);
             if !is_taken {
                 self.pending.control.push((from, bytes));

@@ -127,18 +127,34 @@ pub fn on_positions(
 }
 
 /// The rows of one of `SLOT_VIEWS`: those of the other nodes, and then those of logical slots.
-pub fn view_rows(session: &Session, view: u32, others: &[ShownReplica]) -> Result<EncodedRows> {
+///
+/// As in PostgreSQL, `pg_stat_replication` only names each sender unless the reader `sees_details`.
+pub fn view_rows(
+    session: &Session,
+    view: u32,
+    others: &[ShownReplica],
+    sees_details: bool,
+) -> Result<EncodedRows> {
+    /// A row's tag, `pid`, `usesysid`, `usename` and `application_name`.
+    const NAMING_FIELDS: usize = 5;
+
     let positions = session.slot_positions.as_deref();
     let mut others = others.to_vec();
     for position in others.iter_mut().filter_map(|it| it.position.as_mut()) {
         *position = (*position + positions.map_or(0, |it| it.shift)).max(0);
     }
     let physical = match view {
-        system::REPLICATION => system::replication(&others)?,
+        system::REPLICATION => system::replication(&others, sees_details)?,
         system::SLOTS => system::slots(&others)?,
         _ => EncodedRows::default(),
     };
-    let logical = rows_of_view(view, positions.map_or(&[], |it| &it.rows), &session.pg.eval())?;
+    let mut rows = positions.map_or_default(|it| it.rows.clone());
+    if view == system::REPLICATION && !sees_details {
+        rows.iter_mut()
+            .flat_map(|row| row.iter_mut().skip(NAMING_FIELDS))
+            .for_each(|it| *it = None);
+    }
+    let logical = rows_of_view(view, &rows, &session.pg.eval())?;
     Ok(physical.iter().chain(logical.iter()).cloned().collect())
 }
 

@@ -33,7 +33,6 @@ use phantom_types::TypeId;
 use phantom_wire::pg::Outcome;
 
 use super::super::catalogs::SessionCatalogs;
-use super::super::census::Census;
 use super::super::plans::Awaited;
 use super::super::progress::of_enforcement;
 use super::super::roles::rights::role_of;
@@ -85,11 +84,6 @@ impl Sessions {
             running.procedure = Procedure::SchemaChange(Box::new(Change::locking_schemas()));
             return self.send_work(services, id, self.catalog.group(), Work::WriteRows(puts));
         }
-        let census = match change.unused_database() {
-            Some(_) => self.census(id, Self::decide_change),
-            None => Some(Census::default()),
-        };
-        let Some(census) = census else { return };
 
         // Bring the change up to date with the catalog.
         let session = &mut self.live[id];
@@ -121,8 +115,7 @@ impl Sessions {
         }
 
         // Check privileges, and send the request.
-        let may =
-            change.check_rights(&catalog, role).and_then(|()| census.check_empty(change, &catalog));
+        let may = change.check_rights(&catalog, role);
         let encoded = may.and_then(|()| encode_request(change, statement.step_kind(), &catalog));
         let body = match encoded {
             Ok(body) => body,

@@ -1,7 +1,7 @@
 //! Views of sessions and locks, and signals between sessions: `pg_stat_activity`, `pg_cancel_backend` and the
 //! like.
 //!
-//! Only this node's sessions are listed. A pid identifies its session's node, so a signal to a session of
+//! The sessions of all nodes are listed. A pid identifies its session's node, so a signal to a session of
 //! another node is forwarded there.
 
 use phantom_base::sync::Arc;
@@ -19,7 +19,7 @@ use phantom_types::{EvalContext, SignalTargets, VolatileState};
 
 use crate::health::time_of;
 use crate::session::cancel::cancel_for_user;
-use crate::session::census::{Census, CountedSession};
+use crate::session::census::{Census, CensusScope, CountedSession, READ_ALL_STATS};
 use crate::session::decisions::replication::view_rows;
 use crate::session::state::Session;
 use crate::session::{SessionId, Sessions, TxnServices, deferred_termination, progress};
@@ -39,6 +39,15 @@ const ROW_MODES: [&str; 4] =
     ["AccessShareLock", "RowShareLock", "ExclusiveLock", "AccessExclusiveLock"];
 
 impl Session {
+    /// The value of `phantom.activity_scope`.
+    pub(in crate::session) fn activity_scope(&self) -> CensusScope {
+        if self.pg.settings().lists_only_own_node() {
+            CensusScope::Node
+        } else {
+            CensusScope::Cluster
+        }
+    }
+
     /// Whether its transaction has written, or a statement has asked for its number.
     pub(in crate::session) fn has_transaction_number(&self) -> bool {
         self.transaction.as_ref().is_some_and(|it| it.is_numbered || it.has_written())
@@ -69,7 +78,7 @@ impl Session {
 
 impl Sessions {
     /// The evaluation context of a query that runs on this node, with the rows of the live system views it
-    /// reads. `census` has the sessions if the query `reads_sessions`.
+    /// reads. `census` has the sessions if the query has a `census_scope`.
     ///
     /// # Errors
     /// `54000` for data that does not fit in a row.
@@ -79,7 +88,7 @@ impl Sessions {
         planned: &Planned,
         census: &Census,
     ) -> Result<EvalContext> {
-        let targets = planned.signals_sessions.then(|| signal_targets(self, id));
+        let targets = planned.signals_sessions.then(|| signal_targets(self, id, census));
         let session = &mut self.live[id];
         let catalog = self.catalogs.of(session);
         let asks = || session.pg.settings().role_oid();
@@ -109,15 +118,13 @@ impl Sessions {
         let others = if self.is_standby { &[] } else { self.profile.others.as_slice() };
         for table in &planned.tables {
             let rows = match table.oid {
-                view if system::SLOT_VIEWS.contains(&view) => view_rows(session, view, others)?,
-                system::DATABASES => system::databases(
-                    &catalog,
-                    &census.usage(&self.catalog.snapshot()),
-                    self.started,
-                )?,
-                system::GSSAPI => {
-                    system::gssapi(census.sessions.iter().map(|it| it.activity(false).pid))?
+                view if system::SLOT_VIEWS.contains(&view) => {
+                    view_rows(session, view, others, catalog.acts_for(asks(), READ_ALL_STATS))?
                 }
+                system::DATABASES => system::databases(&catalog, &census.usage(), self.started)?,
+                system::GSSAPI => system::gssapi(
+                    census.sessions.iter().filter(|it| is_open(it)).map(|it| it.pid),
+                )?,
                 system::SSL => {
                     let open = census.sessions.iter().filter(|it| is_open(it));
                     system::ssl(open.filter_map(CountedSession::encryption))?
@@ -139,6 +146,9 @@ impl Sessions {
         format.names = names;
 
         let reach = targets.map(|it| Arc::new(SignalTargets { blocking: blocking(locks), ..it }));
+        if let Some(running) = &mut session.running {
+            running.signal_targets.clone_from(&reach);
+        }
         let draws = VolatileState::of(&mut self.random).at(self.clock_ms);
         eval.draws = draws.with_clock(self.clock.clone()).reaching(reach);
         Ok(eval)
@@ -170,7 +180,7 @@ impl Sessions {
             }
             Fact::Start => self.started.unwrap_or(services.wall_us),
             Fact::Token => self.live.get(id).map_or(0, |it| it.seen().0.cast_signed()),
-            Fact::IsStandby => self.is_standby.into(),
+            Fact::IsStandby => session.pg.is_standby().into(),
             Fact::Position => {
                 let of_slots = self.live.get(id).and_then(|it| it.slot_positions.as_ref()?.end);
                 of_slots.unwrap_or_else(|| services.leaders.position().0.cast_signed())
@@ -200,14 +210,23 @@ impl Sessions {
 }
 
 /// The sessions that a session may signal, without their lock waits.
-pub(in crate::session) fn signal_targets(sessions: &mut Sessions, id: SessionId) -> SignalTargets {
+///
+/// Unless the census is complete, any pid of another node counts as a session. Only a superuser may signal
+/// one that the census lacks.
+pub(in crate::session) fn signal_targets(
+    sessions: &mut Sessions,
+    id: SessionId,
+    census: &Census,
+) -> SignalTargets {
     let session = &mut sessions.live[id];
     let catalog = sessions.catalogs.of(session);
     let role = session.pg.settings().role_oid();
-    let listed = sessions.directory.listed.lock();
+    let mut roles: Map<u32, Option<u32>> =
+        sessions.directory.listed.lock().iter().map(|(pid, it)| (*pid, it.role)).collect();
+    roles.extend(census.sessions.iter().map(|it| (it.pid, Some(it.role))));
     let mut targets = SignalTargets {
-        own: sessions.signals.own_pids(),
-        live: listed.keys().copied().collect(),
+        own: if census.is_complete() { 0..u32::MAX } else { sessions.signals.own_pids() },
+        live: roles.keys().copied().collect(),
         ..SignalTargets::default()
     };
     if catalog.is_superuser(role) {
@@ -216,7 +235,7 @@ pub(in crate::session) fn signal_targets(sessions: &mut Sessions, id: SessionId)
 
     let signals_others = catalog.acts_for(role, SIGNAL_BACKEND);
     let permitted = targets.permitted.insert(Set::new());
-    for (pid, other) in listed.iter().filter_map(|(pid, it)| Some((*pid, it.role?))) {
+    for (pid, other) in roles.into_iter().filter_map(|(pid, role)| Some((pid, role?))) {
         if catalog.is_superuser(other) {
             targets.superusers.insert(pid);
         } else if signals_others || catalog.acts_for(role, other) {
@@ -247,18 +266,19 @@ fn blocking(locks: &[(Vec<u8>, u64)]) -> Map<u32, Vec<u32>> {
     found
 }
 
-/// Whether a query reads a view of the node's sessions.
-pub(in crate::session) fn reads_sessions(planned: &Planned) -> bool {
-    let mut views = [
-        system::ACTIVITY,
-        system::DATABASES,
-        system::GSSAPI,
-        system::NOTIFICATION_QUEUES,
-        system::SSL,
-    ]
-    .into_iter()
-    .chain(system::progress::VIEWS);
-    views.any(|view| planned.tables.iter().any(|table| table.oid == view))
+/// The sessions that a query needs for its views and its signals, if any.
+pub(in crate::session) fn census_scope(
+    session: &Session,
+    planned: &Planned,
+) -> Option<CensusScope> {
+    let reads = |views: &[u32]| planned.tables.iter().any(|table| views.contains(&table.oid));
+    if planned.signals_sessions
+        || reads(&[system::ACTIVITY, system::GSSAPI, system::SSL])
+        || reads(&system::progress::VIEWS)
+    {
+        return Some(session.activity_scope());
+    }
+    reads(&[system::DATABASES, system::NOTIFICATION_QUEUES]).then_some(CensusScope::Node)
 }
 
 /// The rows of `pg_locks` for a leader's locks. Two kinds of lock protect an index, and are listed for it: a shared

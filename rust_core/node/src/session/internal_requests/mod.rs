@@ -127,7 +127,11 @@ impl Sessions {
     }
 
     /// Completes requests locally until one must wait. Runs the statement when none is left.
-    fn go_on_internal_requests(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+    pub(super) fn go_on_internal_requests(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+    ) {
         loop {
             let session = &mut self.live[id];
             let has_locks = session.held().is_some();

@@ -15,7 +15,6 @@ use phantom_types::{CatalogView, Right};
 use phantom_wire::pg::{Login, Outcome};
 use phantom_wire::scram::{Source, Verifier};
 
-use super::super::directory::Directory;
 use super::super::plans::Awaited;
 use super::super::{Protocol, SessionId, Sessions, TxnServices};
 use crate::control;
@@ -207,7 +206,7 @@ impl Sessions {
                 let message = format!("role \"{name}\" does not exist");
                 Some(Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message))
             }
-            Some(role) => refusal_of_role(&self.directory, role).or_else(|| {
+            Some(role) => refusal_of_role(role).or_else(|| {
                 let database = catalog.database_by_oid(database.unwrap_or(FIRST_DATABASE))?;
                 refusal_of(database, role, &catalog, &from)
             }),
@@ -219,10 +218,21 @@ impl Sessions {
             refusal,
             settings,
             database,
+            is_read_only: session.protocol == Protocol::PgRead,
+            connection_limit: role
+                .filter(|it| !it.has(Attribute::Superuser))
+                .and_then(|it| usize::try_from(it.connection_limit).ok()),
             may_replicate: role
                 .is_some_and(|it| it.has(Attribute::Replication) || catalog.is_superuser(it.oid)),
         };
         self.resume(id, Outcome::Login(Box::new(login)));
+    }
+
+    /// Ends a login's wait for the count of its role's sessions.
+    pub(in crate::session) fn end_admission(&mut self, id: SessionId, has_room: bool) {
+        if self.live.get(id).is_some_and(|session| !session.closing) {
+            self.resume(id, Outcome::Admitted(has_room));
+        }
     }
 
     /// Describes a role for the control plane's authentication, as CBOR.
@@ -298,20 +308,12 @@ fn initial_settings(database: Option<&Database>, role: Option<&Role>) -> Vec<(St
     of(0).chain(role.settings.clone()).chain(of(role.oid)).collect()
 }
 
-/// The error for a role that lacks LOGIN or has reached its connection limit.
-fn refusal_of_role(directory: &Directory, role: &Role) -> Option<Error> {
-    let name = &role.name;
-    if !role.has(Attribute::Login) {
-        let message = format!("role \"{name}\" is not permitted to log in");
-        return Some(Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message));
-    }
-    let limit = usize::try_from(role.connection_limit).ok()?;
-    let count = || directory.listed.lock().values().filter(|it| it.role == Some(role.oid)).count();
-    if role.has(Attribute::Superuser) || count() < limit {
-        return None;
-    }
-    let message = format!("too many connections for role \"{name}\"");
-    Some(Error::new(sqlstate::TOO_MANY_CONNECTIONS, message))
+/// The error for a role that lacks LOGIN.
+fn refusal_of_role(role: &Role) -> Option<Error> {
+    (!role.has(Attribute::Login)).then(|| {
+        let message = format!("role \"{}\" is not permitted to log in", role.name);
+        Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message)
+    })
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use phantom_types::{EvalContext, Meter, QueryMemory, SessionFormat};
 use phantom_wire::pg::Outcome;
 
 use crate::session::census::Census;
-use crate::session::internal_requests::activity::reads_sessions;
+use crate::session::internal_requests::activity::census_scope;
 use crate::session::slow::Wait;
 use crate::session::state::{Running, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
@@ -86,12 +86,15 @@ impl Sessions {
         let Some(planned) = running.and_then(Running::query).cloned() else { return };
 
         // A query of sessions first waits for their census.
-        let census = if reads_sessions(&planned) {
-            self.census(id, Self::run_here)
-        } else {
-            Some(Census::default())
+        let census = match census_scope(&self.live[id], &planned) {
+            Some(scope) => self.census(id, scope, Self::run_here),
+            None => Some(Census::default()),
         };
         let Some(census) = census else { return };
+        for node in &census.missing {
+            self.live[id]
+                .warn(format!("{node} has not answered, so its sessions are not included"));
+        }
 
         // Collect the executor's input.
         let eval = match self.eval_here(id, &planned, &census) {

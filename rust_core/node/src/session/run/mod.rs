@@ -199,6 +199,8 @@ impl Sessions {
             _ if planned.asks.catalog && reads_nothing => {
                 self.follow(services, id, Route { group: None });
             }
+            // Signals wait for a census.
+            Some(_) if reads_nothing && planned.signals_sessions => self.run_here(services, id),
             Some(point) if reads_nothing => {
                 self.run_inline(services, id, (planned, point), parameters, &OwnRows::default());
             }

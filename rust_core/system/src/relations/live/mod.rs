@@ -84,6 +84,7 @@ pub fn locks(locks: &[ShownLock]) -> Result<EncodedRows> {
 }
 
 /// A session's row in `pg_stat_activity`. Times are microseconds since 2000-01-01 UTC.
+#[derive(Default)]
 pub struct Activity<'a> {
     /// Its pid.
     pub pid: u32,
@@ -92,7 +93,7 @@ pub struct Activity<'a> {
     /// The OID of the role that it has logged in as.
     pub role: u32,
     /// The client's `application_name`.
-    pub application: String,
+    pub application: &'a str,
     /// The client's address; `None` for a Unix socket.
     pub address: Option<&'a str>,
     /// The client's port; -1 on a Unix socket, and `None` for the node's own sessions.
@@ -103,10 +104,10 @@ pub struct Activity<'a> {
     pub transaction: Option<i64>,
     /// When its last message came.
     pub statement: Option<i64>,
-    /// Its state.
-    pub state: &'static str,
+    /// Its state; `None` if the reader may not see its details.
+    pub state: Option<&'a str>,
     /// Its wait event: type and name.
-    pub waits: Option<(&'static str, &'static str)>,
+    pub waits: Option<(&'a str, &'a str)>,
     /// Its last statement.
     pub query: &'a str,
 }
@@ -138,7 +139,7 @@ pub fn activity<'a>(
             ("pid", i32::try_from(session.pid).unwrap_or_default().into()),
             ("usesysid", session.role.into()),
             ("usename", catalog.role_by_oid(session.role).map(|it| it.name.as_str()).into()),
-            ("application_name", (&session.application).into()),
+            ("application_name", session.application.into()),
             ("client_addr", session.address.into()),
             ("client_port", session.port.into()),
             ("backend_start", session.began.into()),
@@ -148,6 +149,7 @@ pub fn activity<'a>(
             ("wait_event", session.waits.map(|(_, name)| name).into()),
             ("state", session.state.into()),
             ("query", session.query.into()),
+            ("backend_type", session.state.map(|_| "client backend").into()),
         ])?;
     }
     Ok(rows.finish())

@@ -2,6 +2,7 @@
 //!
 //! The state of the running statement owns its `Progress`, so no row outlives its operation.
 
+use minicbor::{Decode, Encode};
 use phantom_base::{Map, Result};
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_query::catalog::system::relation;
@@ -16,23 +17,32 @@ const ALL_COMMANDS: u32 = 9_309;
 pub const VIEWS: [u32; 4] = [ANALYZE, CREATE_INDEX, COPY, ALL_COMMANDS];
 
 /// A kind of long operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Decode, Encode)]
+#[cbor(index_only)]
 pub enum Command {
     /// ANALYZE.
+    #[n(0)]
     Analyze,
     /// The build of an index, by any statement.
+    #[n(1)]
     CreateIndex,
     /// CREATE INDEX CONCURRENTLY.
+    #[n(2)]
     CreateIndexConcurrently,
     /// COPY FROM STDIN.
+    #[n(3)]
     CopyFrom,
     /// COPY TO STDOUT.
+    #[n(4)]
     CopyTo,
     /// The check of a new foreign key against existing rows.
+    #[n(5)]
     Validate,
     /// The copy of a table's rows by ALTER TABLE.
+    #[n(6)]
     Rewrite,
     /// The copy of a table's rows into another distribution.
+    #[n(7)]
     Redistribute,
 }
 
@@ -62,25 +72,35 @@ impl Command {
 }
 
 /// A phase of an operation. Those that PostgreSQL has too have its names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Decode, Encode)]
+#[cbor(index_only)]
 pub enum Phase {
     /// ANALYZE reads the table.
+    #[n(0)]
     Sampling,
     /// An index build waits for its table's lock.
+    #[n(1)]
     WaitingForWriters,
     /// An index build reads the table.
+    #[n(2)]
     ScanningForIndex,
     /// An index build writes its entries.
+    #[n(3)]
     LoadingIndex,
     /// The replicas build a vector index.
+    #[n(4)]
     BuildingIndex,
     /// A validation reads the table.
+    #[n(5)]
     Scanning,
     /// Rows are copied.
+    #[n(6)]
     Copying,
     /// An online change applies the writes that have run beside it.
+    #[n(7)]
     CatchingUp,
     /// An online change waits for its table's lock.
+    #[n(8)]
     WaitingToSwitch,
 }
 
@@ -101,23 +121,31 @@ impl Phase {
 }
 
 /// The progress of one operation.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Decode, Encode)]
 pub struct Progress {
     /// The operation.
+    #[n(0)]
     pub command: Command,
     /// The OID and the name of its table; 0 and empty for the COPY of a query.
+    #[n(1)]
     pub relation: (u32, String),
     /// Its current phase.
+    #[n(2)]
     pub phase: Phase,
     /// The estimated rows of the table; 0 if unknown.
+    #[n(3)]
     pub rows_estimate: u64,
     /// Whether a row may have many index entries, so that their total is unknown.
+    #[n(4)]
     pub has_many_entries: bool,
     /// The bytes that a COPY has received or sent.
+    #[n(5)]
     pub bytes_done: u64,
     /// The rows that a COPY has read and not inserted.
+    #[n(6)]
     pub rows_excluded: u64,
     /// The rows scanned, and the rows or entries written, by each part that runs on its own.
+    #[n(7)]
     parts: Map<u64, (u64, u64)>,
 }
 

@@ -38,18 +38,22 @@ pub struct ShownReplica {
 ///
 /// # Errors
 /// `54000` for a row that is too long.
-pub fn replication(replicas: &[ShownReplica]) -> Result<EncodedRows> {
+pub fn replication(replicas: &[ShownReplica], has_details: bool) -> Result<EncodedRows> {
     let mut rows = Rows::of(relation(REPLICATION).expect("the relation is listed"));
     for replica in replicas.iter().filter(|replica| replica.is_linked) {
-        let mut row = vec![
-            ("pid", replica.node.into()),
-            ("application_name", (&replica.name).into()),
+        let mut row =
+            vec![("pid", replica.node.into()), ("application_name", (&replica.name).into())];
+        if !has_details {
+            rows.add(&row)?;
+            continue;
+        }
+        row.extend([
             ("client_addr", (&replica.host).into()),
             ("state", if replica.lag_us.is_some() { "streaming" } else { "catchup" }.into()),
             ("replay_lag", replica.lag_us.into()),
             ("sync_priority", i32::from(replica.is_voter).into()),
             ("sync_state", if replica.is_voter { "quorum" } else { "async" }.into()),
-        ];
+        ]);
         let steps = ["sent_lsn", "write_lsn", "flush_lsn", "replay_lsn"];
         row.extend(steps.map(|step| (step, replica.position.into())));
         rows.add(&row)?;

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use minicbor::{Decode, Encode};
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::relation;
@@ -21,26 +22,33 @@ pub struct Transport {
 }
 
 /// The result of a TLS handshake.
-#[derive(Debug)]
+#[derive(Clone, Debug, Decode, Encode)]
 pub struct Encryption {
     /// The protocol, such as `TLSv1.3`.
-    pub version: &'static str,
+    #[n(0)]
+    pub version: String,
     /// OpenSSL's name of the cipher suite.
+    #[n(1)]
     pub cipher: String,
     /// The size of the cipher's key.
+    #[n(2)]
     pub bits: i32,
     /// The certificate that the client has shown.
+    #[n(3)]
     pub client: Option<ClientCertificate>,
 }
 
 /// The fields that identify a certificate.
-#[derive(Debug)]
+#[derive(Clone, Debug, Decode, Encode)]
 pub struct ClientCertificate {
     /// Its subject, such as `/O=cluster/CN=ada`.
+    #[n(0)]
     pub subject: String,
     /// Its issuer, in the same form.
+    #[n(1)]
     pub issuer: String,
     /// Its serial number, big endian.
+    #[n(2)]
     pub serial: Vec<u8>,
 }
 
@@ -54,7 +62,7 @@ pub fn ssl<'a>(
         rows.add(&[
             ("pid", pid.cast_signed().into()),
             ("ssl", tls.is_some().into()),
-            ("version", tls.map(|it| it.version).into()),
+            ("version", tls.map(|it| &it.version).into()),
             ("cipher", tls.map(|it| &it.cipher).into()),
             ("bits", tls.map(|it| it.bits).into()),
             ("client_dn", client.map(|it| &it.subject).into()),

@@ -6,7 +6,7 @@
 mod login;
 
 use phantom_base::{Error, Result, Severity, sqlstate};
-use phantom_sql::settings::Settings;
+use phantom_sql::settings::{READ_LISTENER_HINT, Settings};
 
 use super::activity::Phase;
 use super::codec::{self, Startup};
@@ -110,12 +110,21 @@ impl PgSession {
         let mode =
             super::replication::mode_of(find(&parameters, "replication"), login.may_replicate);
         self.replication = mode.map_err(make_fatal)?;
+        if login.is_read_only && self.replication != super::ReplicationMode::Off {
+            let message = "logical decoding cannot be used while in recovery";
+            return Err(
+                fatal(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(READ_LISTENER_HINT)
+            );
+        }
 
         // Apply the stored settings, and then those of the startup packet.
         self.begin_as(&role);
         self.settings.pin_login_role(login.role);
         self.settings.enter_database(&name, database);
         self.role = role;
+        if login.is_read_only {
+            self.settings.refuse_writes();
+        }
         for (name, value) in &login.settings {
             // A stored setting may have become invalid, which must not block the login.
             let _ = self.settings.set_from_catalog(name, value);
@@ -134,8 +143,8 @@ impl PgSession {
         if minor > 0 || !unknown_options.is_empty() {
             self.out.negotiate(&unknown_options);
         }
-        self.standby.is_shown = self.standby.is_standby;
-        self.settings.stand_by(self.standby.is_standby);
+        self.standby.is_shown = self.is_standby();
+        self.settings.stand_by(self.standby.is_shown);
         self.greet();
         self.phase = Phase::Ready;
         Ok(())

@@ -1,0 +1,151 @@
+//! Carries censuses of sessions between nodes, as control messages that need release level 2:
+//!
+//! ```text
+//! [77, token, question]
+//! [78, token, parts, rivals, [session..]]    one part of an answer
+//! ```
+//!
+//! Nothing is repeated. A node that is silent, late or older is named as missing.
+
+use minicbor::{Decode, Encode};
+use phantom_base::release::ReleaseLevel;
+use phantom_base::{Map, Nanos, NodeId};
+use phantom_txn::cbor::WRITES;
+use phantom_txn::gateway::SILENCE_NS;
+
+use super::NodeCore;
+use crate::session::{Census, CensusId, CensusMessage, CensusQuestion, CountedSession};
+
+const QUESTION_TAG: u8 = 77;
+const ANSWER_TAG: u8 = 78;
+/// How long a census waits for a node that was heard lately.
+const CENSUS_WAIT_NS: Nanos = 2_000_000_000;
+/// The sessions in one part, which then has under 256 KiB.
+const SESSIONS_PER_PART: usize = 128;
+
+#[derive(Decode, Encode)]
+struct Question {
+    #[n(0)]
+    tag: u8,
+    #[n(1)]
+    token: u64,
+    #[n(2)]
+    asks: CensusQuestion,
+}
+
+#[derive(Decode, Encode)]
+struct AnswerPart {
+    #[n(0)]
+    tag: u8,
+    #[n(1)]
+    token: u64,
+    /// The number of parts of the whole answer.
+    #[n(2)]
+    parts: usize,
+    #[n(3)]
+    rivals: usize,
+    #[n(4)]
+    sessions: Vec<CountedSession>,
+}
+
+/// A question that some peers have yet to answer.
+struct OpenQuestion {
+    id: CensusId,
+    census: Census,
+    /// For each of those peers, the number of parts that have arrived.
+    awaited: Map<NodeId, usize>,
+    until: Nanos,
+}
+
+/// This node's open questions, by their tokens.
+#[derive(Default)]
+pub(super) struct PeerCensuses {
+    open: Map<u64, OpenQuestion>,
+    asked: u32,
+}
+
+/// Sends a front's question to all peers, or its answer to one.
+pub(super) fn send(core: &mut NodeCore, now: Nanos, message: CensusMessage) {
+    match message {
+        CensusMessage::Ask(id, question) => ask(core, now, id, question),
+        CensusMessage::Answer(peer, token, sessions) => {
+            let parts = sessions.len().div_ceil(SESSIONS_PER_PART).max(1);
+            let mut sessions = sessions.into_iter();
+            for _ in 0..parts {
+                let sessions = sessions.by_ref().take(SESSIONS_PER_PART).collect();
+                let part = AnswerPart { tag: ANSWER_TAG, token, parts, rivals: 0, sessions };
+                core.send_bulk(peer, minicbor::to_vec(part).expect(WRITES));
+            }
+        }
+    }
+}
+
+fn ask(core: &mut NodeCore, now: Nanos, id: CensusId, asks: CensusQuestion) {
+    // With the incarnation, an answer that is meant for an earlier process matches no token.
+    core.censuses.asked = core.censuses.asked.wrapping_add(1);
+    let token = u64::from(core.replication.incarnation()) << 32 | u64::from(core.censuses.asked);
+    let question = minicbor::to_vec(Question { tag: QUESTION_TAG, token, asks }).expect(WRITES);
+
+    let (mut census, mut awaited) = (Census::default(), Map::new());
+    let own = core.replication.node();
+    for peer in core.replication.nodes().filter(|it| *it != own).collect::<Vec<_>>() {
+        let replication = &core.replication;
+        if replication.is_connected(peer)
+            && replication.hears(peer, SILENCE_NS)
+            && ReleaseLevel::of(replication.announced(peer)) >= ReleaseLevel(2)
+        {
+            core.send_control(peer, question.clone());
+            awaited.insert(peer, 0);
+        } else {
+            census.missing.push(replication.name_of(peer).to_owned());
+        }
+    }
+    let until = now + CENSUS_WAIT_NS;
+    core.censuses.open.insert(token, OpenQuestion { id, census, awaited, until });
+}
+
+/// Handles a peer's control message if it is one of these, and returns whether it was.
+pub(super) fn take(core: &mut NodeCore, peer: NodeId, bytes: &[u8]) -> bool {
+    let mut input = minicbor::Decoder::new(bytes);
+    match input.array().and_then(|_| input.u8()) {
+        Ok(QUESTION_TAG) => minicbor::decode(bytes).map(|it| answer(core, peer, &it)).is_ok(),
+        Ok(ANSWER_TAG) => minicbor::decode(bytes).map(|it| add_part(core, peer, it)).is_ok(),
+        _ => false,
+    }
+}
+
+fn answer(core: &mut NodeCore, peer: NodeId, &Question { token, asks, .. }: &Question) {
+    match asks {
+        CensusQuestion::Sessions => core.front.sessions.count_for_peer(peer, token),
+        CensusQuestion::Rivals(claim) => {
+            let rivals = core.directory.rivals_of(claim);
+            let part =
+                AnswerPart { tag: ANSWER_TAG, token, parts: 1, rivals, sessions: Vec::new() };
+            core.send_control(peer, minicbor::to_vec(part).expect(WRITES));
+        }
+    }
+}
+
+fn add_part(core: &mut NodeCore, peer: NodeId, part: AnswerPart) {
+    let Some(open) = core.censuses.open.get_mut(&part.token) else { return };
+    let Some(arrived) = open.awaited.get_mut(&peer) else { return };
+    open.census.sessions.extend(part.sessions);
+    open.census.rivals = open.census.rivals.saturating_add(part.rivals);
+    *arrived += 1;
+    if *arrived >= part.parts {
+        open.awaited.remove(&peer);
+    }
+}
+
+/// Passes the censuses to their fronts that are complete, or that can wait no longer.
+pub(super) fn report(core: &mut NodeCore, now: Nanos) {
+    let NodeCore { censuses, replication, directory, .. } = core;
+    let is_over = |_: &u64, open: &mut OpenQuestion| {
+        now >= open.until || !open.awaited.keys().any(|peer| replication.is_connected(*peer))
+    };
+    for (_, mut open) in censuses.open.extract_if(.., is_over) {
+        let missing = open.awaited.keys().map(|peer| replication.name_of(*peer).to_owned());
+        open.census.missing.extend(missing);
+        directory.post_census(open.id, open.census);
+    }
+}
