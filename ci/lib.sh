@@ -17,6 +17,8 @@ wheel_sources=(Cargo.toml Cargo.lock pyproject.toml README.md LICENSE NOTICE pha
 
 fail() { echo "$0: $*" >&2; exit 2; }
 
+as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
+
 # Prints the comment at the top of the running script.
 usage() { sed -n '2,/^[^#]/s/^# \?//p' "$0"; }
 

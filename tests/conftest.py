@@ -13,7 +13,7 @@ import hypothesis
 import pytest
 from kit.cluster import running_cluster
 from kit.lending import lent_cluster
-from kit.servers import has_postgres, postgres
+from kit.servers import POSTGRES_BIN, has_postgres, postgres
 from kit.spread import start_shard_groups
 
 from phantomdb.client.admin import Admin
@@ -24,6 +24,9 @@ ALL_LISTENERS = {"serves_resp": True, "serves_search": True, "serves_readers": T
 
 # Otherwise each node of an editable install would compile the whole package when it starts.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+
+# psql, pg_dump and pgbench come from the same release as the oracle.
+os.environ["PATH"] = f"{POSTGRES_BIN}{os.pathsep}{os.environ['PATH']}"
 
 # Statistics that arrive in the middle of a test would change its plans and counts. Tests of
 # automatic ANALYZE, and all of `tests/fault`, turn it on again.
@@ -65,7 +68,7 @@ def port_range() -> Iterator[None]:
 def oracle() -> Iterator[int]:
     """Run PostgreSQL 15; gives its port."""
     if not has_postgres():
-        pytest.skip("needs PostgreSQL 15 and root")
+        pytest.skip("needs root, and the PostgreSQL of ci/postgres")
     with postgres() as port:
         yield port
 

@@ -87,7 +87,7 @@ for need in "${needs[@]}"; do
     haproxy) command -v haproxy >/dev/null || missing+=("HAProxy is missing: apt-get install haproxy.") ;;
     postgres)
         [ "$(id -u)" = 0 ] || missing+=("PostgreSQL is started as its own user: run it as root.")
-        [ -x /usr/lib/postgresql/15/bin/pgbench ] || missing+=("PostgreSQL 15 is missing: run ci/setup.")
+        ci/postgres || missing+=("PostgreSQL 15 is missing: run ci/setup.")
         ;;
     esac
 done

@@ -19,8 +19,13 @@ from kit.offline import provide_from_conda_forge
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import free_ports
 
-#: Where Debian puts it.
-POSTGRES_BIN = Path("/usr/lib/postgresql/15/bin")
+#: The minor release that the tests compare with, whichever the machine has installed.
+POSTGRES_RELEASE = (
+    os.environ.get("PHANTOM_POSTGRES")
+    or (Path(__file__).parents[2] / "ci/postgres-release").read_text().strip()
+)
+#: Where `ci/postgres` unpacks its server and its client programs.
+POSTGRES_BIN = Path(f"/var/tmp/phantomdb-postgres-{POSTGRES_RELEASE}/usr/lib/postgresql/15/bin")
 #: How long it may take until it answers, in seconds.
 START_S = 45.0
 #: Between two attempts to connect, in seconds.
@@ -44,6 +49,11 @@ SETTINGS = {
 def has_postgres() -> bool:
     """Whether PostgreSQL 15 can run here."""
     return (POSTGRES_BIN / "postgres").exists() and os.geteuid() == 0
+
+
+def is_postgres_before(release: str) -> bool:
+    """Whether the PostgreSQL of the tests is older than a release, such as "15.20"."""
+    return [*map(int, POSTGRES_RELEASE.split("."))] < [*map(int, release.split("."))]
 
 
 def postgres_programs(version: int) -> Path | None:
