@@ -609,10 +609,3 @@ def test_a_trigger_that_changes_the_zone_of_a_copy(database):
         copy_rows()
         stored = db.execute("SELECT DISTINCT at::text FROM child").fetchall()
         assert stored == [("2020-01-01 00:00:00+00",)]
-
-
-def test_a_trigger_that_changes_the_zone_of_a_foreign_keys_default(database):
-    with database.connect() as db, db.transaction(force_rollback=True):
-        db.execute(ZONED_CHILD)
-        with pytest.raises(FeatureNotSupported, match="SET DEFAULT"):
-            db.execute("DELETE FROM t")

@@ -22,6 +22,7 @@ _SETTINGS = """
 #: The time zone stays the database's, since its checks, defaults and triggers may rely on that.
 _LOCAL_SETTINGS = """
     SET ROLE NONE; SET session_replication_role = replica; SET phantom.applies_changes = on;
+    SET phantom.applied_foreign_keys = off;
     SET default_transaction_isolation = 'read committed'; SET default_transaction_read_only = off;
     SET phantom.follower_reads = off; SET phantom.idempotency_key = ''
 """

@@ -26,6 +26,10 @@ _FOREIGN_KEYS = """
     WHERE contype = 'f' AND convalidated AND conparentid = 0 ORDER BY 1, 2"""
 #: Routines in views and constraints may rely on the database's defaults.
 _OWN_PATH_AND_ZONE = "SET LOCAL search_path TO DEFAULT; SET LOCAL TimeZone TO DEFAULT"
+#: A node that lacks this setting skips foreign keys anyway.
+_WITHOUT_FOREIGN_KEYS = """
+    SELECT set_config('phantom.applied_foreign_keys', 'off', true)
+    WHERE current_setting('phantom.applied_foreign_keys', true) IS NOT NULL"""
 _OWN_SETTINGS = "; ".join(
     f"SET LOCAL {name} TO DEFAULT" for name in (*FORMATS, "search_path", "row_security")
 )
@@ -99,6 +103,7 @@ def copy_table(source: Endpoint, target: Endpoint, table: Table) -> None:
     with target.transaction(), closing(source.copy_out(f"{copy} TO STDOUT")) as data:
         target.run(f"{_OWN_PATH_AND_ZONE}; SET LOCAL session_replication_role = replica")
         target.run("SET LOCAL phantom.applies_changes = on")
+        target.run(_WITHOUT_FOREIGN_KEYS)
         target.run(f"DELETE FROM ONLY {table.name}")
         target.copy_in(f"{copy} FROM STDIN", data)
 

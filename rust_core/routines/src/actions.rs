@@ -5,8 +5,10 @@ use std::collections::VecDeque;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::catalog::layout_of;
+use phantom_query::catalog::system::numbers::constraint_of;
 use phantom_statements::routine::Callee;
 use phantom_statements::routine::staged::{KeyAction, Staged};
+use phantom_statements::settings::Constraints;
 use phantom_types::{Datum, RowEvent, codec};
 
 use crate::context::{Step, TriggerData};
@@ -33,10 +35,15 @@ struct PendingAction {
 
 impl ActionQueue {
     /// Calls the next action, or else the next check. Succeeds once the events report no further one.
-    pub fn perform(&mut self, staged: &Staged, events: &[RowEvent]) -> Step {
+    pub fn perform(
+        &mut self,
+        staged: &Staged,
+        events: &[RowEvent],
+        constraints: &Constraints,
+    ) -> Step {
         if !staged.actions.is_empty() {
             let unread = &events[std::mem::replace(&mut self.read, events.len())..];
-            self.add(&staged.actions, unread)?;
+            self.add(&staged.actions, unread, constraints)?;
             self.checks.extend(
                 unread.iter().map(|it| it.table).filter(|it| staged.late_checks.contains_key(it)),
             );
@@ -50,17 +57,32 @@ impl ActionQueue {
     }
 
     /// Queues the actions that one statement has reported.
-    fn add(&mut self, all: &[KeyAction], events: &[RowEvent]) -> Result<()> {
+    fn add(
+        &mut self,
+        all: &[KeyAction],
+        events: &[RowEvent],
+        constraints: &Constraints,
+    ) -> Result<()> {
         let mut order = Vec::new();
         let mut pending = Map::new();
         for event in events {
             let Some(action) = all.iter().find(|it| it.key == event.table) else { continue };
             let Some((reference, old)) = decode(action, event.old.as_deref())? else { continue };
             let (becomes, new) = decode(action, event.new.as_deref())?.unzip();
+            let reset = new.as_ref().and_then(|new| reset_for(action, new));
+            let callee =
+                reset.unwrap_or(if new.is_some() { &action.update } else { &action.delete });
+
+            // The default may be the key that was removed, and an update does not check a value that stays.
+            let mut keys = action.table.declared_keys();
+            if reset.is_some() && keys.any(|key| key.oid == action.key && !constraints.defers(key))
+            {
+                self.checks.insert(constraint_of(action.key));
+            }
             pending.entry(reference).or_insert_with_key(|reference| {
                 order.push(reference.clone());
                 PendingAction {
-                    callee: Arc::clone(if new.is_some() { &action.update } else { &action.delete }),
+                    callee: Arc::clone(callee),
                     rows: TriggerData {
                         variables: Arc::default(),
                         old: Some(old),
@@ -91,6 +113,17 @@ impl ActionQueue {
         }
         Ok(())
     }
+}
+
+/// The statement for a reported row whose computed defaults are missing, if it is such a row.
+fn reset_for<'a>(action: &'a KeyAction, fields: &[Datum]) -> Option<&'a Arc<Callee>> {
+    let columns = (1..).zip(&action.table.columns).filter(|(_, column)| !column.is_dropped);
+    let nulls = columns.zip(fields).filter(|(_, value)| matches!(value, Datum::Null));
+    let nulls: Set<u16> = nulls.map(|((attnum, _), _)| attnum).collect();
+    let mut resets = action.resets.iter();
+    resets
+        .find(|(_, columns)| columns.iter().all(|column| nulls.contains(column)))
+        .map(|(reset, _)| reset)
 }
 
 /// The reference and the fields of a reported row.

@@ -428,7 +428,7 @@ impl StatementFrame {
                     return Ok(());
                 }
                 Phase::Actions(queue) => {
-                    queue.perform(&staged, &self.events)?;
+                    queue.perform(&staged, &self.events, cx.host.settings().constraints())?;
                     self.phase =
                         Phase::After(Queue::after(&staged, &self.events, &self.begun_actions));
                 }

@@ -34,7 +34,11 @@ _ADMIN = "phantom_admin"
 #: The networks that a role may log in from. This is not a session setting.
 LOGIN_FROM = "phantom.login_from"
 #: The settings that RESET ALL keeps, unless a superuser runs it.
-SUPERUSER_SETTINGS = ("session_replication_role", "phantom.applies_changes")
+SUPERUSER_SETTINGS = (
+    "session_replication_role",
+    "phantom.applies_changes",
+    "phantom.applied_foreign_keys",
+)
 #: The first OID of a user-created role. Lower ones are built in.
 _FIRST_OID = 16_384
 

@@ -26,6 +26,9 @@ from phantomdb.control.catalog.statements.ownership import acts_for
 from phantomdb.control.catalog.statements.syntax import DropBehavior, RoleSpec
 from phantomdb.control.catalog.statistics_objects import without_statistics
 
+#: The SQLSTATE of the warning "privilege not revoked".
+_NOT_REVOKED = "01006"
+
 
 @dataclass(frozen=True, slots=True)
 class DropOwned:
@@ -67,6 +70,8 @@ def drop_owned(context: Context, *, roles: tuple[RoleSpec, ...], behavior: DropB
     for it in context.descriptors({"naming": oids}):
         if isinstance(it, Database) or _access(it).owner not in oids:
             left = _without_parts(_revoked(context.caller, it, oids, notices), oids, context)
+            if isinstance(left, Table):
+                left = _out_of_policies(context.caller, left, named, notices)
             kept |= {it.oid: left} if left != it else {}
         elif isinstance(it, Namespace) and it.name in extensions:
             steps.append(f"DROP EXTENSION {quote_identifier(extensions[it.name])}")
@@ -109,11 +114,29 @@ def _revoked(
     return replace(of, access=_access(decision.objects[of.oid] or of))
 
 
+def _out_of_policies(
+    caller: Caller, table: Table, roles: Sequence[Role], notices: list[Notice]
+) -> Table:
+    """Remove roles from a table's policies, if the caller owns it.
+
+    Otherwise a role could free itself from a restrictive policy.
+    """
+    if caller.is_superuser or _access(table).owner in caller.inherited:
+        return without_roles(table, {role.oid for role in roles})
+    for role in roles:
+        for policy in table.security.policies:
+            if role.oid in policy.definition[2]:
+                place = f'policy "{policy.name}" for table "{table.name}"'
+                message = f'role "{role.name}" could not be removed from {place}'
+                notices.append(Notice(_NOT_REVOKED, message))
+    return table
+
+
 def _without_parts(of: Descriptor, roles: Collection[int], context: Context) -> Descriptor:
     """Remove the roles from the objects that a table or this database stores."""
     if isinstance(of, Table):
         statistics = [it for it in of.statistics if it.owner in roles]
-        return without_roles(without_statistics(of, statistics), roles)
+        return without_statistics(of, statistics)
     if not isinstance(of, Database) or of.name != context.session.database:
         return of
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from phantomdb.base.oids import FIRST_USER_OID
 from phantomdb.control.catalog.decisions import Change, DependentObjectsExist, updated
 from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
-from phantomdb.control.catalog.roles.descriptor import Role
+from phantomdb.control.catalog.roles.descriptor import Database, Role
 from phantomdb.control.catalog.routines.descriptor import Routine
 from phantomdb.control.catalog.statements import publications
 from phantomdb.control.catalog.statements.context import Context, Variant
@@ -33,9 +33,11 @@ def reassign_owned(context: Context, *, roles: tuple[RoleSpec, ...], newrole: Ro
                 "because they are required by the database system"
             )
 
-    # As in PostgreSQL, only schemas and routines need the privileges of ALTER .. OWNER TO.
+    # As in PostgreSQL, only databases, schemas and routines need the privileges of ALTER .. OWNER TO.
     # A schema with a reserved name records an extension.
     owned = context.descriptors({"owned": [role.oid for role in old if role != new]})
+    if any(isinstance(it, Database) for it in owned):
+        context.require({"creates_databases": "change owner of database"})
     schemas = {it.name for it in owned if isinstance(it, Namespace)}
     if any(not name.startswith("pg_") for name in schemas):
         context.require("creates_schemas")

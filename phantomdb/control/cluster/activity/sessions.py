@@ -10,7 +10,8 @@ from phantomdb.core.sql import Result
 #: The most sessions of one node, and the most characters of a statement.
 SESSIONS_MAX, TEXT_MAX = 1_000, 1_000
 
-#: It leaves out the node's own sessions that only look at the cluster.
+#: It leaves out the node's own sessions that only look at the cluster. Only those have no port,
+#: so a client cannot hide behind their names.
 _SESSIONS = f"""
     SELECT pid, usename::text AS role, datname::text AS database, application_name AS application,
         client_addr::text AS client, state, wait_event_type AS wait,
@@ -19,7 +20,7 @@ _SESSIONS = f"""
         extract(epoch FROM now() - xact_start)::float8 AS transaction_s
     FROM pg_stat_activity
     WHERE state <> 'idle' AND application_name NOT IN ('phantomdb activity', 'phantomdb console')
-        OR state <> 'idle' AND client_addr IS NOT NULL
+        OR state <> 'idle' AND client_port IS NOT NULL
     ORDER BY query_start LIMIT {SESSIONS_MAX}"""  # noqa: S608 - numbers
 _PROGRESS = """
     SELECT pid, command, relname::text AS table, phase, rows_done, rows_total, bytes_done

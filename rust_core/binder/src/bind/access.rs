@@ -22,6 +22,8 @@ pub(super) struct Lookups {
     pub schemas: RefCell<SchemaUsage>,
     /// The sequences of the identity columns that the statement fills. They need no privilege.
     pub identities: Set<u32>,
+    /// The types that the expression names, if it will be stored.
+    pub named_types: Option<Set<u32>>,
     /// For each relation, whether the user has named it, rather than only a stored text or a step.
     relations: Map<u32, bool>,
 }

@@ -13,6 +13,7 @@ use phantom_types::{
 use crate::bind::access::may_use;
 use crate::bind::routines::bound_names;
 use crate::bind::stored::constants::is_stored;
+use crate::bind::stored::type_usage;
 use crate::bind::{Binder, strings_of, unsupported};
 
 impl Binder<'_> {
@@ -26,6 +27,7 @@ impl Binder<'_> {
         // A stored expression names a type by its OID.
         if schema == Some(KEPT_SCHEMA) {
             let ty = TypeId(name.parse().ok().filter(|oid| *oid >= FIRST_USER_OID)?);
+            type_usage::note(self, ty);
             return self.context.catalog.has_type(ty).then_some(ty);
         }
 
@@ -56,6 +58,7 @@ impl Binder<'_> {
         }
         self.rest_on(found);
         bound_names::note_type(self, found);
+        type_usage::note(self, found);
         Some(found)
     }
 

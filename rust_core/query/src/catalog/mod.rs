@@ -38,8 +38,9 @@ pub use changed_settings::ChangedSettings;
 pub use check::REGCLASS_CAST;
 pub use codec::never_omitted;
 pub use collation::{Collation, Locale, UserCollation};
-pub use descriptor::{Column, ColumnDefault, Hint, Hnsw, Identity, KeyPrefixes, Table, layout_of};
+pub use descriptor::{Column, ColumnDefault, Hint, Hnsw, Identity, KeyPrefixes, Table};
 pub use descriptor::{Inverted, InvertedKind, Method, NamedClass, StatisticsObject, class_refuses};
+pub use descriptor::{layout_of, types_in};
 pub use distribution::{
     Distribution, FIRST_SHARD_SET, SHARD_COUNT_MAX, SHARD_ID_FACTOR, Sets, Shard, ShardMap,
     Sharding, Split, only_home,

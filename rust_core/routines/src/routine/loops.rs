@@ -208,7 +208,7 @@ impl Loop {
                     )?;
                     Value::Scalar(Datum::Array(part.into()), array.ty())
                 };
-                match (targets.len() > 1).then(|| value.expanded(cx)).flatten() {
+                match (targets.len() > 1).then(|| value.expanded(cx)).transpose()?.flatten() {
                     Some(Value::Row(fields, row)) => {
                         variables.assign_row(targets, (&fields, row.as_deref()), cx)?;
                     }

@@ -174,9 +174,10 @@ impl RoutineFrame {
             let (owner, clauses) = match (&callee.code, callee.routine()) {
                 (routine::Code::Action(_, table), _) => (Some(table.access.owner), &[][..]),
                 (_, Some(it)) => {
-                    (it.is_security_definer.then_some(it.access.owner), it.settings.as_slice())
+                    let definer = it.is_security_definer.then_some(it.access.owner);
+                    (definer.or(callee.caller), it.settings.as_slice())
                 }
-                _ => (None, &[][..]),
+                _ => (callee.caller, &[][..]),
             };
             if owner.is_some() || !clauses.is_empty() {
                 let names = &cx.host.settings().format().names;

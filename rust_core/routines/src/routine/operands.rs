@@ -329,6 +329,7 @@ fn environment_of(code: &Code, operand: &Operand, variables: &Variables) -> Envi
         positional: loaded.positional,
         conflict: loaded.program.conflict,
         is_stored: loaded.callee.is_stored(),
+        is_action: matches!(loaded.callee.code, phantom_statements::routine::Code::Action(..)),
         aggregate_owner: loaded.callee.aggregate_owner(),
         is_cursor: operand.rows_max == OPEN,
         target: operand.target,

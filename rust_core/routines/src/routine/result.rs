@@ -190,8 +190,5 @@ fn fields_of_result(ty: TypeId, of_query: &Fields, cx: &mut Context<'_>) -> Opti
     if ty == TypeId::RECORD {
         return Some(of_query.clone());
     }
-    match Value::Scalar(Datum::Null, ty).expanded(cx)? {
-        Value::Row(fields, _) => Some(fields),
-        _ => None,
-    }
+    super::variables::fields_of_composite(ty, cx)
 }

@@ -26,6 +26,18 @@ fn check_growth(added: usize) -> Result<(), Error> {
         .with_hint("Create the array with array_fill."))
 }
 
+/// The fields of a composite type; `None` for other types.
+pub(super) fn fields_of_composite(ty: TypeId, cx: &Context<'_>) -> Option<Fields> {
+    let attributes =
+        ty.is_composite().then(|| cx.host.settings().format().names.attributes(ty))??;
+    Some(
+        attributes
+            .iter()
+            .map(|attribute| field(&attribute.name, attribute.ty, attribute.typmod))
+            .collect(),
+    )
+}
+
 /// The value of a variable or of an expression.
 #[derive(Clone, Debug)]
 pub(super) enum Value {
@@ -113,7 +125,7 @@ impl Value {
 
     /// Converts a row to a composite type.
     fn packed(&self, ty: TypeId, cx: &mut Context<'_>) -> Step<Datum> {
-        let Some(Self::Row(fields, _)) = Self::Scalar(Datum::Null, ty).expanded(cx) else {
+        let Some(fields) = fields_of_composite(ty, cx) else {
             return Err(Error::new(
                 sqlstate::UNDEFINED_OBJECT,
                 format!("type with OID {} does not exist", ty.0),
@@ -131,25 +143,23 @@ impl Value {
     }
 
     /// The fields of a value of a composite type or of `record`, as a row; `None` for other values.
-    pub fn expanded(&self, cx: &Context<'_>) -> Option<Self> {
-        let Self::Scalar(value, ty) = self else { return None };
+    pub fn expanded(&self, cx: &Context<'_>) -> Step<Option<Self>> {
+        let Self::Scalar(value, ty) = self else { return Ok(None) };
         if let Datum::Packed(TypeId::RECORD, bytes) = value {
             let (types, values): (Vec<_>, _) = record::unpack(bytes).into_iter().unzip();
-            return Some(Self::Row(
+            return Ok(Some(Self::Row(
                 types.into_iter().map(|ty| field("", ty, NO_TYPMOD)).collect(),
                 Some(values),
-            ));
+            )));
         }
-        let attributes =
-            ty.is_composite().then(|| cx.host.settings().format().names.attributes(*ty))??;
-        let fields = attributes.iter().map(|it| field(&it.name, it.ty, it.typmod)).collect();
+        let Some(fields) = fields_of_composite(*ty, cx) else { return Ok(None) };
         let values = match value {
             Datum::Packed(_, bytes) => {
-                Some(record::unpack(bytes).into_iter().map(|it| it.1).collect())
+                Some(record::unpack_as(bytes, fields.iter().map(|field| field.ty))?)
             }
             _ => None,
         };
-        Some(Self::Row(fields, values))
+        Ok(Some(Self::Row(fields, values)))
     }
 
     /// Converts it to a row of these fields; `None` for NULL.
@@ -162,7 +172,7 @@ impl Value {
             Self::Row(own, Some(values)) => converted((own, values), fields, cx).map(Some),
             _ if self.is_null() => Ok(None),
             _ => {
-                if let Some(row) = self.expanded(cx) {
+                if let Some(row) = self.expanded(cx)? {
                     return row.to_row(fields, cx);
                 }
                 let message = "cannot assign non-composite value to a row variable";
@@ -253,7 +263,7 @@ impl Variables {
     ) -> Step<Assignment> {
         // An assignment to a field keeps the rest of the row.
         if let Some(name) = field {
-            let composite = self.values[slot].expanded(cx);
+            let composite = self.values[slot].expanded(cx)?;
             let Value::Row(fields, old) = composite.as_ref().unwrap_or(&self.values[slot]) else {
                 return Err(not_assigned(self.name(slot)).into());
             };
@@ -285,7 +295,7 @@ impl Variables {
                 Value::Row(Arc::clone(fields), value.to_row(fields, cx)?)
             }
             (_, Value::Scalar(_, ty)) if ty.is_composite() => {
-                value.expanded(cx).unwrap_or(Value::Unassigned)
+                value.expanded(cx)?.unwrap_or(Value::Unassigned)
             }
             (_, Value::Scalar(datum, _))
                 if variable.kind != phantom_statements::routine::program::Kind::Inferred =>
@@ -355,7 +365,7 @@ impl Variables {
             return Ok(array.assign(&parts[1..], &parts[0], &check_growth)?);
         }
         let (whole, name) = (&self.values[target.slot], self.name(target.slot));
-        let composite = whole.expanded(cx);
+        let composite = whole.expanded(cx)?;
         let (old, ty) = match (composite.as_ref().unwrap_or(whole), &target.field) {
             (Value::Scalar(old, ty), _) => (Some(old), *ty),
             (Value::Row(fields, values), Some(field)) => {
@@ -381,7 +391,7 @@ impl Variables {
         new: &Value,
         cx: &mut Context<'_>,
     ) -> Step {
-        let composite = new.expanded(cx);
+        let composite = new.expanded(cx)?;
         let Value::Row(fields, Some(values)) = composite.as_ref().unwrap_or(new) else {
             return Ok(());
         };

@@ -6,10 +6,6 @@ use phantom_query::catalog::{Deferral, ForeignKey, Table};
 
 use super::Settings;
 
-/// The application name of a link between clusters. It has the replica role, but needs foreign keys for its repairs.
-/// The links of earlier releases can be recognized in no other way.
-const LINK: &str = "phantomdb region";
-
 /// A transaction's SET CONSTRAINTS state.
 #[derive(Clone, Debug, Default)]
 pub struct Constraints {
@@ -98,9 +94,7 @@ impl Settings {
 
     /// Notes whether the next statement ignores foreign keys, and returns that.
     pub fn skip_checks_of(&mut self, writes_rows: bool) -> bool {
-        let checks_none = writes_rows
-            && self.is_replica()
-            && !self.show("application_name").is_ok_and(|it| it == LINK);
+        let checks_none = writes_rows && self.skips_foreign_keys();
         self.transaction.constraints.checks_none = checks_none;
         checks_none
     }

@@ -118,6 +118,9 @@ pub(super) const REPORTED_VERSION: &str = "phantom.postgres_version";
 /// The switch of a subscription's worker.
 pub(super) const APPLIES_CHANGES: &str = "phantom.applies_changes";
 
+/// Whether foreign keys are enforced on the changes that such a session applies.
+pub(super) const APPLIED_FOREIGN_KEYS: &str = "phantom.applied_foreign_keys";
+
 /// How many copies each shard gets when a table is distributed.
 const SHARD_COPIES: &str = "phantom.shard_copies";
 
@@ -382,6 +385,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),
     hidden(setting(SCHEMA_HOMES, Kind::Bool, "off")),
     hidden(setting(DATABASE_HOMES, Kind::Word(&["auto", "on", "off"]), "auto")),
+    hidden(setting(APPLIED_FOREIGN_KEYS, Kind::Bool, "on")),
     hidden(setting(APPLIES_CHANGES, Kind::Bool, "off")),
     hidden(setting(REPORTED_VERSION, Kind::Word(&["15", "17"]), "15")),
     hidden(setting(PUSHDOWN, Kind::Bool, "on")),

@@ -4,13 +4,14 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
 
 use super::Settings;
-use super::known::APPLIES_CHANGES;
+use super::known::{APPLIED_FOREIGN_KEYS, APPLIES_CHANGES};
 use super::roles::{SESSION_USER, pinned_by_name};
 
 /// The name of the setting that chooses which triggers fire.
 pub(super) const REPLICATION_ROLE: &str = "session_replication_role";
 /// The settings that only a superuser may change.
-pub(super) const SUPERUSER_SETTINGS: [&str; 2] = [REPLICATION_ROLE, APPLIES_CHANGES];
+pub(super) const SUPERUSER_SETTINGS: [&str; 3] =
+    [REPLICATION_ROLE, APPLIES_CHANGES, APPLIED_FOREIGN_KEYS];
 
 /// The values to restore when a routine ends.
 #[derive(Clone, Debug, Default)]
@@ -71,6 +72,11 @@ impl Settings {
         self.is_restricted = true;
     }
 
+    /// Whether a security-restricted operation is running.
+    pub fn is_restricted(&self) -> bool {
+        self.is_restricted
+    }
+
     /// Whether `random()` follows a seed of the session.
     pub fn is_seeded(&self) -> bool {
         self.is_seeded
@@ -125,17 +131,25 @@ impl Settings {
         self.is_replica() && self.values.get(APPLIES_CHANGES).is_some_and(|it| it == "on")
     }
 
+    /// Whether the session's writes skip the checks and actions of foreign keys. The replica role does, except in a
+    /// link between clusters, which applies changes but needs foreign keys for its repairs.
+    pub(super) fn skips_foreign_keys(&self) -> bool {
+        let is_off = self.values.get(APPLIED_FOREIGN_KEYS).is_some_and(|value| value == "off");
+        self.is_replica() && (is_off || !self.is_applying_changes())
+    }
+
     /// Whether a SECURITY DEFINER routine is running.
     pub fn is_in_definer(&self) -> bool {
         self.definers > 0
     }
 
-    /// Refuses a change of the role inside a SECURITY DEFINER routine.
+    /// Refuses a change of the role inside a SECURITY DEFINER routine or a security-restricted operation.
     pub(super) fn check_not_in_definer(&self, name: &str) -> Result<()> {
         if !self.is_in_definer() {
             return Ok(());
         }
-        let message = format!("cannot set parameter \"{name}\" within security-definer function");
+        let place = if self.is_restricted { "restricted operation" } else { "definer function" };
+        let message = format!("cannot set parameter \"{name}\" within security-{place}");
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
     }
 

@@ -15,6 +15,7 @@ use crate::bind::expr::location_of;
 use crate::bind::routines::index_domains::check_retyped_indexes;
 use crate::bind::stored::checks;
 use crate::bind::stored::constants::{keyword, with_keywords};
+use crate::bind::stored::type_usage::storing;
 use crate::bind::{Binder, inner, words};
 use crate::schema::{Action, Step, object_name};
 
@@ -102,7 +103,9 @@ pub(super) fn kept_condition(
     }
 
     // Print it with column numbers, which survive a rename.
-    let bound = with_keywords(binder, |binder| checks::check_condition(binder, &table, node))?;
+    let bound = storing(binder, |binder| {
+        with_keywords(binder, |binder| checks::check_condition(binder, &table, node))
+    })?;
     let names = |expr: &Expr| match expr.kind {
         ExprKind::Column { attnum, .. } => format!("${attnum}"),
         _ => keyword(expr),

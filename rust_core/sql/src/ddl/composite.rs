@@ -3,7 +3,7 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{CatalogSnapshot, Column, UserType};
+use phantom_query::catalog::{BoundName, CatalogSnapshot, Column, Term, UserType, types_in};
 use phantom_types::TypeId;
 use phantom_types::codec::row::COLUMNS_MAX;
 use phantom_types::record::DEPTH_MAX;
@@ -147,6 +147,25 @@ fn check_unnamed(catalog: &CatalogSnapshot, attribute: &str) -> Result<()> {
     })
 }
 
+/// Refuses to change the type of an attribute while a default or a standard body of a routine names the composite type.
+/// Its literals would be read as other values.
+fn check_unstored(catalog: &CatalogSnapshot, composite: &UserType) -> Result<()> {
+    let is_own = |oid: u32| TypeId(oid).user_type() == Some(composite.ty());
+    let dependents = catalog.find(Term::DependsOn(composite.oid));
+    for routine in dependents.filter_map(|oid| catalog.routine(oid)) {
+        let defaults =
+            routine.parameters.iter().filter_map(|parameter| parameter.default.as_deref());
+        let of_body = routine.bound_names().filter_map(BoundName::dependency);
+        if defaults.flat_map(types_in).chain(of_body).any(is_own) {
+            let user = format!("{} {}", routine.kind(), routine.signature(catalog));
+            let message =
+                format!("cannot alter type \"{}\" because {user} uses it", composite.name);
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+    }
+    Ok(())
+}
+
 /// ADD, DROP and ALTER ATTRIBUTE. Stored values describe their own fields, so no other object may hold any.
 pub(crate) fn alter_composite(
     binder: &mut Binder<'_>,
@@ -172,7 +191,10 @@ pub(crate) fn alter_composite(
             }
             (None, new) if is_added || command.missing_ok => columns.extend(new),
             (None, _) => return wrong(sqlstate::UNDEFINED_COLUMN, "does not exist"),
-            (Some(at), Some(new)) => columns[at] = Column { name, ..new },
+            (Some(at), Some(new)) => {
+                check_unstored(binder.context.catalog, old)?;
+                columns[at] = Column { name, ..new };
+            }
             (Some(at), None) => drop(columns.remove(at)),
         }
     }

@@ -14,6 +14,7 @@ use crate::bind::Binder;
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
 use crate::bind::stored::generation::{self, CLAUSE};
+use crate::bind::stored::type_usage::storing;
 use crate::bind::stored::{defaults, formulas, row_scope};
 use crate::schema::NewType;
 
@@ -35,11 +36,13 @@ pub(super) fn generation(
     // Bind the expression, and note whether it reads the session.
     let asked = std::mem::take(&mut binder.dependencies.asks_session);
     let (bound, settled) = row_scope::over_table(binder, table, |binder| {
-        let mut bound = formulas::over_row(binder, node, CLAUSE)?;
-        if bound.ty == TypeId::UNKNOWN {
-            let location = location_of(node);
-            bound = binder.coerce(bound, column.ty, NO_TYPMOD, Context::Assignment, location)?;
-        }
+        let bound = storing(binder, |binder| {
+            let bound = formulas::over_row(binder, node, CLAUSE)?;
+            if bound.ty != TypeId::UNKNOWN {
+                return Ok(bound);
+            }
+            binder.coerce(bound, column.ty, NO_TYPMOD, Context::Assignment, location_of(node))
+        })?;
         Ok((bound.clone(), formulas::settled(binder, bound)?.0))
     })?;
     let asks_session = std::mem::replace(&mut binder.dependencies.asks_session, asked);

@@ -25,6 +25,7 @@ use crate::bind::names::key_name;
 use crate::bind::rewrite::bounds::KEY_CLAUSE;
 use crate::bind::stored::formulas::{self, EXPRESSIONS, PREDICATES};
 use crate::bind::stored::row_scope;
+use crate::bind::stored::type_usage::storing;
 use crate::bind::{Binder, inner, strings_of, words};
 use crate::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange, TableName};
 use crate::statement::Body;
@@ -235,7 +236,7 @@ pub(super) fn index_formula(
     let asked = std::mem::take(&mut binder.dependencies.asks_session);
     binder.routines.indirect.clear();
     let (bound, (settled, collation)) = row_scope::over_table(binder, table, |binder| {
-        let bound = formulas::over_row(binder, node, clause)?;
+        let bound = storing(binder, |binder| formulas::over_row(binder, node, clause))?;
         Ok((bound.clone(), formulas::settled(binder, bound)?))
     })?;
     let asks = std::mem::replace(&mut binder.dependencies.asks_session, asked);

@@ -12,7 +12,6 @@ use phantom_query::catalog::{CatalogSnapshot, PartitionBound, Table, Trigger};
 use phantom_types::{CatalogView, Definition, quoted};
 
 use crate::bind::cursor::text_of;
-use crate::bind::rewrite::MISPLACED;
 pub use crate::bind::statement_of;
 use crate::bind::{Binder, inner};
 use crate::schema::{Action, Drop, Kind, SchemaChange, Step, TriggerAction, TriggerChange};
@@ -302,10 +301,8 @@ impl Family<'_> {
                 );
                 steps.push(Step {
                     refusal,
-                    ..Step::of(format!(
-                        "SELECT 1 FROM {} AS \"{MISPLACED}\" LIMIT 1",
-                        name_of(leaf)
-                    ))
+                    reads_misplaced: true,
+                    ..Step::of(format!("SELECT 1 FROM {} LIMIT 1", name_of(leaf)))
                 });
             }
         }

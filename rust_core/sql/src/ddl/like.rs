@@ -13,6 +13,7 @@ use super::column::{Constraints, Key};
 use super::table::add_column;
 use crate::bind::Binder;
 use crate::bind::access::check_usage;
+use crate::bind::stored::type_usage::check_copy;
 use crate::schema::{CreateTable, NewIndex, NewIndexKey};
 
 /// The bits of PostgreSQL's `TableLikeOption` that have a meaning here.
@@ -221,6 +222,29 @@ impl Like {
         let comment = comments.find(|it| (it.class, it.oid, it.column) == of)?;
         let column = if comment.column == 0 { 0 } else { self.number(comment.column) };
         Some(Comment { oid: u32::try_from(position).ok()?, column, ..comment.clone() })
+    }
+
+    /// Checks USAGE on the types that the copied expressions name.
+    pub(super) fn check_types(&self, binder: &mut Binder<'_>) -> Result<()> {
+        let source = &self.source;
+        let mut texts: Vec<&String> = Vec::new();
+        for column in source.columns.iter().filter(|column| !column.is_dropped) {
+            if let Some(ColumnDefault::Expression(text)) = &column.default {
+                texts.extend(self.has(Including::Defaults).then_some(text));
+            }
+            let generated = column.generated.iter().filter(|_| self.has(Including::Generated));
+            texts.extend(generated.map(|formula| &formula.text));
+        }
+        let checks = source.checks.iter().filter(|_| self.has(Including::Constraints));
+        texts.extend(checks.map(|check| &check.condition));
+        for index in source.indexes.iter().filter(|_| self.has(Including::Indexes)) {
+            texts.extend(index.expressions.iter().map(|key| &key.formula.text));
+            texts.extend(index.condition.iter().map(|formula| &formula.text));
+        }
+        for statistics in source.statistics.iter().filter(|_| self.has(Including::Statistics)) {
+            texts.extend(statistics.expressions.iter().map(|key| &key.formula.text));
+        }
+        texts.into_iter().try_for_each(|text| check_copy(binder, text))
     }
 
     /// Copies CHECK constraints and indexes, as far as the clause asks for them.

@@ -7,11 +7,13 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, is_call, shown};
 use phantom_query::catalog::{Collation, Formula, KeyExpression, StatisticsObject, Table};
+use phantom_types::TypeId;
 
 use super::collation::words;
 use super::delegated::relation_of;
 use super::table::creation_schema;
 use crate::bind::access::{check_owner, check_usage};
+use crate::bind::stored::type_usage::storing;
 use crate::bind::stored::{formulas, row_scope};
 use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{CreateTable, Delegated, object_name};
@@ -141,7 +143,9 @@ fn expression_key(
 ) -> Result<KeyExpression> {
     let asked = std::mem::take(&mut binder.dependencies.asks_session);
     let expr = row_scope::over_table(binder, table, |binder| {
-        binder.for_printing(|binder| formulas::over_row(binder, node, formulas::STATISTICS))
+        storing(binder, |binder| {
+            binder.for_printing(|binder| formulas::over_row(binder, node, formulas::STATISTICS))
+        })
     })?;
     if std::mem::replace(&mut binder.dependencies.asks_session, asked)
         || !binder.parameters.is_empty()
@@ -149,6 +153,10 @@ fn expression_key(
         return Err(Error::unsupported(
             "a parameter or a value of the session in a statistics expression",
         ));
+    }
+    if expr.ty.is_pseudo() || expr.ty == TypeId::VOID {
+        let message = format!("expression has pseudo-type {}", binder.type_name(expr.ty));
+        return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     if let ExprKind::Column { attnum, .. } = expr.kind
         && let Some(column) = table.column(attnum)

@@ -179,7 +179,13 @@ fn table_elements(
         table.indexes.push(super::exclusion::index_of(binder, constraint, &described)?);
     }
     table.checks = check::new_checks(binder, &described, &found.checks)?;
-    copies.iter().try_for_each(|copy| copy.add_rules(table, is_partition))?;
+    for copy in &copies {
+        // A partition only repeats the dependencies of its parent.
+        if !is_partition {
+            copy.check_types(binder)?;
+        }
+        copy.add_rules(table, is_partition)?;
+    }
     refuse_check_named_like_key(table)
 }
 

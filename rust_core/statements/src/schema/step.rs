@@ -8,6 +8,7 @@ use phantom_base::{Error, Severity, sqlstate};
 /// A statement that is part of a schema change. It runs in the same transaction, and sees the new
 /// descriptors.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Step {
     /// Its text.
     pub text: String,
@@ -21,6 +22,8 @@ pub struct Step {
     /// Whether it copies a table's rows. It then skips triggers, CHECK constraints and foreign keys that are
     /// NOT VALID, and defers nothing.
     pub is_copy: bool,
+    /// Whether it reads only those rows of its first table that lie outside the table's partition bound.
+    pub reads_misplaced: bool,
     /// The owner of its materialized view or of the tables of large objects, as whom it runs.
     pub owner: Option<String>,
     /// Its purpose, if it has such an owner.
@@ -79,6 +82,7 @@ impl Step {
             untouched: Vec::new(),
             emptied: None,
             is_copy: false,
+            reads_misplaced: false,
             owner: None,
             owners_purpose: StepKind::Refresh,
             database: None,
@@ -98,7 +102,12 @@ impl Step {
             None if is_maintenance || self.commits => StepKind::Maintenance,
             None => return None,
         };
-        Some(Exemptions { kind, untouched: self.untouched.clone(), emptied: self.emptied })
+        Some(Exemptions {
+            kind,
+            untouched: self.untouched.clone(),
+            emptied: self.emptied,
+            reads_misplaced: self.reads_misplaced,
+        })
     }
 }
 
@@ -111,6 +120,8 @@ pub struct Exemptions {
     pub untouched: Vec<u32>,
     /// See `Step::emptied`.
     pub emptied: Option<u32>,
+    /// See `Step::reads_misplaced`.
+    pub reads_misplaced: bool,
 }
 
 /// The purpose of a step that has exemptions.

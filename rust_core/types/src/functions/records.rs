@@ -7,7 +7,7 @@ use phantom_base::{Error, Result, sqlstate};
 use super::definition::{Function, function};
 use crate::codec::comparison::packed_key;
 use crate::functions::lanes::{Bool, Int4, Kind, Oid, Text};
-use crate::record::{Encoded, decode, pack};
+use crate::record::{Encoded, altered_type, decode_as, pack};
 use crate::{Addition, Datum, EvalContext, Kernel, NO_TYPMOD, TypeId, oids};
 
 fn bytes_of(row: &Datum) -> &[u8] {
@@ -29,10 +29,10 @@ const MAKE: Kernel = Kernel::typed(|ty, arguments, _| {
 });
 
 /// `(row).field`: the row, and the field's index.
-const FIELD: Kernel = Kernel::typed(|_, arguments, _| {
+const FIELD: Kernel = Kernel::typed(|ty, arguments, _| {
     let fields = Encoded::of(bytes_of(&arguments[0])).fields;
     let field = usize::try_from(Int4::of(&arguments[1])).ok().and_then(|at| fields.get(at));
-    decode(*field.ok_or_else(|| Error::internal("a row value lacks a field of its type"))?)
+    decode_as(*field.ok_or_else(altered_type)?, ty)
 });
 
 /// Casts a composite value to `record`: the value, and the names of its fields.

@@ -111,6 +111,7 @@ impl Calls {
         statement: &Prepared,
         settings: &Settings,
     ) -> Result<()> {
+        super::restricted::check(statement, settings)?;
         let mut changes = self.running.iter().filter_map(|call| call.steps.as_ref());
         changes.try_for_each(|steps| steps.check_nested(statement, settings))
     }
@@ -426,8 +427,8 @@ impl PgSession {
         parameters: Vec<Datum>,
         rows_max: usize,
     ) -> Result<()> {
-        check_nested(&statement)?;
         self.calls.check_under_steps(&statement, &self.settings)?;
+        check_nested(&statement)?;
         if let Body::Declare(declare) = &statement.body {
             let call = self.calls.running.last_mut().expect("a routine is running");
             let origin =

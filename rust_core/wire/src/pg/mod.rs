@@ -31,6 +31,7 @@ mod refusal;
 mod replication;
 mod requests;
 mod restart;
+mod restricted;
 mod routine_host;
 mod rows;
 mod savepoints;

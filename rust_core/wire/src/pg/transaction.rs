@@ -312,6 +312,9 @@ impl PgSession {
         if let Some(error) = self.transaction.refusal_of_failed(Some(statement)) {
             return Some(error);
         }
+        if let Some(error) = super::steps::refusal_of_check(statement) {
+            return Some(error);
+        }
         if self.transaction.split.is_some() {
             // Feeds skip the commit of a split, so it must have no other writes.
             let message = "no statement can follow the split of a shard in its transaction";

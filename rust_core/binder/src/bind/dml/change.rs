@@ -6,12 +6,13 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_exec::ForeignKeyChecks;
 use phantom_query::bound::{Command, Dependent, Event, Expr, Query, Relation, Target};
-use phantom_query::catalog::CatalogSnapshot;
 use phantom_query::catalog::{ColumnDefault, Identity, Referential, Table};
+use phantom_types::TypeId;
 
 use crate::bind::expr::domains::trust_domain_values;
 use crate::bind::expr::location_of;
 use crate::bind::query::nested::Selected;
+use crate::bind::routines::key_defaults::{declaring_table, is_computed};
 use crate::bind::stored::{checks, defaults, formulas, generation};
 use crate::bind::view::written::WriteTarget;
 use crate::bind::{Binder, constraints, inner, words};
@@ -257,9 +258,17 @@ impl Binder<'_> {
             for column in columns {
                 let (owner, own) = declaring_table(catalog, table, column);
                 self.dependencies.relations.push(Arc::clone(owner));
-                let value =
-                    defaults::column_default(self, owner, own).map_err(|it| it.with_position(0))?;
-                dependent.defaults.push((column, value));
+                let described = &owner.columns[usize::from(own) - 1];
+                described.domain.into_iter().for_each(|domain| self.rest_on(TypeId(domain)));
+                if !is_computed(catalog, table, column) {
+                    let value = defaults::column_default(self, owner, own);
+                    dependent
+                        .defaults
+                        .push((column, value.map_err(|error| error.with_position(0))?));
+                } else if table.foreign_keys.iter().any(|key| query.watched.contains(&key.oid)) {
+                    // The session computes the value. If it performs no action, no row can need one.
+                    dependent.defaults.push((column, Expr::null(described.ty)));
+                }
             }
             for check in &mut dependent.checks {
                 check.condition = formulas::settled(self, check.condition.clone())?.0;
@@ -308,21 +317,4 @@ impl Binder<'_> {
         }
         Ok(Selected { query, columns })
     }
-}
-
-/// The table whose default SET DEFAULT gives a column, and the column's number there. For a key that a partition has
-/// inherited, that is the table which declares the key.
-fn declaring_table<'c>(
-    catalog: &'c CatalogSnapshot,
-    table: &'c Arc<Table>,
-    column: u16,
-) -> (&'c Arc<Table>, u16) {
-    let inherited = || {
-        let parent = catalog.table_by_oid(table.partition.as_ref()?.parent)?;
-        let own = parent.attnum(&table.column(column)?.name)?;
-        let mut keys = parent.declared_keys().filter(|key| key.columns.contains(&own));
-        keys.any(|key| [key.on_delete, key.on_update].contains(&Referential::SetDefault))
-            .then(|| declaring_table(catalog, parent, own))
-    };
-    inherited().unwrap_or((table, column))
 }

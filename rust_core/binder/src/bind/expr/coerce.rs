@@ -16,6 +16,7 @@ use crate::bind::described::{check_row_types, named_row_type};
 use crate::bind::names::qualified;
 use crate::bind::stored::constants;
 use crate::bind::stored::nested_domains::checked_fields;
+use crate::bind::stored::type_usage;
 use crate::bind::user_types::is_kept;
 use crate::bind::view::{self, row_labels};
 use crate::bind::{Binder, inner, strings_of, unsupported};
@@ -213,6 +214,7 @@ impl Binder<'_> {
         let ExprKind::Const(datum) = value.kind else {
             unreachable!("the caller matched the variant")
         };
+        type_usage::note(self, ty);
         let Datum::Text(text) = datum else { return Ok(Expr::constant(Datum::Null, ty)) };
         if ty == TypeId::TEXT {
             return Ok(Expr::constant(Datum::Text(text), ty)); // The literal needs no parsing.
@@ -243,6 +245,9 @@ impl Binder<'_> {
             && self.context.catalog.has_object(oid)
         {
             self.dependencies.named.push(oid);
+            if ty == TypeId::REGTYPE {
+                type_usage::note(self, TypeId(oid));
+            }
             if ty == TypeId::REGCLASS && self.views.is_empty() {
                 let checked = check_literal(self, &text, oid);
                 self.at(location, checked)?;

@@ -18,11 +18,6 @@ use super::Binder;
 use super::scope::Range;
 use crate::simplify::{Values, replace, replace_in};
 
-/// The alias under which a step of ATTACH PARTITION reads only the rows outside a partition's bound.
-pub const MISPLACED: &str = "........pg.misplaced........";
-/// The alias under which the action of a foreign key writes its table, as the owner and regardless of FORCE.
-pub(super) const REFERENCING: &str = "........pg.child........";
-
 /// Visits the queries directly inside a query, until one fails.
 pub(super) fn try_inside(
     query: &mut Query,

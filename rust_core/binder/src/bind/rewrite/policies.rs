@@ -15,7 +15,7 @@ use phantom_types::TypeId;
 use phantom_types::catalog::POLICY;
 
 use super::bounds::columns_as;
-use super::{MISPLACED, REFERENCING, derive_item, select, substituted, tables_in_from, try_inside};
+use super::{derive_item, select, substituted, tables_in_from, try_inside};
 use crate::bind::expr::collation;
 use crate::bind::scope::{Range, Scope};
 use crate::bind::{Binder, inner, view};
@@ -140,10 +140,6 @@ impl Applier<'_, '_> {
         self.binder.table_of(relation)
     }
 
-    fn has_alias(&self, relation: u16, alias: &str) -> bool {
-        self.binder.ranges.get(&relation).is_some_and(|it| it.name == alias)
-    }
-
     fn query(&mut self, query: &mut Query) -> Result<()> {
         self.locked.extend(query.locks.iter().filter(|_| !query.is_merge()).map(|it| it.relation));
         try_inside(query, &mut |inside| self.query(inside))?;
@@ -167,10 +163,7 @@ impl Applier<'_, '_> {
         let is_owner = || context.catalog.acts_for(role, table.access.owner);
         if !context.catalog.is_restricted(&table, role)
             || self.binder.is_maintained(relation)
-            || relation == 0
-                && self.binder.routines.has_variables()
-                && self.has_alias(0, REFERENCING)
-                && is_owner()
+            || relation == 0 && self.binder.routines.is_action && is_owner()
         {
             return Ok(None);
         }
@@ -197,7 +190,9 @@ impl Applier<'_, '_> {
             && self.binder.named_with_only.contains(&relation)
         {
             vec![Expr::truth(false)]
-        } else if self.binder.is_maintained(relation) && self.has_alias(relation, MISPLACED) {
+        } else if self.binder.is_maintained(relation)
+            && self.binder.exemptions.as_ref().is_some_and(|step| step.reads_misplaced)
+        {
             self.binder.partition_bound(&table)?.map(|it| it.is(Test::False)).into_iter().collect()
         } else if let Some(of) =
             self.restricted(relation)?.filter(|_| !self.unread.contains(&relation))

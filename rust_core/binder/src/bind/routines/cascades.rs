@@ -1,25 +1,39 @@
 //! Finds the changes that the actions of foreign keys may make.
 //!
-//! The executor performs an action itself, unless the row must pass BEFORE ROW triggers or be routed to a partition.
-//! The session then runs the action as a statement, whose changed rows join those of the statement that caused it.
+//! The executor performs an action itself, unless the row must pass BEFORE ROW triggers, be routed to a partition, or
+//! get a computed default. The session then runs the action as a statement of the table's owner, whose changed rows
+//! join those of the statement that caused it.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Map, Set};
+use phantom_base::{Map, Result, Set};
 use phantom_query::catalog::system::numbers::constraint_of;
 use phantom_query::catalog::{ForeignKey, Referential, Table};
 use phantom_types::always_quoted;
 use phantom_types::codec::comparison::KeySupport;
 
+use super::key_defaults::{check_distinguishable, computed_columns};
 use super::triggers::{Change, add_change};
 use crate::bind::Context;
-use crate::bind::rewrite::REFERENCING;
 use crate::routine::Callee;
 use crate::routine::staged::{Event, KeyAction};
 use crate::schema::foreign_keys::due;
 
+/// A foreign key whose actions a statement may cause.
+struct ActingKey<'c> {
+    table: &'c Arc<Table>,
+    key: &'c ForeignKey,
+    /// Whether the parent's row is deleted, for each kind of its change.
+    causes: Set<bool>,
+    needs_session: bool,
+}
+
 /// Adds the changes that follow from `changes`. Returns the actions that the session must perform.
-pub(super) fn add_cascades(changes: &mut Vec<Change>, context: Context<'_>) -> Vec<KeyAction> {
-    let mut actions: Vec<KeyAction> = Vec::new();
+pub(super) fn add_cascades(
+    changes: &mut Vec<Change>,
+    context: Context<'_>,
+) -> Result<Vec<KeyAction>> {
+    let catalog = context.catalog;
+    let mut acting: Map<u32, ActingKey<'_>> = Map::new();
     let mut next = 0;
     while let Some(parent) = changes.get(next) {
         next += 1;
@@ -36,14 +50,11 @@ pub(super) fn add_cascades(changes: &mut Vec<Change>, context: Context<'_>) -> V
                 it.watched(context).before_rows().next().is_some()
                     || !it.is_named && it.may_move_rows(context)
             };
-            if all.iter().any(needs_session) && actions.iter().all(|it| it.root_key != key.oid) {
-                for table in context.catalog.partition_tree(root) {
-                    let inherited = table
-                        .declared_keys()
-                        .filter(|it| origin(table, it, context).oid == key.oid);
-                    actions.extend(inherited.map(|own| key_action(table, own, root, key, context)));
-                }
-            }
+            let unseen = ActingKey { table: root, key, causes: Set::new(), needs_session: false };
+            let found = acting.entry(key.oid).or_insert(unseen);
+            found.causes.insert(is_delete);
+            found.needs_session |= all.iter().any(needs_session)
+                || !computed_columns(catalog, root, key, is_delete).is_empty();
 
             // A change that has gained columns may cascade further.
             for change in all {
@@ -51,7 +62,19 @@ pub(super) fn add_cascades(changes: &mut Vec<Change>, context: Context<'_>) -> V
             }
         }
     }
-    actions
+
+    let mut actions = Vec::new();
+    for root in acting.values().filter(|root| root.needs_session) {
+        if root.causes.len() > 1 {
+            check_distinguishable(catalog, root.table, root.key)?;
+        }
+        for table in catalog.partition_tree(root.table) {
+            let inherited =
+                table.declared_keys().filter(|own| origin(table, own, context).oid == root.key.oid);
+            actions.extend(inherited.map(|own| key_action(table, own, root, context)));
+        }
+    }
+    Ok(actions)
 }
 
 /// The foreign keys that act on a change of their parent, each with its table and its own change.
@@ -103,8 +126,7 @@ fn origin<'c>(table: &'c Arc<Table>, key: &'c ForeignKey, context: Context<'c>) 
 fn key_action(
     table: &Arc<Table>,
     key: &ForeignKey,
-    root: &Table,
-    root_key: &ForeignKey,
+    root: &ActingKey<'_>,
     context: Context<'_>,
 ) -> KeyAction {
     let names: Vec<String> = key
@@ -113,34 +135,54 @@ fn key_action(
         .filter_map(|it| table.column(*it))
         .map(|it| always_quoted(&it.name))
         .collect();
-    let each = |text: fn(&String) -> String, between| {
-        names.iter().map(text).collect::<Vec<_>>().join(between)
-    };
 
-    // Both statements find their rows by the old values of the key.
+    // All statements find their rows by the old values of the key.
     let target = format!(
-        "{}{}.{} AS \"{REFERENCING}\"",
-        if root.has_children() { "ONLY " } else { "" },
-        always_quoted(&root.schema),
-        always_quoted(&root.name)
+        "{}{}.{} AS child",
+        if root.table.has_children() { "ONLY " } else { "" },
+        always_quoted(&root.table.schema),
+        always_quoted(&root.table.name)
     );
-    let filter = each(|it| format!("\"{REFERENCING}\".{it} = old.{it}"), " AND ");
+    let filter: Vec<String> =
+        names.iter().map(|name| format!("child.{name} = old.{name}")).collect();
     // A key of an earlier release tells apart `tsquery` values that `=` does not.
     let columns = key.columns.iter().filter_map(|it| table.column(*it)).zip(&names);
     let inexact = columns
         .filter(|(it, _)| KeySupport::of(it.ty, &context.eval.format.names) == KeySupport::Nothing);
-    let filter = inexact.fold(filter, |filter, (_, it)| {
-        format!("{filter} AND \"{REFERENCING}\".{it}::pg_catalog.text = old.{it}::pg_catalog.text")
+    let filter = inexact.fold(filter.join(" AND "), |filter, (_, it)| {
+        format!("{filter} AND child.{it}::pg_catalog.text = old.{it}::pg_catalog.text")
     });
-    let assignments = each(|it| format!("{it} = new.{it}"), ", ");
+    let updating = |defaults: &[u16]| {
+        let assignment = |(column, name): (&u16, &String)| {
+            if defaults.contains(column) {
+                format!("{name} = DEFAULT")
+            } else {
+                format!("{name} = new.{name}")
+            }
+        };
+        let assignments: Vec<String> = key.columns.iter().zip(&names).map(assignment).collect();
+        Callee::action(
+            table,
+            format!("UPDATE {target} SET {} WHERE {filter}", assignments.join(", ")),
+        )
+    };
+
+    // ON DELETE may set fewer columns than ON UPDATE, and therefore comes last.
+    let computed = root
+        .causes
+        .iter()
+        .map(|by_delete| computed_columns(context.catalog, table, key, *by_delete));
+    let resets =
+        computed.filter(|columns| !columns.is_empty()).map(|columns| (updating(&columns), columns));
 
     KeyAction {
         key: key.oid,
-        root_key: root_key.oid,
+        root_key: root.key.oid,
         table: Arc::clone(table),
         columns: key.columns.clone(),
         delete: Callee::action(table, format!("DELETE FROM {target} WHERE {filter}")),
-        update: Callee::action(table, format!("UPDATE {target} SET {assignments} WHERE {filter}")),
+        update: updating(&[]),
+        resets: resets.collect(),
     }
 }
 

@@ -38,6 +38,7 @@ mod executable;
 pub mod index_domains;
 mod inline;
 mod inputs;
+pub(super) mod key_defaults;
 pub(super) mod lazy_sets;
 pub(super) mod load;
 pub(super) mod nested;
@@ -134,6 +135,8 @@ pub struct Routines {
     outputs: Option<Vec<Option<usize>>>,
     /// Whether the statement depends on routines, so that any change of the catalog may change it.
     pub is_used: bool,
+    /// Whether the statement is the action of a foreign key, which writes its table regardless of FORCE ROW LEVEL SECURITY.
+    pub is_action: bool,
     /// Whether an expression is bound only to be printed, so that its calls must stay as they are.
     pub is_printed: bool,
     /// Whether stored calls take the session's zone, formats and overloads, instead of those of their definition.

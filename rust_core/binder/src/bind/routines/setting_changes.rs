@@ -130,21 +130,6 @@ impl SettingChanges {
         Ok(())
     }
 
-    /// Refuses SET DEFAULT if the default depends on a changed setting. All its rows are computed before their triggers fire.
-    ///
-    /// # Errors
-    /// `0A000`.
-    pub fn check_key_defaults(&self, main: &Prepared) -> Result<()> {
-        let dependents = main.query().into_iter().flat_map(|it| &it.query.dependents);
-        let mut defaults = dependents.flat_map(|it| &it.defaults);
-        if defaults.any(|(_, value)| value.any(&mut |it| depends_on(it, &self.all))) {
-            return Err(Error::unsupported(
-                "changing a setting that a foreign key's SET DEFAULT reads",
-            ));
-        }
-        Ok(())
-    }
-
     /// The settings that a converted query reads only at its start.
     pub fn fixed_in(&self, binder: &Binder<'_>, query: &mut Query) -> Set<String> {
         let mut fixed = Set::new();

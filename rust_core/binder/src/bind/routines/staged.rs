@@ -158,7 +158,6 @@ fn staged(
         if only_call.is_none() { changes.fixed_in(binder, &mut query) } else { Set::new() };
     let all = (0..query.parameters.len()).map(|at| at as u16).collect();
     let main = (verb != Verb::Call).then(|| part(binder, query, all)).transpose()?;
-    main.iter().try_for_each(|it| changes.check_key_defaults(&it.statement))?;
 
     let Triggers { watched, actions, late_checks } = triggers;
     Ok(Staged {

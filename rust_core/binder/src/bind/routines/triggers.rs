@@ -12,6 +12,7 @@ use phantom_types::TypeId;
 
 use super::cascades::{add_cascades, late_checks};
 use super::inline::{Symbolic, either};
+use super::key_defaults::sets_default;
 use super::pure::pure_trigger;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
@@ -189,16 +190,17 @@ impl Change {
                 .trigger_function(trigger.function)
                 .expect("a trigger's function exists");
             let code = Code::Trigger(Arc::clone(routine), Arc::clone(table));
+            // The action of a foreign key is a statement of the table's owner. Its AFTER triggers fire once it has ended.
+            let is_in_action =
+                *is_cascade && trigger.timing == Timing::Before && !trigger.is_for_each_row;
+            let caller = is_in_action.then_some(table.access.owner);
             let condition = trigger.condition(table).map(|text| {
                 let code = Code::Condition(text.into(), Arc::clone(table));
-                Arc::new(Callee::new(
-                    code,
-                    Vec::new(),
-                    Arc::new([field("", TypeId::BOOL, -1)]),
-                    false,
-                ))
+                let columns = Arc::new([field("", TypeId::BOOL, -1)]);
+                Arc::new(Callee { caller, ..Callee::new(code, Vec::new(), columns, false) })
             });
-            let mut callee = Callee::new(code, Vec::new(), Arc::clone(&fields), true);
+            let mut callee =
+                Callee { caller, ..Callee::new(code, Vec::new(), Arc::clone(&fields), true) };
             // The same text may name the transition table of one trigger, and a real table for another.
             callee.key ^= u128::from(trigger.oid);
             let callee = Arc::new(callee);
@@ -250,7 +252,7 @@ impl Binder<'_> {
                 }
             }
         }
-        let actions = add_cascades(&mut changes, self.context);
+        let actions = add_cascades(&mut changes, self.context)?;
         let mut watched: Vec<Watched> = changes.iter().map(|it| it.watched(self.context)).collect();
 
         check_transition_tables(&changes, &watched)?;
@@ -510,10 +512,11 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
     true
 }
 
-/// Whether a table or one of its partitions has triggers, or is a partition that foreign keys connect to other tables.
+/// Whether a table or one of its partitions has triggers or a SET DEFAULT action, or is a partition that foreign keys connect to other tables.
 fn may_fire(catalog: &CatalogSnapshot, table: &Arc<Table>) -> bool {
     catalog.family(table).iter().any(|it| {
         !it.triggers.is_empty()
+            || it.foreign_keys.iter().any(sets_default)
             || (it.partition.is_some() || it.has_inheritance())
                 && !(it.referenced_by.is_empty() && it.foreign_keys.is_empty())
     })

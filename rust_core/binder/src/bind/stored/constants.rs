@@ -14,6 +14,7 @@ use phantom_types::{Datum, EvalContext, KEPT_ROUTINES, NO_TYPMOD, SessionFormat,
 
 use super::defaults::{SELECT, text_of};
 use super::parsed;
+use super::type_usage::storing;
 use crate::bind::access::is_step;
 use crate::bind::expr::location_of;
 use crate::bind::routines::bound_names;
@@ -75,8 +76,15 @@ pub(in crate::bind) fn hides_overloads(binder: &Binder<'_>) -> bool {
     is_stored(binder) && !matches!(binder.origin, Origin::StoredAsTyped)
 }
 
-/// Runs `bind` for a definition, and also returns its literals.
+/// Runs `bind` for a definition, checks USAGE on its types, and also returns its literals.
 pub fn bind_definition<'a, T>(
+    binder: &mut Binder<'a>,
+    bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
+) -> Result<(T, Literals)> {
+    storing(binder, |binder| with_literals(binder, bind))
+}
+
+fn with_literals<'a, T>(
     binder: &mut Binder<'a>,
     bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
 ) -> Result<(T, Literals)> {
@@ -94,7 +102,7 @@ pub(in crate::bind) fn outside_definition<'a, T>(
     bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
 ) -> Result<T> {
     match binder.origin {
-        Origin::Definition(_) => Ok(bind_definition(binder, bind)?.0),
+        Origin::Definition(_) => Ok(with_literals(binder, bind)?.0),
         _ => bind(binder),
     }
 }
@@ -228,7 +236,7 @@ pub fn stored_default<'a>(
 ) -> Result<String> {
     // The binder replaces `current_schema()` by its present value, which must not be stored.
     let asked = std::mem::take(&mut binder.dependencies.asks_session);
-    let bound = with_keywords(binder, |binder| bind(binder, node))?;
+    let bound = storing(binder, |binder| with_keywords(binder, |binder| bind(binder, node)))?;
     let asks_session = std::mem::replace(&mut binder.dependencies.asks_session, asked);
     if !binder.parameters.is_empty() {
         return Err(binder.unsupported(location_of(node), "a parameter in a DEFAULT"));

@@ -8,6 +8,7 @@ pub mod formulas;
 pub mod generation;
 pub(in crate::bind) mod nested_domains;
 pub mod row_scope;
+pub mod type_usage;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};

@@ -9,7 +9,8 @@ use pg_query::protobuf;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{
-    Checked, Command, Event, Expr, ExprKind, JoinTree, Query, Rows, SubqueryKind, Target, Test,
+    Checked, Command, Event, Expr, ExprKind, Insert, JoinTree, Query, Rows, SubqueryKind, Target,
+    Test,
 };
 use phantom_query::catalog::{Column, ColumnDefault, Hint, Identity, Table};
 use phantom_types::Right;
@@ -200,7 +201,9 @@ impl WrittenView {
         binder
             .ranges
             .extend(excluded.map(|it| (it, Range::of_table("excluded", Arc::clone(&table)))));
-        if self.event != Event::Insert {
+        if self.event == Event::Insert {
+            self.guard_conflicts(write, &table);
+        } else {
             self.add_filters(write);
         }
 
@@ -264,6 +267,27 @@ impl WrittenView {
                     }
                 }
             }
+        }
+    }
+
+    /// Makes ON CONFLICT DO UPDATE fail on a row that a view hides, before any outer condition can read that row.
+    fn guard_conflicts(&self, write: &mut Query, table: &Table) {
+        let Command::Insert(Insert { update: Some(update), .. }) = &mut write.command else {
+            return;
+        };
+        let first = (1..).zip(&table.columns).find(|(_, column)| !column.is_dropped);
+        let witness = first
+            .map(|(attnum, column)| Expr::column(write.target, attnum, column.ty).is(Test::Null));
+        for Layer { view, filter, .. } in &self.layers {
+            let Some(filter) = filter.clone() else { continue };
+            let message = format!("conflicting row is not visible through view \"{}\"", view.name);
+            let is_visible = filter.or_fail(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                &message,
+                witness.clone(),
+            );
+            let outer = update.filter.take().unwrap_or_else(|| Expr::truth(true));
+            update.filter = Some(outer.only_if(is_visible));
         }
     }
 

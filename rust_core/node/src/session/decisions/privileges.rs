@@ -2,7 +2,7 @@
 //! node would ignore the latter, and drop them at its next change.
 
 use phantom_base::release::ReleaseLevel;
-use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_base::{Result, Set};
 use phantom_query::catalog::{CatalogSnapshot, Column, Declared, Object, Role};
 use phantom_txn::catalog::OwnObjects;
 use phantom_types::Right;
@@ -45,14 +45,7 @@ pub(super) fn check_types(
             None if object.table().is_some_and(|it| stored.contains(&it.storage_id)) => continue,
             None => Set::new(),
         };
-        for used in now.difference(&before).filter_map(|(_, oid)| catalog.user_type_by_oid(*oid)) {
-            let usage = Right::Usage as u16;
-            if catalog.rights_of(role, &used.granted_access(), usage) & usage == 0 {
-                let message =
-                    format!("permission denied for type {}", catalog.type_name(used.ty()));
-                return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
-            }
-        }
+        now.difference(&before).try_for_each(|(_, oid)| catalog.check_type_usage(role, *oid))?;
     }
     Ok(())
 }

@@ -358,7 +358,7 @@ impl Printer<'_> {
                 self.arguments(rest, true);
             }
             ("extract", [Expr { kind: ExprKind::Const(Datum::Text(field)), .. }, from]) => {
-                self.put(format_args!("EXTRACT({field} FROM "));
+                self.put(format_args!("EXTRACT({} FROM ", quoted(field)));
                 self.expr(from);
                 self.out.push(')');
             }

@@ -71,7 +71,7 @@ const SEQUENCE: u8 = 2;
 const VIEW: u8 = 4;
 
 /// The OIDs of the enum types that a stored expression references.
-pub(super) fn types_in(text: &str) -> impl Iterator<Item = u32> {
+pub fn types_in(text: &str) -> impl Iterator<Item = u32> {
     let mut pieces = text.split(KEPT_SCHEMA);
     pieces.next();
     pieces.filter_map(|piece| piece.strip_prefix(".\"")?.split('"').next()?.parse().ok())

@@ -4,6 +4,7 @@
 //! inherits from. Grants are stored and shown as in PostgreSQL.
 
 use minicbor::{Decode, Encode};
+use phantom_base::{Error, Result, sqlstate};
 use phantom_types::Right;
 
 use super::POSTGRES;
@@ -111,6 +112,21 @@ pub fn rights_to(table: &Table) -> u16 {
 }
 
 impl CatalogSnapshot {
+    /// Checks that a role has USAGE on the user-defined type with this OID, if there is one.
+    ///
+    /// # Errors
+    /// `42501` if it has not.
+    pub fn check_type_usage(&self, role: u32, oid: u32) -> Result<()> {
+        let usage = Right::Usage as u16;
+        match self.user_type_by_oid(oid) {
+            Some(used) if self.rights_of(role, &used.granted_access(), usage) == 0 => {
+                let message = format!("permission denied for type {}", self.type_name(used.ty()));
+                Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The privileges of a role on an object. `all` is the mask of those that apply to the object.
     pub fn rights_of(&self, role: u32, access: &Access, all: u16) -> u16 {
         if self.is_superuser(role) {

@@ -112,6 +112,8 @@ pub struct Callee {
     pub collation: Collation,
     /// Identifies all of the above within one version of the catalog.
     pub key: u128,
+    /// The role that calls it, if that is not the current one.
+    pub caller: Option<u32>,
 }
 
 impl Callee {
@@ -136,6 +138,7 @@ impl Callee {
             domains: Map::new(),
             collation: Collation::Default,
             key,
+            caller: None,
         }
     }
 
@@ -267,6 +270,7 @@ impl Loaded {
 
 /// The variables that a statement of a routine can read.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Environment {
     /// The visible names, innermost first, each with its slot. A name without a slot is a label, which
     /// qualifies the names between it and the label before it.
@@ -287,6 +291,8 @@ pub struct Environment {
     pub tables: Vec<(String, Fields)>,
     /// See `Callee::is_stored`.
     pub is_stored: bool,
+    /// Whether the text is that of a `Code::Action`, which no client can write.
+    pub is_action: bool,
     /// See `Callee::aggregate_owner`.
     pub aggregate_owner: Option<u32>,
     /// Whether the text is that of PL/pgSQL's EXECUTE, whose plan is not kept.
@@ -333,6 +339,8 @@ pub struct NestedUse {
     pub sources: Vec<Source>,
     /// Whether it is an expression whose value is a row. It then returns the fields, or no row for NULL.
     pub yields_row: bool,
+    /// See `Environment::is_action`.
+    pub is_action: bool,
     /// For CREATE TABLE AS: the variables that its steps can read. The statement has a parameter for each.
     pub environment: Option<Environment>,
 }

@@ -171,8 +171,8 @@ pub struct Watched {
     pub firings: Vec<Firing>,
 }
 
-/// The actions of a foreign key that fire BEFORE ROW triggers, or may move a row to another partition. The executor
-/// reports each referencing row under the key's OID, with the values that the action would give it.
+/// The actions of a foreign key that fire BEFORE ROW triggers, compute a default, or may move a row to another partition.
+/// The executor reports each referencing row under the key's OID, with the values that the action would give it.
 #[derive(Clone, Debug)]
 pub struct KeyAction {
     /// The foreign key's OID.
@@ -187,6 +187,8 @@ pub struct KeyAction {
     pub delete: Arc<Callee>,
     /// Makes those rows reference what `new` does.
     pub update: Arc<Callee>,
+    /// Like `update`, but each gives some columns their defaults. The first whose columns are all NULL in `new` applies.
+    pub resets: Vec<(Arc<Callee>, Vec<u16>)>,
 }
 
 /// A trigger with its code.

@@ -12,7 +12,7 @@
 pub(crate) mod forms;
 
 use phantom_base::bytes::Reader;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Result, SqlState, sqlstate};
 
 pub use crate::context::catalog_view::Attribute;
 use crate::{Datum, NO_TYPMOD, TypeId, ValueRef, format};
@@ -101,6 +101,32 @@ pub fn pack(ty: TypeId, types: &[TypeId], values: &[Datum], names: &[&str]) -> R
 pub fn unpack(bytes: &[u8]) -> Vec<(TypeId, Datum)> {
     let fields = Encoded::of(bytes).fields.into_iter();
     fields.map(|field| (field.0, decode(field).expect("a row value was checked"))).collect()
+}
+
+/// The values of a composite value's fields, which must have these types.
+///
+/// # Errors
+/// `22P07` if the value was made before its type was altered.
+pub fn unpack_as(bytes: &[u8], types: impl ExactSizeIterator<Item = TypeId>) -> Result<Vec<Datum>> {
+    let fields = Encoded::of(bytes).fields;
+    if fields.len() != types.len() {
+        return Err(altered_type());
+    }
+    fields.into_iter().zip(types).map(|(field, ty)| decode_as(field, ty)).collect()
+}
+
+/// Decodes a field of a composite value, for code that relies on the type of its attribute.
+pub(crate) fn decode_as(field: (TypeId, Option<&[u8]>), ty: TypeId) -> Result<Datum> {
+    if field.1.is_some() && field.0 != ty && !(field.0.is_text() && ty.is_text()) {
+        return Err(altered_type());
+    }
+    decode(field)
+}
+
+/// The error for a value that has outlived a change of its composite type, as a variable's can.
+pub(crate) fn altered_type() -> Error {
+    let message = "row type of datum tuple was altered after the datum's creation";
+    Error::new(SqlState(*b"22P07"), message)
 }
 
 /// The names that an anonymous record carries.

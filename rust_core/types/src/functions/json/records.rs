@@ -82,13 +82,23 @@ fn text_of<'a>(whole: &'a Datum, empty: &'a str) -> Cow<'a, str> {
 struct Template {
     fields: Vec<Attribute>,
     /// The values of the fields that an object lacks; empty if all are NULL.
-    defaults: Vec<(TypeId, Datum)>,
+    defaults: Vec<Datum>,
     /// The type of the one value that the fields are packed into, unless they stay separate.
     packed_as: Option<TypeId>,
 }
 
-fn unpacked(row: &Datum) -> Vec<(TypeId, Datum)> {
-    if row.is_null() { Vec::new() } else { record::unpack(bytes_of(row)) }
+/// The values of a row, whose type must have these fields; none for NULL.
+fn unpacked(row: &Datum, fields: &[Attribute]) -> Result<Vec<Datum>> {
+    match row {
+        Datum::Null => Ok(Vec::new()),
+        Datum::Packed(TypeId::RECORD, bytes) => {
+            Ok(record::unpack(bytes).into_iter().map(|(_, value)| value).collect())
+        }
+        _ => {
+            let encoded = record::Encoded::of(bytes_of(row)).fields.into_iter().zip(fields);
+            encoded.map(|(value, field)| record::decode_as(value, field.ty)).collect()
+        }
+    }
 }
 
 impl Template {
@@ -99,8 +109,8 @@ impl Template {
             }
             _ => Err(Error::internal("a column of a record has a name and a modifier")),
         };
-        let fields = types.iter().zip(columns.chunks(2)).map(field).collect::<Result<_>>()?;
-        Ok(Self { fields, defaults: unpacked(base), packed_as: None })
+        let fields = types.iter().zip(columns.chunks(2)).map(field).collect::<Result<Vec<_>>>()?;
+        Ok(Self { defaults: unpacked(base, &fields)?, fields, packed_as: None })
     }
 
     fn of_value(ty: TypeId, base: &Datum, function: &str, cx: &EvalContext) -> Result<Self> {
@@ -110,17 +120,15 @@ impl Template {
                 format!("first argument of {function} must be a row type"),
             ));
         }
-        let defaults = unpacked(base);
-        let fields = if let Datum::Packed(TypeId::RECORD, bytes) = base {
-            let named =
-                record::forms::named_fields(ty, bytes, &cx.format).into_iter().zip(&defaults);
-            named
-                .map(|((name, _), (ty, _))| Attribute { name, ty: *ty, typmod: NO_TYPMOD })
-                .collect()
+        let fields: Vec<Attribute> = if let Datum::Packed(TypeId::RECORD, bytes) = base {
+            let named = record::forms::named_fields(ty, bytes, &cx.format)
+                .into_iter()
+                .zip(record::unpack(bytes));
+            named.map(|((name, _), (ty, _))| Attribute { name, ty, typmod: NO_TYPMOD }).collect()
         } else {
             record::forms::attributes_of(ty, cx)?
         };
-        Ok(Self { fields, defaults, packed_as: Some(ty) })
+        Ok(Self { defaults: unpacked(base, &fields)?, fields, packed_as: Some(ty) })
     }
 
     /// The row of an object, or the rows of an array if `verb` names a function of sets.
@@ -156,7 +164,7 @@ impl Template {
         };
         let (mut row, mut bytes) = (Vec::with_capacity(self.fields.len()), 0);
         for (at, Attribute { name, ty, typmod }) in self.fields.iter().enumerate() {
-            let default = self.defaults.get(at).map_or(&Datum::Null, |it| &it.1);
+            let default = self.defaults.get(at).unwrap_or(&Datum::Null);
             let value = match members.iter().rfind(|(key, _)| key == name) {
                 None => default.clone(),
                 Some((_, value)) => {

@@ -3,12 +3,13 @@
 //! The session records only which keys may need a check; the driver holds the writes. Keys stay
 //! recorded until commit, because ROLLBACK TO can make them pending again.
 
-use phantom_base::Set;
+use phantom_base::{Error, Set, sqlstate};
 use phantom_exec::ForeignKeyChecks;
 use phantom_query::bound::{Command, Query};
 use phantom_query::catalog::{ForeignKey, Table};
+use phantom_sql::routine::staged::Verb;
 use phantom_sql::schema::Step;
-use phantom_sql::schema::foreign_keys::{due, due_triggers};
+use phantom_sql::schema::foreign_keys::{BY_OID, TRIGGERS_BY_OID, due, due_triggers};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Discard, Planned, Prepared, Utility};
 
@@ -78,6 +79,18 @@ fn endangered_keys(settings: &Settings, statement: &Prepared) -> Vec<(u32, bool)
 /// may have begun outside a transaction, where nothing is deferred.
 pub fn note_retry(session: &mut PgSession, statement: &Prepared) {
     session.transaction.note_due(&session.settings, statement);
+}
+
+/// The error for a statement that names constraints by OID, as only steps and the actions of foreign keys may. It
+/// would otherwise lock and scan tables without any privilege.
+pub(in crate::pg) fn refusal_of_check(statement: &Prepared) -> Option<Error> {
+    let schema = match &statement.body {
+        _ if statement.nested.as_ref().is_some_and(|nested| nested.is_action) => return None,
+        Body::Query(planned) if matches!(planned.query.command, Command::Settle(_)) => BY_OID,
+        Body::Staged(staged) if matches!(staged.verb, Verb::SetConstraints) => TRIGGERS_BY_OID,
+        _ => return None,
+    };
+    Some(Error::new(sqlstate::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")))
 }
 
 impl Transaction {

@@ -16,9 +16,10 @@ use phantom_sql::routine::{Binding, Bound, NestedUse, Usage};
 use phantom_sql::schema::{NamespaceChange, SchemaChange, Step, emptied_table_error};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared};
-use phantom_types::{Batch, Datum, TypeId, is_temporary, quoted};
+use phantom_types::{Batch, Datum, TypeId, quoted};
 
 pub use self::due::note_retry;
+pub(super) use self::due::refusal_of_check;
 use super::activity::Activity;
 use super::deadline;
 use super::message::{Outcome, Request};
@@ -153,16 +154,9 @@ impl Steps {
             // The statement is a part of the step itself.
             return Ok(());
         }
+        let Some(oid) = step.emptied else { return Ok(()) };
         let changed =
             if let Body::Schema(change) = &statement.body { change.names() } else { Vec::new() };
-
-        // A temporary table would hide a table of the session, whose role may have more privileges than the owner.
-        if step.owner.is_some() && changed.iter().any(|(schema, _)| is_temporary(schema)) {
-            let message = "cannot create temporary table within security-restricted operation";
-            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
-        }
-
-        let Some(oid) = step.emptied else { return Ok(()) };
         let is_used =
             statement.query().is_some_and(|planned| planned.tables.iter().any(|it| it.oid == oid));
         match settings.format().names.whole_name(oid) {

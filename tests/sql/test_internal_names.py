@@ -1,0 +1,66 @@
+"""No name that a client can write has the powers of an internal statement or session."""
+
+from contextlib import ExitStack
+
+import pytest
+from kit.databases import fresh_database
+from kit.sqlfile import assert_same_answers
+from kit.waiting import result
+
+FAMILY = """
+    CREATE TABLE parent (id int PRIMARY KEY);
+    CREATE TABLE child (parent int REFERENCES parent DEFERRABLE)"""
+ORPHAN = "INSERT INTO child VALUES (9)"
+#: Turns the OID of a foreign key into that of its row in `pg_constraint`.
+CONSTRAINT_BIT = 1 << 29
+
+
+@pytest.fixture
+def ports(oracle, node):
+    with ExitStack() as stack:
+        yield [stack.enter_context(fresh_database(it)).port for it in (oracle, node.pg.port)]
+
+
+def test_an_application_name_does_not_change_foreign_keys(ports):
+    name = "SET application_name = 'phantomdb region'"
+    replica = "SET session_replication_role = replica"
+    assert_same_answers(ports, "fresh", [FAMILY, name, ORPHAN, replica, ORPHAN])
+
+
+def test_a_session_that_applies_changes_chooses_whether_it_checks_foreign_keys(node):
+    off = "SET phantom.applied_foreign_keys = off"
+    with fresh_database(node.pg.port) as database, database.connect() as db:
+        db.execute(FAMILY)
+        db.execute("SET session_replication_role = replica; SET phantom.applies_changes = on")
+        assert result(db, ORPHAN) == "23503"
+        db.execute("SET ROLE pg_monitor")
+        assert result(db, off) == "42501"
+        db.execute(f"RESET ROLE; {off}; {ORPHAN}")
+        db.execute("RESET session_replication_role")
+        assert result(db, ORPHAN) == "23503"
+
+
+def test_a_tables_name_hides_no_rows_from_its_schema_changes(ports):
+    table = '"........pg.misplaced........"'
+    script = [
+        f"CREATE TABLE {table} (a int); INSERT INTO {table} VALUES (1), (2)",
+        "CREATE TABLE whole (a int) PARTITION BY RANGE (a)",
+        f"ALTER TABLE whole ATTACH PARTITION {table} FOR VALUES FROM (0) TO (2)",
+        f"ALTER TABLE whole ATTACH PARTITION {table} FOR VALUES FROM (0) TO (9)",
+        "CREATE TABLE parent (id int PRIMARY KEY)",
+        f"ALTER TABLE {table} ADD CHECK (a > 1)",
+        f"ALTER TABLE {table} ADD FOREIGN KEY (a) REFERENCES parent",
+        f"ALTER TABLE {table} ADD PRIMARY KEY (a)",
+        "TABLE whole",
+    ]
+    assert_same_answers(ports, "fresh", script)
+
+
+@pytest.mark.parametrize("schema", ["pg_constraint", "pg_trigger"])
+@pytest.mark.parametrize("form", ["{}", "DO 'BEGIN {}; END'"])
+def test_a_client_cannot_name_a_constraint_by_its_oid(node, schema, form):
+    with fresh_database(node.pg.port) as database, database.connect() as db:
+        db.execute(FAMILY)
+        [(oid,)] = db.execute("SELECT oid FROM pg_constraint WHERE contype = 'f'")
+        statement = f'SET CONSTRAINTS {schema}."{oid & ~CONSTRAINT_BIT}" IMMEDIATE'
+        assert result(db, form.format(statement)) == "3F000"
