@@ -312,6 +312,9 @@ class Reactor:
     def shard_sizes(self, token: int) -> None:
         """List the estimated size of each shard of each distributed table."""
 
+    def clear_indexes(self, oids: list[int] | None) -> None:
+        """Name the indexes of earlier releases that queries may read; `None` is all of them."""
+
     def distributed_tables(self, token: int) -> None:
         """List the distributed and reference tables of all databases."""
 

@@ -3,6 +3,7 @@
     PhantomError
     ├── UsageError               an invalid option, address or request
     ├── NotSupported     0A000   a feature that this release lacks
+    │   └── AbsentFeature        one that PostgreSQL has
     ├── LimitExceeded    54000   a request beyond a stated limit
     ├── Refused                  not allowed in the node's or cluster's current state
     │   ├── NotFormed    55000   the data directory belongs to no cluster yet
@@ -26,6 +27,8 @@ class PhantomError(Exception):
     """An expected error, as opposed to a bug, with PostgreSQL's SQLSTATE, hint and detail."""
 
     sqlstate: ClassVar[str] = "XX000"
+    #: Whether PostgreSQL would not raise it. `WHEN OTHERS` in a routine then lets it pass.
+    is_refusal = False
 
     def __init__(self, message: str, *, hint: str = "", detail: str = "") -> None:
         super().__init__(message)
@@ -67,6 +70,12 @@ class UsageError(PhantomError, sqlstate="22023"):
 
 class NotSupported(PhantomError, sqlstate="0A000"):
     """A feature that this release lacks."""
+
+
+class AbsentFeature(NotSupported):
+    """A feature that PostgreSQL has and this release lacks."""
+
+    is_refusal = True
 
 
 class LimitExceeded(PhantomError, sqlstate="54000"):

@@ -6,7 +6,7 @@ received before the call.
 Cancelling a wait discards the reply. A cancelled write may still be applied.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import lru_cache
@@ -386,6 +386,10 @@ class Node:
         found = cbor2.loads(cast("bytes", await self._reactor.ask(self._core.shard_sizes)))
         return [(table, number + 1, size_bytes) for table, number, size_bytes in found]
 
+    def clear_indexes(self, oids: Iterable[int] | None) -> None:
+        """Let queries read only these indexes of earlier releases, or all of them for `None`."""
+        self._core.clear_indexes(None if oids is None else list(oids))
+
     async def statement_statistics(self, *, resets: bool = False) -> bytes:
         """Return this node's counters of `pg_stat_statements` as CBOR; `resets` empties them."""
         found = await self._reactor.ask(lambda it: self._core.statement_statistics(it, resets))
@@ -501,8 +505,9 @@ class Node:
 
 def _fields(what: PhantomError | Notice) -> list[str | int]:
     """Return the fields of an error or notice."""
-    if isinstance(what, PhantomError) and (what.position or what.context):
-        return [what.sqlstate, what.message, what.hint, what.detail, what.position, what.context]
+    if isinstance(what, PhantomError) and (what.position or what.context or what.is_refusal):
+        place = what.position, what.context
+        return [what.sqlstate, what.message, what.hint, what.detail, *place, what.is_refusal]
     return [what.sqlstate, what.message, what.hint, *([what.detail] if what.detail else [])]
 
 

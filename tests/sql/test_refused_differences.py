@@ -503,34 +503,6 @@ def test_a_handler_does_not_miss_a_null_in_an_array_of_a_domain(database, rule):
 
 
 @pytest.mark.parametrize(
-    ("statement", "condition", "is_warned"),
-    [
-        ("PERFORM f FROM t, to_char('NaN'::numeric + k, '9') f", "others", True),
-        ("CREATE EXTENSION postgis", "others", True),
-        ("CREATE EXTENSION postgis", "feature_not_supported OR others", False),
-        ("RAISE feature_not_supported USING MESSAGE = 'x is not supported'", "others", False),
-        ("PERFORM array_remove(ARRAY[[k]], 1) FROM t", "others", False),
-    ],
-)
-def test_when_others_warns_of_the_refusal_that_it_hides(database, statement, condition, is_warned):
-    with database.begun() as db:
-        severities = []
-        db.add_notice_handler(lambda it: severities.append(it.severity))
-        db.execute(f"DO $$BEGIN {statement}; EXCEPTION WHEN {condition} THEN RAISE INFO 'x'; END$$")
-        assert severities == ["WARNING"] * is_warned + ["INFO"]
-
-
-def test_a_function_that_cannot_warn_hides_no_refusal(database):
-    with database.begun() as db:
-        db.execute("""
-            CREATE FUNCTION shown(n numeric) RETURNS text IMMUTABLE LANGUAGE plpgsql AS
-            $$BEGIN RETURN to_char(1 / n, '9'); EXCEPTION WHEN others THEN RETURN NULL; END$$""")
-        assert db.execute("SELECT shown(k - 1) FROM t").fetchall() == [(None,)]
-        with pytest.raises(FeatureNotSupported, match="to_char"):
-            db.execute("SELECT shown(k + 'NaN'::numeric) FROM t")
-
-
-@pytest.mark.parametrize(
     ("value", "setting", "new"),
     [("at::text", "timezone", "Japan"), ("current_user", "role", "pg_read_all_data")],
 )

@@ -2,6 +2,7 @@
 
 import json
 import sys
+from contextlib import contextmanager
 
 import psycopg
 import pytest
@@ -51,6 +52,16 @@ def check_lookup(db, index, query):
     assert " rows=1 loops" in plan[0], plan
 
 
+@contextmanager
+def before_the_migration(folder, tmp_path):
+    """Open a session in a recorded cluster, whose last node has not been upgraded yet."""
+    unpack(folder / "nodes.tar.xz", tmp_path)
+    (is_old := tmp_path / "old").touch()
+    command = (sys.executable, "-P", "-c", START, str(is_old), "start")
+    with running_cluster(tmp_path, command=command) as cluster, session(cluster.nodes[0]) as db:
+        yield db
+
+
 def check_migrated(node):
     with session(node) as db:
         for index, query in LOOKUPS.items():
@@ -88,6 +99,9 @@ def test_a_restored_backup_is_migrated_once_in_spite_of_a_failure_and_a_restart(
         assert logged(cluster, 'recomputed 400 rows of column "terms" of "public"."texts"')
 
         with session(node) as db:
+            # The failed index still has the entries of the earlier release.
+            tails = r"clashing WHERE regexp_replace(v, '(foo|foobar)(.*)', '\2') = ''"
+            assert db.execute(f"SELECT k FROM {tails} ORDER BY k").fetchall() == [(1,), (2,)]
             db.execute(REPAIR)
             db.execute(f"CREATE INDEX new_index ON clashing ({HEAD})")
             db.execute("CREATE TABLE new_table (LIKE words INCLUDING ALL)")
@@ -113,6 +127,31 @@ def test_partitions_lose_the_entries_that_moved_rows_have_left(tmp_path):
             assert rebuilt == {name: name.startswith("jobs") for name in rebuilt}
             db.execute("INSERT INTO jobs VALUES (3, 0, 3)")
             assert db.execute("SELECT state FROM jobs WHERE tags && '{tag 3}'").fetchall() == [(1,)]
+
+
+@pytest.mark.slow
+def test_an_index_serves_no_query_until_it_is_rebuilt(tmp_path):
+    with before_the_migration(FOLDER, tmp_path) as db:
+        for index, query in LOOKUPS.items():
+            select = f"SELECT k FROM {query}"
+            # A repeated statement gets a kept plan.
+            for _ in range(5):
+                assert settled(lambda select=select: db.execute(select)).rowcount == 1, index
+            assert "Index Scan" not in str(db.execute(f"EXPLAIN {select}").fetchall())
+
+        # An index that calls no corrected function stays in use.
+        english = "EXPLAIN SELECT k FROM words WHERE to_tsvector('english', v) @@ 'foobar'"
+        assert "using english" in str(db.execute(english).fetchall())
+        for table in ("words", "sharded"):
+            delete = f"DELETE FROM {table} WHERE k = 1"
+            assert settled(lambda delete=delete: db.execute(delete)).rowcount == 1
+
+
+@pytest.mark.slow
+def test_no_query_meets_the_entries_of_moved_rows(tmp_path):
+    with before_the_migration(record_moved_rows.FOLDER, tmp_path) as db:
+        for condition in ("tags && '{tag 3}'", "rank = 3", "id + rank = 6"):
+            assert db.execute(f"SELECT state FROM jobs WHERE {condition}").fetchall() == [(1,)]
 
 
 @pytest.mark.slow

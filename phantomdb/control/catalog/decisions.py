@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, NamedTuple, Protocol
 
-from phantomdb.base.errors import Notice, NotSupported, PhantomError
+from phantomdb.base.errors import AbsentFeature, Notice, NotSupported, PhantomError
 from phantomdb.control.catalog.descriptors import Descriptor
 
 #: The SQLSTATE of a plain notice.
@@ -112,9 +112,9 @@ def updated(*changed: Descriptor) -> Decision:
     return Decision({it.oid: replace(it, version=it.version + 1) for it in changed})
 
 
-def unsupported(what: str, *, hint: str = "") -> NotSupported:
+def unsupported(what: str, *, hint: str = "") -> AbsentFeature:
     """Return the error for an absent feature."""
-    return NotSupported(f"{what} is not supported", hint=hint)
+    return AbsentFeature(f"{what} is not supported", hint=hint)
 
 
 def skipped(message: str) -> Notice:

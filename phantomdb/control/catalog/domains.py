@@ -6,7 +6,7 @@ Both kinds are made of columns. They are renamed, moved and dropped like enum ty
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from phantomdb.base.errors import Conflict, NotSupported
+from phantomdb.base.errors import AbsentFeature, Conflict, NotSupported
 from phantomdb.control.catalog.decisions import Decision, DuplicateObject, UndefinedObject, skipped
 from phantomdb.control.catalog.descriptors import (
     COMPOSITE_BITS,
@@ -198,5 +198,5 @@ class SetAttributes:
             raise Conflict(f'type "{it.name}" was altered concurrently')
         if self.related:
             user = self.related[0].name
-            raise NotSupported(f'cannot alter type "{it.name}" because "{user}" uses it')
+            raise AbsentFeature(f'cannot alter type "{it.name}" because "{user}" uses it')
         return Decision({it.oid: replace(it, columns=self.new, version=it.version + 1)})

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from phantomdb.base.errors import LimitExceeded, Notice, NotSupported, PhantomError, UsageError
+from phantomdb.base.errors import AbsentFeature, LimitExceeded, Notice, NotSupported, PhantomError, UsageError
 from phantomdb.control.catalog.actions import Rename, SetComment, SetOwner, SetSchema
 from phantomdb.control.catalog.alter import without_column
 from phantomdb.control.catalog.decisions import (
@@ -155,7 +155,7 @@ def parts_using(
                     what = f"column {column.name} of composite {what}"
                 if cascades:
                     message = f"a drop that cascades to {what} is not supported"
-                    raise NotSupported(message, hint=f"Drop type {shown(of)} first.")
+                    raise AbsentFeature(message, hint=f"Drop type {shown(of)} first.")
                 yield what, gone[oid]
 
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import ClassVar
 
-from phantomdb.base.errors import NotSupported
+from phantomdb.base.errors import AbsentFeature, NotSupported
 from phantomdb.control.catalog import parameters
 from phantomdb.control.catalog.decisions import (
     Decision,
@@ -202,7 +202,7 @@ class RenameIndex:
             return Decision(notices=(skipped(message),))
         check_names_free([self.new], [taken])
         if table.name == self.name:
-            raise NotSupported("ALTER INDEX .. RENAME of a table is not supported")
+            raise AbsentFeature("ALTER INDEX .. RENAME of a table is not supported")
         changed = renamed_index(table, self.name, self.new)
         return Decision({table.oid: replace(changed, version=table.version + 1)})
 

@@ -7,7 +7,7 @@ import re
 from dataclasses import astuple, dataclass
 from typing import NamedTuple
 
-from phantomdb.base.errors import NotSupported, UsageError
+from phantomdb.base.errors import AbsentFeature, NotSupported, UsageError
 
 LIBC, ICU = "c", "i"
 #: The OID of the collation `default`.
@@ -112,7 +112,7 @@ def _language_tag(locale: str) -> str:
     language, _, extension = tag.partition(".")[0].removesuffix("-x-icu").partition("-u-")
     language = "und" if language in {"", "root"} else language
     if not _LANGUAGE.fullmatch(language):
-        raise NotSupported(f'the ICU locale "{locale}" is not supported')
+        raise AbsentFeature(f'the ICU locale "{locale}" is not supported')
 
     given = [it.partition("-") for it in re.split(r"-(?=\w\w\b)", extension) if it]
     given += [it.partition("=") for it in older.split(";") if it]
@@ -121,7 +121,7 @@ def _language_tag(locale: str) -> str:
     for name, _, written in given:
         value = _OLDER_VALUES.get(written, written)
         if name not in keys or not re.fullmatch(_KEYWORDS[keys[name]][1], value):
-            raise NotSupported(f"the option {name}={value} of an ICU locale is not supported")
+            raise AbsentFeature(f"the option {name}={value} of an ICU locale is not supported")
         options.setdefault(keys[name], value)
     keywords = "-".join(f"{key}-{value}" for key, value in sorted(options.items()))
     return f"{language}-u-{keywords}" if keywords else language

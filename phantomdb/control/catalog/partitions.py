@@ -7,7 +7,7 @@ The core checks bounds, and repeats a change on each partition as a statement of
 from collections.abc import Collection
 from dataclasses import replace
 
-from phantomdb.base.errors import NotSupported
+from phantomdb.base.errors import AbsentFeature, NotSupported
 from phantomdb.control.catalog.decisions import InvalidDefinition, WrongObjectType
 from phantomdb.control.catalog.descriptors import PRIMARY_KEY, TABLE_ITSELF, Hint, Index, Table
 from phantomdb.control.catalog.formulas import KeyExpression, columns_in, with_names
@@ -25,7 +25,7 @@ def check_partitioned(table: Table) -> None:
     }
     for what, is_used in absent.items():
         if is_used:
-            raise NotSupported(f'{what} partitioned table "{table.name}" is not supported')
+            raise AbsentFeature(f'{what} partitioned table "{table.name}" is not supported')
     for key in table.partitioning.keys:
         if table.primary_key:
             _check_unique(table, "PRIMARY KEY", table.primary_key, key)
@@ -48,10 +48,10 @@ def check_inheriting(table: Table) -> None:
     if table.partitioning or table.partition:
         raise WrongObjectType(f'table "{table.name}" cannot use both partitioning and inheritance')
     if table.distribution == Reference() or (table.sharding and not table.sharding.is_home):
-        raise NotSupported(f'inheritance of distributed table "{table.name}" is not supported')
+        raise AbsentFeature(f'inheritance of distributed table "{table.name}" is not supported')
     if table.inheritance.children and (any(table.prefixes) or table.search_mapping):
         what = f'a key prefix or search mapping on parent table "{table.name}"'
-        raise NotSupported(f"{what} is not supported")
+        raise AbsentFeature(f"{what} is not supported")
 
 
 def _check_unique(table: Table, kind: str, columns: Collection[int], key: KeyExpression) -> None:

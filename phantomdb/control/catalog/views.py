@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from phantomdb.base.errors import Notice, NotSupported
+from phantomdb.base.errors import AbsentFeature, Notice, NotSupported
 from phantomdb.control.catalog.decisions import SUCCESS, Decision, DuplicateTable, WrongObjectType
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import FIRST_SET
@@ -87,7 +87,7 @@ def check_column_renamable(tables: Iterable[Table], table: Table, column: int) -
         queries = [query for policy in reader.security.policies for query in policy.queries]
         for seen in (it for query in (reader.view, *queries) if query for it in query.tables):
             if (seen.schema, seen.oid) == (RETURNED, table.oid) and column in seen.used:
-                raise NotSupported(
+                raise AbsentFeature(
                     "renaming a column that a view or policy reads through a function"
                     " is not supported",
                     detail=f"{reader.kind} {reader.name} depends on the column",

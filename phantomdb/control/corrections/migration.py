@@ -3,6 +3,8 @@
 A rebuilt index has a mark in its table's descriptor, and recomputing a column again changes
 nothing. A new leader therefore needs only the catalog to continue. When no work is left, a system
 row records that, and later leaders read only that row.
+
+Until then, every node finds the outdated indexes itself, and keeps its queries from reading them.
 """
 
 import logging
@@ -21,7 +23,7 @@ from phantomdb.base.world import Random
 from phantomdb.control.catalog import keys
 from phantomdb.control.catalog.alter import Truncate
 from phantomdb.control.catalog.decisions import Change, Decision
-from phantomdb.control.catalog.descriptors import Index, Table, decode_any
+from phantomdb.control.catalog.descriptors import Descriptor, Index, Table, decode_any
 from phantomdb.control.catalog.publishing import without_publishing_hints
 from phantomdb.control.catalog.roles.descriptor import Database
 from phantomdb.control.catalog.routines.descriptor import Routine
@@ -37,6 +39,8 @@ logger = logging.getLogger("phantomdb.node.corrections")
 
 #: The interval at which a node checks whether it is in charge.
 POLL_S = 1.0
+#: The interval at which a node looks for further indexes that need no rebuild.
+CLEAR_S = 30.0
 #: The delay after a lasting failure. After transient ones, the delay doubles up to this.
 RETRY_S = 3_600.0
 #: The limit of one statement, which may build a large index.
@@ -47,6 +51,8 @@ _TRANSIENT = ("08", "40", "53", "55", "57")
 _RENAMED = ("3F000", "42703", "42704", "42883", "42P01")
 #: The settings under which older expressions are stored, and in which no user's name is visible.
 _SETTINGS = ("search_path = ''", "TimeZone = UTC", "DateStyle = 'ISO, MDY'")
+#: The key of the system row that records the end of the migration.
+_RECORD: keys.Key = [keys.CORRECTED_LEVEL]
 _CORRECTED_CALL = "calls a corrected function"
 _MOVED_ROWS = "may have entries of rows that have moved to other partitions"
 _OWNER = "SELECT pg_get_userbyid(relowner)::text FROM pg_class WHERE oid = $1"
@@ -63,6 +69,18 @@ class _Task:
     reason: str = field(compare=False, default=_CORRECTED_CALL)
 
 
+async def _cleared_indexes(objects: Sequence[Descriptor]) -> list[int]:
+    """Return the OIDs of the indexes that need no rebuild."""
+    routines = {it.oid: it for it in objects if isinstance(it, Routine)}
+    tables = {it.oid: it for it in objects if isinstance(it, Table)}
+    cleared: list[int] = []
+    for table in tables.values():
+        await trio.lowlevel.checkpoint()
+        outdated = stale.indexes_of_moved_rows(table, tables) + stale.stale_indexes(table, routines)
+        cleared += (it.oid for it in table.indexes if it not in outdated)
+    return cleared
+
+
 class Migration:
     """Brings the indexes and generated columns of earlier releases up to date."""
 
@@ -77,6 +95,10 @@ class Migration:
         #: The OIDs of the partitioned tables that the log has warned of.
         self._reported: set[int] = set()
         self._troubles = Troubles(logger)
+        self._is_finished = False
+        self._next_clearing = -math.inf
+        # No index of an earlier release is trusted before `clear_indexes` has seen it.
+        node.clear_indexes(())
 
     def decide(self, change: Change, numbers: Sequence[int]) -> Decision:
         """Decide any schema change of this node's sessions. Raises as the change does."""
@@ -94,28 +116,42 @@ class Migration:
 
     async def run(self) -> None:
         """Migrate whenever this node is in charge, and return once the cluster is up to date."""
-        while True:
+        while not self._is_finished:
             with self._troubles.logged("check for outdated indexes"):
-                if self._is_in_charge() and await self._round():
-                    return
+                if self._is_in_charge():
+                    await self._round()
+                await self.clear_indexes()
             await trio.sleep(POLL_S)
+
+    async def clear_indexes(self) -> None:
+        """Let this node's queries read the indexes of earlier releases that need no rebuild."""
+        if await self._is_recorded():
+            self._is_finished = True
+            self._node.clear_indexes(None)
+        elif trio.current_time() >= self._next_clearing:
+            objects = await self._read_catalog()
+            self._node.clear_indexes(await _cleared_indexes(objects))
+            self._next_clearing = trio.current_time() + CLEAR_S
+
+    async def _is_recorded(self) -> bool:
+        """Whether the migration has ended."""
+        [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(keys.COUNTERS, _RECORD)])
+        return bool(rows)
 
     def _is_in_charge(self) -> bool:
         return ROWS_GROUP in self._node.led() and self._has_feature(LEVEL_1)
 
-    async def _round(self) -> bool:
-        """Attempt the tasks that are due, or wait for one. Return whether none was left."""
-        key: keys.Key = [keys.CORRECTED_LEVEL]
-        [recorded] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(keys.COUNTERS, key)])
-        if recorded:
-            return True
+    async def _round(self) -> None:
+        """Attempt the tasks that are due, or wait for one. Record the end if none is left."""
+        if await self._is_recorded():
+            return
 
         tasks = [it for it in await self._find_tasks() if it not in self._finished]
         if not tasks:
-            write = RowWrite(keys.COUNTERS, key, keys.number_value(1), seen=0)
+            write = RowWrite(keys.COUNTERS, _RECORD, keys.number_value(1), seen=0)
             await self._node.write_rows(SYSTEM_GROUP, [write])
             logger.info("all indexes and generated columns are up to date")
-            return True
+            return
 
         due_at = {it: self._retries[it][0] if it in self._retries else -math.inf for it in tasks}
         due = [it for it in tasks if due_at[it] <= trio.current_time()]
@@ -124,14 +160,17 @@ class Migration:
         for task in due:
             if self._is_in_charge():
                 await self._attempt(task)
-        return False
 
-    async def _find_tasks(self) -> list[_Task]:
+    async def _read_catalog(self) -> list[Descriptor]:
         [rows] = await self._node.read_rows(ROWS_GROUP, [RowSpan(keys.TABLES)])
         objects = []
         for row in rows:
             objects.append(decode_any(row.value))
             await trio.lowlevel.checkpoint()
+        return objects
+
+    async def _find_tasks(self) -> list[_Task]:
+        objects = await self._read_catalog()
         routines = {it.oid: it for it in objects if isinstance(it, Routine)}
         databases = {str(it.oid): it.name for it in objects if isinstance(it, Database)}
         tables = {it.oid: it for it in objects if isinstance(it, Table)}

@@ -9,7 +9,7 @@ from itertools import count
 
 import trio
 
-from phantomdb.base.errors import NoLeader, NotSupported, PhantomError, Refused, UsageError
+from phantomdb.base.errors import AbsentFeature, NoLeader, NotSupported, PhantomError, Refused, UsageError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.decisions import unsupported
 from phantomdb.control.catalog.roles.changes import Denied
@@ -224,7 +224,7 @@ class SlotService:
 
     async def _holder(self, database: str, role: str, pid: int | None) -> Holder:
         if not self.survey.membership.has_feature(LEVEL_1):
-            raise NotSupported("replication slots are not supported until all nodes are upgraded")
+            raise AbsentFeature("replication slots are not supported until all nodes are upgraded")
         with await self.node.connect() as db:
             rows = (await db.execute(_CALLER, database, role)).rows
         if not rows or not rows[0][1]:

@@ -38,7 +38,7 @@ def _alias(program: Program, name: str) -> None:
     names = program.reader.dotted_name()
     found = program.find(names)
     if names == ["$0"]:
-        raise program.error(UNSUPPORTED, "the result variable $0 is not supported")
+        raise program.unsupported("the result variable $0")
     if found is None or found[1]:
         raise program.error(UNDEFINED, f'variable "{".".join(names)}" does not exist')
     program.reader.expect(";")

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Any, Literal, NamedTuple
 
-from phantomdb.control.routines.errors import SYNTAX, TOO_LARGE, CompileError
+from phantomdb.control.routines.errors import UNSUPPORTED, SYNTAX, TOO_LARGE, CompileError
 from phantomdb.control.routines.tokens import Reader
 
 FORMAT = 1
@@ -123,6 +123,12 @@ class Program:
     def error(self, sqlstate: str, message: str, *, hint: str = "") -> CompileError:
         """Return an error at the next token."""
         return CompileError(sqlstate, message, self.reader.peek().start, hint=hint)
+
+    def unsupported(self, what: str) -> CompileError:
+        """Return the refusal of a form that PostgreSQL has, at the next token."""
+        error = self.error(UNSUPPORTED, f"{what} is not supported")
+        error.is_refusal = True
+        return error
 
     @contextmanager
     def nested(self) -> Iterator[None]:

@@ -24,7 +24,7 @@ def read_target(program: Program) -> Json:
     slot, fields = program.read_variable()
     check_assignable(program, slot)
     if len(fields) > 1:
-        raise program.error(UNSUPPORTED, "assignment to a field of a field is not supported")
+        raise program.unsupported("assignment to a field of a field")
     return {"slot": slot, "field": fields[0] if fields else None, "subscripts": []}
 
 
@@ -34,11 +34,10 @@ def read_element(program: Program) -> Json:
     while reader.accept("["):
         text = "" if reader.peek().key == ":" else reader.text_until({"]", ":"}, "]")
         if reader.expect("]", ":") == ":":
-            raise program.error(UNSUPPORTED, "assignment to an array slice is not supported")
+            raise program.unsupported("assignment to an array slice")
         target["subscripts"].append(program.expression(text))
     if reader.peek().key == ".":
-        message = "assignment to a field of an array element is not supported"
-        raise program.error(UNSUPPORTED, message)
+        raise program.unsupported("assignment to a field of an array element")
     return target
 
 

@@ -338,6 +338,7 @@ class Parts:
         nursery.start_soon(self._analyzer.run)
         reading = "read the cluster's configuration"
         await house.see_to(reading, self.configured.follow)
+        await house.see_to("check for outdated indexes", self._migration.clear_indexes)
         await self.shards.start(nursery, house)
         nursery.start_soon(house.keep, "split shards", self._splitter.step, splitting.CHECK_S)
         nursery.start_soon(house.keep, reading, self.configured.follow)

@@ -341,6 +341,8 @@ pub struct Fields {
     pub constraint: String,
     /// The source location (fields F, L and R).
     pub place: Place,
+    /// Whether it refuses something that PostgreSQL would do. A routine's handlers were not written for such an error.
+    pub is_refusal: bool,
 }
 
 /// The source location at which an error was raised.
@@ -418,13 +420,15 @@ impl Error {
             data_type: String::new(),
             constraint: String::new(),
             place: Place::of(Location::caller()),
+            is_refusal: false,
         }))
     }
 
-    /// Creates a `0A000` error for a construct that the grammar accepts but we do not implement.
+    /// Creates the `0A000` refusal of a feature that PostgreSQL has and we do not implement.
     #[track_caller]
     pub fn unsupported(what: impl Into<String>) -> Self {
         Self::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{} is not supported", what.into()))
+            .into_refusal()
     }
 
     /// Creates an `XX000` error for a bug of ours that was detected before it did harm.
@@ -441,6 +445,13 @@ impl Error {
     /// Rebuilds an error from received fields.
     pub fn from_fields(fields: Fields) -> Self {
         Self(Box::new(fields))
+    }
+
+    /// Marks it as an error that PostgreSQL would not raise. See `Fields::is_refusal`.
+    #[must_use]
+    pub fn into_refusal(mut self) -> Self {
+        self.0.is_refusal = true;
+        self
     }
 
     /// Sets the severity.

@@ -457,7 +457,12 @@ impl EntryWrites {
             return Ok(());
         }
         let Some(stored) = storage.get(&kept.relation, &entry.key)? else {
-            return Err(lacks_entry(&kept.index, storage.is_as_new_as(table)?));
+            let is_new = storage.is_as_new_as(table)?;
+            if is_new && table.may_be_outdated(&kept.index) {
+                // An earlier release has computed another key for the row. The rebuild removes that entry.
+                return Ok(());
+            }
+            return Err(lacks_entry(&kept.index, is_new));
         };
         self.set(at, entry.key, None, Seen::Version(stored.version));
         Ok(())

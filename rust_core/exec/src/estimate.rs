@@ -72,6 +72,8 @@ pub(crate) struct Estimator<'a> {
     pub are_samples: bool,
     /// The columns that conditions equate with one value.
     pub fixed: &'a [(u16, u16)],
+    /// See `Query::has_effects_in_with`.
+    pub has_effects_in_with: bool,
 }
 
 /// The selectivities of the lower and upper bounds on a column.
@@ -85,6 +87,11 @@ impl Estimator<'_> {
     fn of(&self, relation: u16) -> Option<(&Table, &Known)> {
         let at = usize::from(relation);
         Some((self.tables.get(at)?, self.known.get(at)?.as_ref()?))
+    }
+
+    /// Whether an index of a relation awaits its rebuild after an upgrade.
+    pub fn is_outdated(&self, relation: u16, index_oid: u32) -> bool {
+        self.of(relation).is_some_and(|(_, known)| known.outdated_indexes.contains(&index_oid))
     }
 
     /// The statistics of a column reference, and the row count of its table.

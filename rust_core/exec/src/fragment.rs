@@ -587,6 +587,7 @@ fn inputs_of(
         upcoming: None,
         transient: Arc::default(),
         invariants: std::sync::Weak::new(),
+        has_effects_in_with: query.has_effects_in_with(),
         locks_first,
         locks_row_by_row: !locks_first && query.has_locks() && query.may_leave_subquery_unread(),
         chunk: None,

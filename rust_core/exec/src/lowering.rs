@@ -13,20 +13,28 @@ use phantom_query::bound::{
 /// `54001` if one query has more calls than subqueries have numbers.
 pub(crate) fn lowered(statement: &Query) -> Result<Option<Query>> {
     let Some(calls) = &statement.calls else { return Ok(None) };
-    let mut lowering = Lowering { names: &calls.names, last_number: 0, is_exhausted: false };
+    let mut lowering = Lowering {
+        names: &calls.names,
+        has_effects_in_with: statement.has_effects_in_with(),
+        last_number: 0,
+        is_exhausted: false,
+    };
     let mut query = statement.clone();
     lowering.query(&mut query);
     if lowering.is_exhausted {
         return Err(Error::new(
             sqlstate::STATEMENT_TOO_COMPLEX,
             "the statement has too many calls of routines",
-        ));
+        )
+        .into_refusal());
     }
     Ok(Some(query))
 }
 
 struct Lowering<'a> {
     names: &'a [String],
+    /// See `Query::has_effects_in_with`.
+    has_effects_in_with: bool,
     /// The highest number of a subquery in the current query.
     last_number: u16,
     is_exhausted: bool,
@@ -73,7 +81,10 @@ impl Lowering<'_> {
     /// `reached` maps the numbers of those that were certainly evaluated before, such as the subject of a CASE.
     fn expr(&mut self, expr: &mut Expr, is_guarded: bool, reached: &mut Map<u16, u16>) {
         let branching = expr.branching();
-        let last_call = expr.operands().iter().rposition(|it| it.has_call());
+        let may_call = |operand: &&Expr| {
+            operand.has_call() || self.has_effects_in_with && operand.reads_common()
+        };
+        let last_call = expr.operands().iter().rposition(may_call);
         let before = reached.clone();
         let mut position = 0;
         expr.for_each_operand_mut(&mut |operand| {

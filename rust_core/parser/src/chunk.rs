@@ -1,12 +1,13 @@
 //! Splits a long script into chunks that can be parsed separately.
 //!
-//! A chunk ends after a semicolon outside all brackets. Nothing is split after the word ATOMIC,
+//! A chunk ends after a semicolon outside all brackets. A long statement begins a chunk of its own, so
+//! that `values` can shorten it. Nothing is split after the word ATOMIC,
 //! because a function body has its own semicolons. `tokens` agrees with the grammar on strings,
 //! comments and brackets, so the chunks contain the same statements as the whole.
 
 use super::tokens::{Token, Tokens};
 
-/// The minimum length of a chunk in bytes, except for the last. It takes a few milliseconds to
+/// The minimum length of a chunk in bytes, except for the last and for one before a long statement. It takes a few milliseconds to
 /// parse.
 pub const CHUNK_BYTES: usize = 64 << 10;
 
@@ -17,13 +18,19 @@ pub fn chunk_end(text: &str, start: usize) -> usize {
         return text.len();
     }
     let mut open = 0_usize;
+    // The end of the last whole statement.
+    let mut last_end = 0;
     let mut tokens = Tokens::new(rest.as_bytes());
     while let Some(token) = tokens.next() {
+        if last_end > 0 && tokens.at().saturating_sub(last_end) > CHUNK_BYTES {
+            return start + last_end;
+        }
         match token {
             Token::Open => open += 1,
             // END is also a statement, so it may have nothing to close.
             Token::Close => open = open.saturating_sub(1),
             Token::End if open == 0 && tokens.at() >= CHUNK_BYTES => return start + tokens.at(),
+            Token::End if open == 0 => last_end = tokens.at(),
             Token::Atomic => break,
             _ => {}
         }

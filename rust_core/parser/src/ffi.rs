@@ -43,6 +43,7 @@ unsafe extern "C" {
 
 /// Parses a text without zero bytes whose depth the guard has bounded.
 pub(super) fn parse(text: &str) -> Result<protobuf::ParseResult> {
+    let _memory = super::budget::charge_tree(text)?;
     let input = CString::new(text).expect("the caller refuses zero bytes");
     // SAFETY: `input` is a C string that outlives the call; the library copies what it keeps.
     let result = unsafe { pg_query_parse_protobuf_opts(input.as_ptr(), 0) };

@@ -3,7 +3,9 @@
 //! - `guard` bounds the depth of a statement before the grammar sees it, so that no text can end
 //!   the process by exhausting a stack.
 //! - `chunk` cuts long scripts, which are parsed piece by piece: the parse pool is shared.
-//! - `values` reads long lists of constant rows without the grammar.
+//! - `budget` charges the memory of a syntax tree to the node's account.
+//! - `values` leaves the rows of a long INSERT as text, until the binder asks for them. `constants` reads
+//!   the plain ones without the grammar.
 //! - `literals` replaces literals with parameters, so that similar texts share a plan.
 //! - `thread` lets SQL workers parse, to print views.
 //! - `words` names the kinds of syntax node, for errors.
@@ -16,7 +18,9 @@
 //!
 //! Parsing is pure: the same text gives the same tree on every node.
 
+mod budget;
 mod chunk;
+mod constants;
 pub mod editor;
 mod ffi;
 mod guard;
@@ -28,6 +32,7 @@ pub mod unsupported;
 mod values;
 pub mod words;
 
+pub use budget::{charge, charge_to, charged};
 pub use chunk::{CHUNK_BYTES, chunk_end};
 pub use ffi::PARSER_ROUTINE;
 pub use guard::DEPTH_MAX;
@@ -38,7 +43,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 pub use split::{Piece, Splitter, split};
 pub use thread::on_parser_thread;
-pub use values::is_alone;
+pub use values::{for_each_row, is_alone, row_count};
 
 /// The stack that `parse` needs at `DEPTH_MAX`, in bytes.
 pub const STACK_BYTES: usize = 64 << 20;
@@ -57,7 +62,8 @@ pub struct Statement {
 /// Splits a text into its statements; an empty text has none.
 ///
 /// # Errors
-/// `42601` with a position for a syntax error; `54001` past `DEPTH_MAX`; `22021` for a zero byte.
+/// `42601` with a position for a syntax error; `54001` past `DEPTH_MAX`; `22021` for a zero byte; `53200` if
+/// its tree would not fit in memory. Errors in the later rows of a long INSERT come from `for_each_row`.
 pub fn parse(text: &str) -> Result<Vec<Statement>> {
     if text.contains('\0') {
         return Err(Error::new(
@@ -78,16 +84,24 @@ pub fn parse(text: &str) -> Result<Vec<Statement>> {
     Ok(statements)
 }
 
+/// Like `parse`, but also checks the syntax of the rows that it leaves as text.
+///
+/// # Errors
+/// As `parse`.
+pub fn parse_all(text: &str) -> Result<Vec<Statement>> {
+    let statements = parse(text)?;
+    statements.first().map_or(Ok(()), |first| values::check(&first.node, text))?;
+    Ok(statements)
+}
+
 fn parse_whole(text: &str) -> Result<protobuf::ParseResult> {
+    guard::check_depth(text)?;
     if let Some(shortened) = values::shorten(text) {
-        // The removed rows nest no deeper than the one that remains.
-        guard::check_depth(&shortened.text)?;
         let mut tree = ffi::parse(&shortened.text)?;
-        if values::restore(&mut tree, shortened) {
+        if values::restore(&mut tree, &shortened) {
             return Ok(tree);
         }
     }
-    guard::check_depth(text)?;
     ffi::parse(text)
 }
 

@@ -47,7 +47,7 @@ impl Splitter {
             return Ok(false);
         }
         let before = self.characters_before(start);
-        let statements = crate::parse(chunk).map_err(|error| match error.position {
+        let statements = crate::parse_all(chunk).map_err(|error| match error.position {
             0 => error,
             position => error.with_position(position.saturating_add(before)),
         })?;

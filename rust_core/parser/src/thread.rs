@@ -29,6 +29,7 @@ pub fn on_parser_thread<T: Send + 'static>(
         drop(thread.spawn(move || queue.into_iter().for_each(|job| job())));
         jobs
     });
+    let body = move || super::charged(body);
     let (answer, result) = channel();
     drop(jobs.send(Box::new(move || drop(answer.send(catch_unwind(AssertUnwindSafe(body)))))));
     let result = result.recv().map_err(|_| Error::internal("the parser's thread did not start"))?;

@@ -22,18 +22,29 @@ pub(super) enum Token {
 pub(super) struct Tokens<'a> {
     text: &'a [u8],
     at: usize,
+    start: usize,
     /// The deepest nesting of comments so far.
     pub comment_depth: usize,
 }
 
 impl<'a> Tokens<'a> {
     pub fn new(text: &'a [u8]) -> Self {
-        Self { text, at: 0, comment_depth: 0 }
+        Self { text, at: 0, start: 0, comment_depth: 0 }
     }
 
     /// How many bytes have been read.
     pub fn at(&self) -> usize {
         self.at
+    }
+
+    /// The offset of the last token.
+    pub fn start(&self) -> usize {
+        self.start
+    }
+
+    /// The text of the last token.
+    pub fn last_text(&self) -> &'a [u8] {
+        self.text.get(self.start..self.at).unwrap_or_default()
     }
 
     fn peek(&self, ahead: usize) -> u8 {
@@ -114,6 +125,7 @@ impl Iterator for Tokens<'_> {
 
         // Brackets and separators are single bytes.
         let first = *self.text.get(self.at)?;
+        self.start = self.at;
         let token = match first {
             b'(' | b'[' => Token::Open,
             b')' | b']' => Token::Close,

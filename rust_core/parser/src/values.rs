@@ -1,84 +1,77 @@
-//! A fast path for INSERTs with long VALUES lists of plain constants.
+//! Leaves the rows of a long `INSERT .. VALUES` as text, so that its whole syntax tree never exists at once.
 //!
-//! The grammar dominates the cost of such statements, because its tree is serialised and decoded
-//! node by node. So all rows after the first are cut from the text, parsed here, and added to the
-//! tree of the remainder. If text follows them, they are replaced by blanks to preserve error
-//! positions.
+//! All rows after the first are cut from the text before the grammar reads it. If text follows them, they are replaced
+//! by blanks to preserve error positions. In the tree, a string constant in the place of a row then holds a *batch* of
+//! rows. The binder gets them from `for_each_row`, which parses one batch at a time.
 //!
-//! Only unambiguous constants in a text's first statement qualify: numbers without exponents,
-//! strings without a prefix, and NULL. Otherwise the grammar parses everything.
+//! Only a text's first statement qualifies, and a short one only if `constants` can read all its rows.
 
 use std::ops::Range;
 
-use pg_query::protobuf::{self, AConst, Node, a_const, node};
+use pg_query::protobuf::{self, AConst, Node, SelectStmt, a_const, node};
+use phantom_base::{Error, Result};
 
-/// The minimum length of a text for the fast path, in bytes.
+use super::tokens::{Token, Tokens};
+use super::{CHUNK_BYTES, budget, constants, ffi, position_of};
+
+/// The minimum length of a text whose rows are cut out, in bytes.
 const TEXT_BYTES_MIN: usize = 2 << 10;
-/// The minimum number of rows for the fast path.
+/// The minimum number of such rows.
 const ROWS_MIN: usize = 16;
-
-/// The constants of a row. A `Node` is as large as the largest statement and slow to move, so each
-/// is built once, in its final place.
-type Row = Vec<AConst>;
+/// The most batches of a statement. The grammar skips blanks up to each, so that its locations are right.
+const BATCHES_MAX: usize = 32;
 
 /// A text with all rows after the first removed, and those rows.
 #[derive(Debug)]
-pub struct Shortened {
+pub struct Shortened<'t> {
     pub text: String,
-    rows: Vec<Row>,
-    /// The statement's end offset in the original text, if at most a semicolon follows the rows.
+    whole: &'t str,
+    found: Found,
+}
+
+/// The rows after the first.
+#[derive(Debug)]
+struct Found {
+    /// The byte range of each batch.
+    batches: Vec<Range<usize>>,
+    /// The byte range from the end of the first row to that of the last.
+    range: Range<usize>,
+    /// The statement's end offset, if at most a semicolon follows the rows.
     end: Option<usize>,
-    /// The length of the original text, in bytes.
-    length: usize,
 }
 
 /// Whether a text is one such INSERT and nothing else; it may have a semicolon.
 pub fn is_alone(text: &str) -> bool {
-    find(text, false).is_some_and(|found| found.end.is_some())
+    find(text).is_some_and(|found| found.end.is_some())
 }
 
-/// The rows after the first.
-struct Found {
-    rows: Vec<Row>,
-    /// Their byte range in the text.
-    range: Range<usize>,
-    /// See `Shortened`.
-    end: Option<usize>,
-}
-
-/// Finds the rows of a text. Unless `builds` is set, only their range is returned.
-fn find(text: &str, builds: bool) -> Option<Found> {
+fn find(text: &str) -> Option<Found> {
     if text.len() < TEXT_BYTES_MIN {
         return None;
     }
+    let mut tokens = Tokens::new(text.as_bytes());
+    skip_head(&mut tokens)?;
+    let first_ends = next_row(&mut tokens)?.end;
 
-    // The first row is not part of the range.
-    let mut scan = Scan { text: text.as_bytes(), at: 0, builds };
-    scan.head()?;
-    scan.row()?;
-    let first_ends = scan.at;
-
-    // Scan the other rows.
-    let (mut rows, mut count) = (Vec::new(), 0);
-    let mut ends = first_ends;
-    loop {
-        scan.blanks();
-        if !scan.takes(b',') {
-            break;
-        }
-        scan.blanks();
-        let row = scan.row()?;
-        if builds {
-            rows.push(row);
+    // Group the other rows into batches.
+    let batch_bytes = CHUNK_BYTES.max(text.len() / BATCHES_MAX);
+    let mut batches: Vec<Range<usize>> = Vec::new();
+    let mut count = 0;
+    while tokens.next().is_some() && tokens.last_text() == b"," {
+        let row = next_row(&mut tokens)?;
+        match batches.last_mut().filter(|batch| batch.len() < batch_bytes) {
+            Some(batch) => batch.end = row.end,
+            None => batches.push(row),
         }
         count += 1;
-        ends = scan.at;
     }
-    if count < ROWS_MIN {
+    let is_plain = |batch: &Range<usize>| constants::rows(&text[batch.clone()], 0).is_some();
+    if count < ROWS_MIN || text.len() <= CHUNK_BYTES && !batches.iter().all(is_plain) {
         return None;
     }
 
     // The statement's end is known only if at most a semicolon follows the rows.
+    let ends = batches.last()?.end;
     let behind = text.get(ends..)?;
     let blank = |byte: char| byte.is_ascii_whitespace();
     let end = match behind.find(|byte| !blank(byte)) {
@@ -86,185 +79,178 @@ fn find(text: &str, builds: bool) -> Option<Found> {
         Some(at) if behind.get(at..)?.trim_matches(blank) == ";" => Some(ends + at),
         Some(_) => None,
     };
-    Some(Found { rows, range: first_ends..ends, end })
+    Some(Found { batches, range: first_ends..ends, end })
 }
 
-/// Takes the rows out of a text, if it begins with a long INSERT of constants.
-pub fn shorten(text: &str) -> Option<Shortened> {
-    let Found { rows, range, end } = find(text, true)?;
-    let (before, behind) = (text.get(..range.start)?, text.get(range.end..)?);
-    let length = text.len();
-    let text = match end {
+/// Consumes `INSERT INTO name (columns) VALUES`.
+fn skip_head(tokens: &mut Tokens<'_>) -> Option<()> {
+    for word in ["insert", "into"] {
+        tokens.next()?;
+        tokens.last_text().eq_ignore_ascii_case(word.as_bytes()).then_some(())?;
+    }
+    loop {
+        let token = tokens.next()?;
+        let is = |word: &str| tokens.last_text().eq_ignore_ascii_case(word.as_bytes());
+        if is("values") {
+            return Some(());
+        } else if token == Token::End || is("select") {
+            return None;
+        } else if is("(") {
+            skip_brackets(tokens)?;
+        }
+    }
+}
+
+/// Consumes a row in parentheses, and returns its byte range.
+fn next_row(tokens: &mut Tokens<'_>) -> Option<Range<usize>> {
+    tokens.next().filter(|_| tokens.last_text() == b"(")?;
+    let start = tokens.start();
+    skip_brackets(tokens)?;
+    Some(start..tokens.at())
+}
+
+/// Consumes the tokens up to the parenthesis that closes the last one.
+fn skip_brackets(tokens: &mut Tokens<'_>) -> Option<()> {
+    let mut open = 1_usize;
+    while open > 0 {
+        tokens.next().filter(|token| *token != Token::End)?;
+        match tokens.last_text() {
+            b"(" => open += 1,
+            b")" => open -= 1,
+            _ => {}
+        }
+    }
+    Some(())
+}
+
+/// Takes the rows out of a text, if it begins with a long INSERT.
+pub fn shorten(whole: &str) -> Option<Shortened<'_>> {
+    let found = find(whole)?;
+    let (before, behind) = (whole.get(..found.range.start)?, whole.get(found.range.end..)?);
+    let text = match found.end {
         Some(_) => before.to_owned(),
-        None => [before, &" ".repeat(range.len()), behind].concat(),
+        None => [before, &" ".repeat(found.range.len()), behind].concat(),
     };
-    Some(Shortened { text, rows, end, length })
+    Some(Shortened { text, whole, found })
 }
 
-/// Adds the rows to the shortened text's tree. Returns false if the tree is not the expected
-/// INSERT.
-pub fn restore(tree: &mut protobuf::ParseResult, rows: Shortened) -> bool {
-    let Some(raw) = tree.stmts.first_mut() else { return false };
-    let statement = raw.stmt.as_mut().and_then(|boxed| boxed.node.as_mut());
-    let Some(node::Node::InsertStmt(insert)) = statement else { return false };
-    let select = insert.select_stmt.as_mut().and_then(|boxed| boxed.node.as_mut());
-    let Some(node::Node::SelectStmt(select)) = select else { return false };
-    if select.values_lists.len() != 1 {
+/// The source of a tree's first statement, if that is an INSERT.
+fn values_of(tree: &mut protobuf::ParseResult) -> Option<&mut SelectStmt> {
+    let node::Node::InsertStmt(insert) = tree.stmts.first_mut()?.stmt.as_mut()?.node.as_mut()?
+    else {
+        return None;
+    };
+    match insert.select_stmt.as_mut()?.node.as_mut()? {
+        node::Node::SelectStmt(select) => Some(select),
+        _ => None,
+    }
+}
+
+/// Adds the batches to the shortened text's tree. Returns false if the tree is not an INSERT of nothing but that list.
+pub fn restore(tree: &mut protobuf::ParseResult, shortened: &Shortened<'_>) -> bool {
+    let Shortened { whole, found, .. } = shortened;
+    let Some(select) = values_of(tree) else { return false };
+    if select.values_lists.len() != 1
+        || select.with_clause.is_some()
+        || !select.sort_clause.is_empty()
+        || select.limit_count.is_some()
+        || select.limit_offset.is_some()
+    {
         return false;
     }
-    select.values_lists.extend(rows.rows.into_iter().map(|row| {
-        let item = |constant| Node { node: Some(node::Node::AConst(constant)) };
-        let items = row.into_iter().map(item).collect();
-        Node { node: Some(node::Node::List(protobuf::List { items })) }
+    select.values_lists.extend(found.batches.iter().map(|batch| {
+        let rows = protobuf::String { sval: whole[batch.clone()].to_owned() };
+        let location = i32::try_from(batch.start).unwrap_or(i32::MAX);
+        let batch = AConst { isnull: false, location, val: Some(a_const::Val::Sval(rows)) };
+        Node { node: Some(node::Node::AConst(batch)) }
     }));
-    if let Some(end) = rows.end {
+    if let (Some(end), Some(raw)) = (found.end, tree.stmts.first_mut()) {
         // The parser reports length 0 for a statement that extends to the end of the text.
-        let is_cut = end < rows.length;
+        let is_cut = end < whole.len();
         let start = usize::try_from(raw.stmt_location).unwrap_or(0);
         raw.stmt_len = if is_cut { i32::try_from(end - start).unwrap_or(0) } else { 0 };
     }
     true
 }
 
-struct Scan<'a> {
-    text: &'a [u8],
-    at: usize,
-    /// Whether to build values. If false, rows and strings are left empty.
-    builds: bool,
+/// The text and the offset of a batch; `None` for an ordinary row.
+fn batch_of(item: &Node) -> Option<(&str, usize)> {
+    match item.node.as_ref()? {
+        node::Node::AConst(AConst { val: Some(a_const::Val::Sval(rows)), location, .. }) => {
+            Some((&rows.sval, usize::try_from(*location).ok()?))
+        }
+        _ => None,
+    }
 }
 
-impl Scan<'_> {
-    fn peek(&self) -> u8 {
-        self.text.get(self.at).copied().unwrap_or(0)
-    }
-
-    fn takes(&mut self, byte: u8) -> bool {
-        let is_there = self.peek() == byte;
-        self.at += usize::from(is_there);
-        is_there
-    }
-
-    fn blanks(&mut self) {
-        while matches!(self.peek(), b' ' | b'\t' | b'\n' | b'\r' | b'\x0c') {
-            self.at += 1;
+/// The number of rows in the VALUES of an INSERT.
+pub fn row_count(values: &[Node]) -> usize {
+    let count = |item: &Node| {
+        let Some((rows, _)) = batch_of(item) else { return 1 };
+        let mut tokens = Tokens::new(rows.as_bytes());
+        let mut count = 0;
+        while next_row(&mut tokens).is_some() {
+            count += 1;
+            tokens.next();
         }
-    }
+        count
+    };
+    values.iter().map(count).sum()
+}
 
-    /// The letters, digits and underscores at the cursor.
-    fn word(&mut self) -> &[u8] {
-        let start = self.at;
-        while matches!(self.peek(), b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'_') {
-            self.at += 1;
-        }
-        self.text.get(start..self.at).unwrap_or_default()
-    }
-
-    /// Consumes `INSERT INTO name (columns) VALUES`, with plain or quoted names, up to the first
-    /// row.
-    fn head(&mut self) -> Option<()> {
-        for word in ["insert", "into"] {
-            self.blanks();
-            self.word().eq_ignore_ascii_case(word.as_bytes()).then_some(())?;
-        }
-        loop {
-            self.blanks();
-            match self.peek() {
-                b'a'..=b'z' | b'A'..=b'Z' | b'_' => {
-                    if self.word().eq_ignore_ascii_case(b"values") {
-                        self.blanks();
-                        return Some(());
-                    }
-                }
-                b'"' => {
-                    self.at += 1;
-                    while self.peek() != b'"' {
-                        (self.at < self.text.len()).then_some(())?;
-                        self.at += 1;
-                    }
-                    self.at += 1;
-                }
-                b'.' | b',' | b'(' | b')' => self.at += 1,
-                _ => return None,
-            }
-        }
-    }
-
-    /// Parses a parenthesized row of constants.
-    fn row(&mut self) -> Option<Row> {
-        self.takes(b'(').then_some(())?;
-        let mut items = Vec::new();
-        loop {
-            self.blanks();
-            let constant = self.constant()?;
-            if self.builds {
-                items.push(constant);
-            }
-            self.blanks();
-            if self.takes(b')') {
-                break;
-            }
-            self.takes(b',').then_some(())?;
-        }
-        Some(items)
-    }
-
-    /// Parses a constant into the node that the grammar would produce.
-    fn constant(&mut self) -> Option<AConst> {
-        let location = i32::try_from(self.at).ok()?;
-        let val = match self.peek() {
-            b'\'' => Some(a_const::Val::Sval(protobuf::String { sval: self.string()? })),
-            b'-' | b'0'..=b'9' => Some(self.number()?),
-            b'n' | b'N' => {
-                self.word().eq_ignore_ascii_case(b"null").then_some(())?;
-                None
-            }
-            _ => return None,
+/// Calls `visit` for each row in the VALUES of an INSERT, which was parsed from `text`.
+///
+/// # Errors
+/// Syntax errors, `53200`, and those of `visit`.
+pub fn for_each_row(
+    values: &[Node],
+    text: &str,
+    visit: &mut dyn FnMut(&Node) -> Result<()>,
+) -> Result<()> {
+    for item in values {
+        let Some((rows, offset)) = batch_of(item) else {
+            visit(item)?;
+            continue;
         };
-        Some(AConst { isnull: val.is_none(), location, val })
+        let Some(plain) = constants::rows(rows, offset) else {
+            budget::charged(|| parse_batch(rows, offset, text)?.iter().try_for_each(&mut *visit))?;
+            continue;
+        };
+        for row in plain {
+            let item = |constant| Node { node: Some(node::Node::AConst(constant)) };
+            let items = row.into_iter().map(item).collect();
+            visit(&Node { node: Some(node::Node::List(protobuf::List { items })) })?;
+        }
     }
+    Ok(())
+}
 
-    /// A string; a doubled quote stands for one.
-    fn string(&mut self) -> Option<String> {
-        self.at += 1;
-        let mut found = Vec::new();
-        loop {
-            let rest = self.text.get(self.at..)?;
-            let quote = rest.iter().position(|byte| *byte == b'\'')?;
-            if self.builds {
-                found.extend_from_slice(rest.get(..quote)?);
-            }
-            self.at += quote + 1;
-            if !self.takes(b'\'') {
-                break;
-            }
-            if self.builds {
-                found.push(b'\'');
-            }
+/// Parses a batch with the grammar, at its offset in `text`.
+fn parse_batch(rows: &str, offset: usize, text: &str) -> Result<Vec<Node>> {
+    const HEAD: &str = "VALUES";
+    let padded = [HEAD, &" ".repeat(offset.saturating_sub(HEAD.len())), rows].concat();
+    let tree = ffi::parse(&padded).map_err(|error| {
+        // Positions count characters, and the blanks stand for bytes.
+        let start = i32::try_from(offset).unwrap_or(0);
+        match error.position.checked_sub(start.unsigned_abs() + 1) {
+            Some(within) => error.with_position(position_of(text, start) + within),
+            None => error,
         }
-        // The text was split only at quotes, so it is still valid UTF-8.
-        String::from_utf8(found).ok()
+    })?;
+    match tree.stmts.into_iter().next().and_then(|raw| raw.stmt?.node) {
+        Some(node::Node::SelectStmt(select)) => Ok(select.values_lists),
+        _ => Err(Error::internal("a batch of rows is no VALUES list")),
     }
+}
 
-    /// Parses digits with an optional sign and point. The node is an integer if the digits fit 32
-    /// bits.
-    fn number(&mut self) -> Option<a_const::Val> {
-        let is_negative = self.takes(b'-');
-        let start = self.at;
-        let mut points = 0;
-        while matches!(self.peek(), b'0'..=b'9' | b'.') {
-            points += usize::from(self.peek() == b'.');
-            self.at += 1;
+/// Checks the syntax of the rows that a statement of `text` has left as text.
+pub(super) fn check(statement: &node::Node, text: &str) -> Result<()> {
+    let node::Node::InsertStmt(insert) = statement else { return Ok(()) };
+    match insert.select_stmt.as_ref().and_then(|source| source.node.as_ref()) {
+        Some(node::Node::SelectStmt(select)) => {
+            for_each_row(&select.values_lists, text, &mut |_| Ok(()))
         }
-        let digits = std::str::from_utf8(self.text.get(start..self.at)?).ok()?;
-        let is_plain = digits.starts_with(|first: char| first.is_ascii_digit()) && points <= 1;
-        let ends = matches!(self.peek(), b' ' | b'\t' | b'\n' | b'\r' | b'\x0c' | b',' | b')');
-        (is_plain && ends && !digits.ends_with('.')).then_some(())?;
-        let sign = if is_negative { "-" } else { "" };
-        if let Some(number) = digits.parse::<i32>().ok().filter(|_| points == 0) {
-            let ival = if is_negative { -number } else { number };
-            return Some(a_const::Val::Ival(protobuf::Integer { ival }));
-        }
-        Some(a_const::Val::Fval(protobuf::Float { fval: format!("{sign}{digits}") }))
+        _ => Ok(()),
     }
 }
 
@@ -273,14 +259,22 @@ mod tests {
     use phantom_base::{Random, SeededRandom};
 
     use super::*;
-    use crate::ffi;
 
-    /// Checks that both paths give the same tree. Returns whether the fast path applied.
+    /// Checks that both paths give the same tree. Returns whether rows were cut out.
     fn compare(text: &str) -> bool {
         let whole = ffi::parse(text).expect("the grammar takes it");
         let Some(shortened) = shorten(text) else { return false };
         let mut tree = ffi::parse(&shortened.text).expect("and without its rows");
-        assert!(restore(&mut tree, shortened), "{text}");
+        assert!(restore(&mut tree, &shortened), "{text}");
+        let select = values_of(&mut tree).expect("it is an INSERT");
+        let mut rows = Vec::new();
+        let mut add = |row: &Node| {
+            rows.push(row.clone());
+            Ok(())
+        };
+        for_each_row(&select.values_lists, text, &mut add).expect("the rows are valid");
+        assert_eq!(row_count(&select.values_lists), rows.len());
+        select.values_lists = rows;
         assert_eq!(tree, whole, "{text}");
         true
     }
@@ -296,7 +290,7 @@ mod tests {
             "(0, -1, 2147483647, -2147483647, 2147483648, -2147483648, 9223372036854775808)",
             "(00012, 1.5, -1.50, 0.0, 123456789012345678901234567890)",
             "('', 'a', 'it''s', '''', '\\n', 'é€', '-- no comment', '/* nor */ this')",
-            "(NULL, null, Null)",
+            "(NULL, null, Null, true, FALSE)",
             "( 1 ,\n\t'two' , NULL\r\n)",
         ] {
             assert!(compare(&insert(2_000, row)), "{row}");
@@ -337,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_else_there_is_the_grammar_reads() {
+    fn a_short_list_of_other_values_is_left_to_the_grammar() {
         for row in [
             "(1e5)",
             "(1.)",
@@ -353,7 +347,6 @@ mod tests {
             "('a' 'b')",
             "('a'\n'b')",
             "('a'::text)",
-            "(true)",
             "(nullif(1, 2))",
             "(DEFAULT)",
             "($1)",
@@ -366,13 +359,26 @@ mod tests {
         ] {
             assert!(shorten(&insert(2_000, row)).is_none(), "{row}");
         }
-        for head in
-            ["SELECT 1 VALUES", "INSERT INTO t SELECT * FROM (VALUES", "INSERT INTO t /**/ VALUES"]
-        {
+        for head in ["SELECT 1 VALUES", "INSERT INTO t SELECT * FROM (VALUES"] {
             assert!(shorten(&format!("{head} {}", vec!["(1)"; 2_000].join(","))).is_none());
         }
         assert!(shorten(&insert(ROWS_MIN, &format!("('{}')", "x".repeat(1_000)))).is_none());
         assert!(shorten(&insert(30, "(1)")).is_none(), "it is short");
+    }
+
+    #[test]
+    fn a_very_long_list_is_cut_whatever_its_rows_hold() {
+        let row =
+            "(now(), 'é'::text, E'\\'', DEFAULT, ARRAY[1, 2], CASE WHEN true THEN 1 END /* ) */)";
+        assert!(compare(&format!("/* a */ {} RETURNING k", insert(2_000, row))));
+    }
+
+    #[test]
+    fn an_error_in_a_late_row_keeps_its_position() {
+        let text = format!("{}, (1 2)", insert(20_000, "('é')"));
+        let statement = crate::parse(&text).expect("the rows are not read yet").remove(0);
+        let error = check(&statement.node, &text).expect_err("the last row is wrong");
+        assert_eq!(error, ffi::parse(&text).expect_err("for the grammar too"));
     }
 
     #[test]

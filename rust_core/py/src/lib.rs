@@ -70,8 +70,8 @@ fn check_setting(name: &str, value: &str) -> PyResult<String> {
 
 #[pyfunction]
 fn syntax_error(py: Python<'_>, text: String) -> Option<(String, String, u32)> {
-    use phantom_sql::parse::{on_parser_thread, parse};
-    let error = py.detach(|| on_parser_thread(move || parse(&text).map(drop))).err()?;
+    use phantom_sql::parse::{on_parser_thread, parse_all};
+    let error = py.detach(|| on_parser_thread(move || parse_all(&text).map(drop))).err()?;
     Some((error.sqlstate.as_str().to_owned(), error.message.clone(), error.position))
 }
 

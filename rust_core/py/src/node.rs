@@ -100,6 +100,7 @@ impl NodeCore {
                     .inspect_err(|_| runtime.close())
             })
             .map_err(|error| raise(&error))?;
+        phantom_sql::parse::charge_to(core.memory());
         // The manifest and the log were read into buffers that are free now.
         trim();
         Ok(Self { core: Mutex::new(Some(core)), runtime })

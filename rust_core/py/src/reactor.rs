@@ -221,6 +221,10 @@ impl Reactor {
         self.say(Command::ShardSizes(token));
     }
 
+    fn clear_indexes(&self, oids: Option<Vec<u32>>) {
+        self.say(Command::ClearIndexes(oids));
+    }
+
     fn leader_loads(&self, token: u64) {
         self.say(Command::Loads(token));
     }

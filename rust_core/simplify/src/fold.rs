@@ -214,8 +214,12 @@ ExprKind::Collate(_, of)| ExprKind::Not(of)
         let Some(value) = unwrapped(pure, arguments) else {
             return Ok(());
         };
-        expr.kind = value.kind;
-        self.fold(expr)
+        // A body that fails on its constants stays a call, which fails only if a row reaches that part.
+        let mut value = Expr { kind: value.kind, ty: expr.ty, typmod: expr.typmod };
+        if self.fold(&mut value).is_ok() {
+            *expr = value;
+        }
+        Ok(())
     }
 
     fn relabel(&self, expr: &mut Expr) -> Result<()> {

@@ -1,6 +1,7 @@
 //! Flattens bound queries without changing their results. A subquery that becomes a join does not
 //! run once per row, and its conditions reach the scans.
 //!
+//! - `unread`: columns that nothing reads are not computed.
 //! - `pull_up`: a subquery of FROM that only filters and computes becomes part of the query around it.
 //! - `text_queries`: a `tsquery` that is computed in FROM moves into the conditions that read it.
 //! - `factor`: conditions that all arms of an OR share move out of it.
@@ -15,6 +16,7 @@
 //!
 //! Relations have one number in the whole statement, so parts move without being renamed.
 
+mod equal_values;
 mod factor;
 pub mod fold;
 mod limits;
@@ -35,6 +37,7 @@ use phantom_query::bound::Query;
 pub use limits::{draws_ahead_of_a_limit, rows_needed};
 pub use narrow::narrow;
 pub use parts::{Values, handed, replace, replace_in};
+pub use unread::drop_unread_columns;
 pub use with_queries::{forget_unnamed, references};
 
 use with_queries::Inlining;
@@ -44,13 +47,12 @@ use with_queries::Inlining;
 /// # Errors
 /// `54001` if inlining would make it too large.
 pub fn simplify(query: &mut Query) -> Result<()> {
+    // Folding may have removed the last reader of a column.
+    drop_unread_columns(query);
     let mut inlining = Inlining::of(query);
     flatten(query, &mut inlining)?;
     merged::compute_in_actions(query);
     narrow(query);
-    if query.pauses() {
-        unread::drop_unread_calls(query);
-    }
     Ok(())
 }
 

@@ -3,13 +3,16 @@
 //!
 //! A condition moves below a grouping if it reads only grouping keys, below windows if it reads only
 //! columns of every PARTITION BY, and into each arm of a set operation. It never crosses LIMIT, and
-//! volatile calls stay where they are. `limits` moves the limits.
+//! volatile calls stay where they are. Where rows are compared, it must not tell equal values apart
+//! (`equal_values`). `limits` moves the limits.
 
 use phantom_base::Set;
 use phantom_query::bound::{
-    Derived, Expr, ExprKind, JoinKind, JoinTree, Nested, Outer, Query, Rows, SubqueryKind,
+    Derived, Expr, ExprKind, JoinKind, JoinTree, Nested, Outer, Query, Rows, SetOperation,
+    SubqueryKind,
 };
 
+use super::equal_values::tells_apart;
 use super::limits::copy_limit;
 use super::parts::{Values, replace};
 use super::spread::spread_constants;
@@ -77,8 +80,9 @@ fn into_derived(derived: &mut Derived, condition: &Expr, own: &Set<u16>) -> bool
     // A set operation needs a copy in every arm.
     match &mut derived.rows {
         Rows::Query(nested) => into_nested(nested, (relation, condition), outer),
-        Rows::Set { of, .. }
+        Rows::Set { operation, all, of }
             if !condition.has_subquery()
+                && may_precede(condition, relation, *operation, *all)
                 && (condition.is_policy() || condition.size() * of.len() <= COPIES_MAX) =>
         {
             let filtered = of.iter_mut().map(|arm| add_condition(arm, relation, condition));
@@ -86,6 +90,24 @@ fn into_derived(derived: &mut Derived, condition: &Expr, own: &Set<u16>) -> bool
         }
         _ => false,
     }
+}
+
+/// Whether a condition on the result of a set operation may filter its arms instead.
+fn may_precede(condition: &Expr, relation: u16, operation: SetOperation, all: bool) -> bool {
+    match operation {
+        SetOperation::Union if all => true,
+        // PostgreSQL moves nothing into EXCEPT, so the rows that it removes must not cause errors.
+        SetOperation::Except if !condition.is_leakproof() => false,
+        _ => !splits_equal_rows(condition, relation),
+    }
+}
+
+/// Whether a condition may tell apart the rows of a relation that are equal in the columns that it reads.
+fn splits_equal_rows(condition: &Expr, relation: u16) -> bool {
+    tells_apart(
+        condition,
+        &|expr| matches!(expr.kind, ExprKind::Column { relation: of, .. } if of == relation),
+    )
 }
 
 /// Moves a condition, which also reads the `outer` columns of enclosing queries, into a subquery.
@@ -114,6 +136,11 @@ fn add_condition(query: &mut Query, relation: u16, condition: &Expr) -> bool {
     if query.limit.is_some() || query.offset.is_some() || is_one_group || query.is_write() {
         return false;
     }
+    if (query.distinct || !query.windows.is_empty()) && splits_equal_rows(condition, relation) {
+        return false;
+    }
+
+    // Express the condition over the query's groups, and then over its FROM.
     let mut values = Values::new();
     let lacks_value = condition.any(&mut |expr| match expr.kind {
         ExprKind::Column { relation: of, attnum } if of == relation => {
@@ -122,13 +149,21 @@ fn add_condition(query: &mut Query, relation: u16, condition: &Expr) -> bool {
         }
         _ => false,
     });
-    let grows = values.values().any(|value| value.size() > 2);
-    let size = || condition.size() * values.values().map(Expr::size).max().unwrap_or(1);
-    if lacks_value || grows && size() > GROWN_MAX {
+    let keys = query.grouping.as_ref().map_or(&[][..], |grouping| grouping.keys.as_slice());
+    let inputs: Vec<Expr> = values.values().map(|value| with_keys(value.clone(), keys)).collect();
+    let largest = inputs.iter().map(Expr::size).max().unwrap_or(1);
+    if lacks_value
+        || inputs.iter().any(|value| value.is_volatile() || value.has_subquery())
+        || largest > 2 && condition.size() * largest > GROWN_MAX
+    {
         return false;
     }
     let mut moved = condition.clone();
     replace(&mut moved, &values);
+    if tells_apart(&moved, &|expr| matches!(expr.kind, ExprKind::GroupKey(_))) {
+        return false;
+    }
+    let moved = with_keys(moved, keys);
     if query.is_security_barrier() && !moved.is_leakproof() {
         return false;
     }
@@ -137,16 +172,19 @@ fn add_condition(query: &mut Query, relation: u16, condition: &Expr) -> bool {
     true
 }
 
-/// A query's target as an expression over its FROM, if rows that differ in it never affect each other.
+/// A query's target, if rows that differ in it never affect each other.
 fn input_of(query: &Query, at: u16) -> Option<Expr> {
-    let mut value = query.targets.get(usize::from(at))?.expr.clone();
-    let is_apart = query.windows.iter().all(|window| window.partition.contains(&value))
+    let value = &query.targets.get(usize::from(at))?.expr;
+    let is_apart = query.windows.iter().all(|window| window.partition.contains(value))
         && (query.distinct_on.is_empty() || query.distinct_on.contains(&at))
         && !value.any(&mut |it| matches!(it.kind, ExprKind::AggregateRef(_)));
-    if let Some(grouping) = &query.grouping {
-        put_keys(&mut value, &grouping.keys);
-    }
-    (is_apart && !value.is_volatile() && !value.has_subquery()).then_some(value)
+    is_apart.then(|| value.clone())
+}
+
+/// An expression over groups as one over their rows.
+fn with_keys(mut expr: Expr, keys: &[Expr]) -> Expr {
+    put_keys(&mut expr, keys);
+    expr
 }
 
 fn put_keys(expr: &mut Expr, keys: &[Expr]) {

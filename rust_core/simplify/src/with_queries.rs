@@ -2,7 +2,8 @@
 //!
 //! PostgreSQL inlines one that has a single reference or is NOT MATERIALIZED, wherever it is read. Here a
 //! query that is read in a subquery, or several times, keeps its rows for all reads instead. That would give
-//! other rows if it reads a setting that the statement changes, so such a query follows PostgreSQL's rule.
+//! other rows if it reads a setting that the statement changes, and other errors if it computes a column for
+//! rows that its only reader skips. Such queries follow PostgreSQL's rule.
 //!
 //! A MATERIALIZED query with one reader in FROM is inlined behind OFFSET NULL. Its rows need no copy then, and
 //! a limit can reach it, but no condition.
@@ -67,6 +68,8 @@ impl Inlining {
                     common.query.offset.get_or_insert(Expr::null(TypeId::INT8));
                 }
                 *rows = Rows::Query(Box::new(Nested::of(common.query)));
+            } else if readers == 1 && !is_materialized && is_movable(&common) && computes(&common) {
+                self.copy_to_readers(common, readers, query)?;
             } else {
                 query.with.insert(at, common);
             }
@@ -109,12 +112,24 @@ impl Inlining {
 fn too_many_copies() -> Error {
     let message = "the statement is too large once its NOT MATERIALIZED queries are inlined";
     Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
+        .into_refusal()
         .with_detail(format!("Their copies have more than {COPIED_MAX} expression nodes."))
         .with_hint("Remove NOT MATERIALIZED from the WITH queries that are read several times.")
 }
 
-fn is_movable(Common { query, recursion, .. }: &Common) -> bool {
+pub(super) fn is_movable(Common { query, recursion, .. }: &Common) -> bool {
     recursion.is_none() && !query.is_write() && !query.is_volatile() && !query.has_locks()
+}
+
+/// Whether a query computes a column for each row of its FROM.
+fn computes(Common { query, .. }: &Common) -> bool {
+    let is_plain = |expr: &Expr| matches!(expr.kind, ExprKind::Column { .. } | ExprKind::Const(_));
+    !query.from.is_empty()
+        && !query.is_merge()
+        && query.grouping.is_none()
+        && query.windows.is_empty()
+        && query.limit.is_none()
+        && !query.targets.iter().all(|target| is_plain(&target.expr))
 }
 
 /// Replaces each reference to a WITH query, at any depth. Each method returns whether it found one.

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from phantomdb.base.errors import Notice, NotSupported, PhantomError
+from phantomdb.base.errors import AbsentFeature, Notice, NotSupported, PhantomError
 from phantomdb.control.catalog import partitions, policies, statistics_objects, typed_tables
 from phantomdb.control.catalog.alter import hints, rules
 from phantomdb.control.catalog.alter.rules import (
@@ -520,7 +520,7 @@ def without_column(table: Table, at: int) -> Table:
         table = without_column(table, generated)
     distribution.check_drop(table, at + 1)
     if rules.is_in_key(table, at + 1):
-        raise NotSupported("DROP COLUMN of a primary key is not supported")
+        raise AbsentFeature("DROP COLUMN of a primary key is not supported")
     column = table.columns[at]
     gone = f"........pg.dropped.{at + 1}........"
     dropped = replace(

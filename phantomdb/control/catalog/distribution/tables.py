@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
-from phantomdb.base.errors import Notice, NotSupported
+from phantomdb.base.errors import AbsentFeature, Notice, NotSupported
 from phantomdb.control.catalog.decisions import WARNING, Decision, updated
 from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
 from phantomdb.control.catalog.distribution.residents import with_marked_parents
@@ -201,7 +201,7 @@ def check_drop(table: Table, attnum: int) -> None:
     if table.sharding and table.sharding.column == attnum:
         name = table.columns[attnum - 1].name
         message = f'cannot drop distribution column "{name}" of table "{table.name}"'
-        raise NotSupported(message, hint=_UNDISTRIBUTE)
+        raise AbsentFeature(message, hint=_UNDISTRIBUTE)
 
 
 def hash_family(type_oid: int) -> frozenset[int]:
@@ -216,14 +216,14 @@ def check_new_type(table: Table, attnum: int, type_oid: int) -> None:
     if table.sharding and table.sharding.column == attnum and not hashes_alike:
         of = f'distribution column "{column.name}" of table "{table.name}"'
         detail = "Values of the new type would belong to other shards."
-        raise NotSupported(f"cannot change the type of {of}", detail=detail, hint=_UNDISTRIBUTE)
+        raise AbsentFeature(f"cannot change the type of {of}", detail=detail, hint=_UNDISTRIBUTE)
 
 
 def check_primary_key(table: Table, key: Sequence[int]) -> None:
     """Raise `NotSupported` for a primary key without the distribution column."""
     if table.sharding and not table.sharding.is_home and table.sharding.column not in key:
         name = table.columns[table.sharding.column - 1].name
-        raise NotSupported(
+        raise AbsentFeature(
             f'cannot add this primary key to distributed table "{table.name}"',
             detail=f'The key does not contain the distribution column "{name}".',
             hint="Add the column to the key, or use a UNIQUE constraint instead.",

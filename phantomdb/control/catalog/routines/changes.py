@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar
 
-from phantomdb.base.errors import Notice, NotSupported, PhantomError
+from phantomdb.base.errors import AbsentFeature, Notice, NotSupported, PhantomError
 from phantomdb.control.catalog.actions import SetComment, SetOwner
 from phantomdb.control.catalog.decisions import SUCCESS, Decision, updated
 from phantomdb.control.catalog.descriptors import Descriptor, Table
@@ -37,7 +37,7 @@ def _check_aggregates(old: Routine, new: Routine, routines: Sequence[Routine]) -
     """Refuse to change STRICT of a transition function, on which an aggregate's body depends."""
     for it in routines:
         if it.aggregate and it.aggregate.transition == old.oid and old.is_strict != new.is_strict:
-            raise NotSupported(
+            raise AbsentFeature(
                 f"cannot change STRICT of {old.signature} because aggregate {it.signature} uses it",
                 hint="Drop the aggregate, change the function, and create the aggregate again.",
             )
@@ -65,7 +65,7 @@ def _refuse_indexed(old: Routine, tables: Sequence[Table], part: Callable[[Formu
         for index in table.indexes:
             if any(old.oid in named_in(part(it)) for it in index.formulas):
                 name = shown(replace(table, name=index.name))
-                raise NotSupported(
+                raise AbsentFeature(
                     f"cannot change function {old.signature} because index {name} uses it",
                     hint="Drop the index, change the function, and create the index again.",
                 )

@@ -7,7 +7,7 @@ views depend on the routines that they call. As in PostgreSQL, a quoted body dep
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from phantomdb.base.errors import Notice, NotSupported
+from phantomdb.base.errors import AbsentFeature, Notice, NotSupported
 from phantomdb.control.catalog.decisions import (
     Cascaded,
     Change,
@@ -75,7 +75,7 @@ class _Cascade:
             for part in (part for part, text in parts if routine.oid in named_in(text)):
                 if self._cascades:
                     message = f"a drop that cascades to {part} is not supported"
-                    raise NotSupported(message, hint=f"Alter domain {shown(domain)} first.")
+                    raise AbsentFeature(message, hint=f"Alter domain {shown(domain)} first.")
                 yield part, f"function {routine.signature}"
 
     def of_relation(self, table: Table) -> Iterator[tuple[str, str]]:

@@ -1,6 +1,6 @@
 """CLUSTER. Rows are always stored in the order of the primary key, and can have no other."""
 
-from phantomdb.base.errors import NotSupported
+from phantomdb.base.errors import AbsentFeature, NotSupported
 from phantomdb.control.catalog.alter.hints import CLUSTER, Hinted, set_hint
 from phantomdb.control.catalog.decisions import (
     Change,
@@ -55,7 +55,7 @@ def _cluster_all(context: Context) -> Change:
 
 def _check_order(table: Table) -> None:
     if any(it.name == CLUSTER and it.of != PRIMARY_KEY for it in table.hints):
-        raise NotSupported(
+        raise AbsentFeature(
             "CLUSTER on an index other than the primary key is not supported",
             detail=f'The rows of "{table.name}" are stored in the order of their keys.',
         )

@@ -6,7 +6,7 @@ with a reserved name, which `pg_extension` then shows.
 
 from dataclasses import dataclass
 
-from phantomdb.base.errors import Notice, NotSupported
+from phantomdb.base.errors import AbsentFeature, Notice, NotSupported
 from phantomdb.control.catalog.decisions import (
     Change,
     Decision,
@@ -59,7 +59,7 @@ def create(
     extension = _known(context, "CREATE", extname)
     home = "public" if extension.is_in_public else "pg_catalog"
     if any(it.defname == "schema" and it.word not in (home, "pg_catalog") for it in options):
-        raise NotSupported(f'extension "{extname}" must be installed in schema "{home}"')
+        raise AbsentFeature(f'extension "{extname}" must be installed in schema "{home}"')
 
     if _marker(context, extension):
         message = f'extension "{extname}" already exists'

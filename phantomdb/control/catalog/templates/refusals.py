@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 
-from phantomdb.base.errors import NotSupported
+from phantomdb.base.errors import AbsentFeature, NotSupported
 from phantomdb.base.oids import FIRST_USER_OID
 from phantomdb.control.catalog.descriptors import COMPOSITE, Table, UserType
 from phantomdb.control.catalog.foreign_keys import shown
@@ -31,7 +31,7 @@ def check_copyable(objects: Sequence[Content]) -> None:
 
 def refusal(feature: str, holder: str) -> NotSupported:
     """Return the error for a feature that cannot be copied, and the object that has it."""
-    return NotSupported(
+    return AbsentFeature(
         f"a template with {feature} is not supported",
         detail=f"The template has {holder}.",
         hint="Copy the database with pg_dump and pg_restore.",

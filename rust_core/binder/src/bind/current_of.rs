@@ -1,7 +1,7 @@
 //! WHERE CURRENT OF. A locking cursor returns the keys of its rows, and the condition looks the current one up.
 
 use pg_query::protobuf::CurrentOfExpr;
-use phantom_base::{Error, Result};
+use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, Query, Target};
 use phantom_query::catalog::built_in_routines::CURRENT_OF;
 use phantom_types::catalog::TID_OF_KEY;
@@ -55,11 +55,9 @@ pub(super) fn add_keys(binder: &Binder<'_>, query: &mut Query) -> Vec<u32> {
 /// The condition of an UPDATE or DELETE, whose table is the first in scope.
 pub(super) fn condition(binder: &mut Binder<'_>, clause: &CurrentOfExpr) -> Result<Expr> {
     let item = &binder.level.scope.items[0];
-    let table = item
-        .table
-        .clone()
-        .filter(|it| !it.is_view())
-        .ok_or_else(|| Error::unsupported("WHERE CURRENT OF on a view"))?;
+    let table = item.table.clone().filter(|it| !it.is_view()).ok_or_else(|| {
+        Error::new(sqlstate::FEATURE_NOT_SUPPORTED, "WHERE CURRENT OF on a view is not supported")
+    })?;
     let [partition, key] = identity(item)
         .ok_or_else(|| Error::unsupported("WHERE CURRENT OF on a table with column privileges"))?;
 

@@ -81,7 +81,8 @@ fn check_read_only(query: &Query, options: i32) -> Result<()> {
     }
     let Some(clause) = query.locks.first().map(|it| it.strength) else { return Ok(()) };
     let (error, kind) = if options & SCROLL != 0 {
-        (Error::unsupported(format!("DECLARE SCROLL CURSOR ... {clause}")), "Scrollable")
+        let message = format!("DECLARE SCROLL CURSOR ... {clause} is not supported");
+        (Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message), "Scrollable")
     } else if options & INSENSITIVE != 0 {
         let message = format!("DECLARE INSENSITIVE CURSOR ... {clause} is not valid");
         (Error::new(INVALID_CURSOR_DEFINITION, message), "Insensitive")
@@ -178,7 +179,10 @@ pub(super) fn executed_values(
         }
         (binder.level.no_aggregates_in, binder.level.no_sets_in) = (clause, sets);
         if value.has_subquery() {
-            let error = Error::unsupported("a subquery in EXECUTE");
+            let error = Error::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "a subquery in EXECUTE is not supported",
+            );
             return Err(binder.located(location_of(param), error));
         }
         if value.has_call() {

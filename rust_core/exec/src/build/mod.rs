@@ -95,6 +95,8 @@ pub(crate) struct Inputs {
     pub invariants: Weak<Invariants>,
     /// Whether subqueries lock each row only when it is read. That is slower than locking whole batches.
     pub locks_row_by_row: bool,
+    /// See `Query::has_effects_in_with`.
+    pub has_effects_in_with: bool,
     /// See `Query::locks_before_calls`.
     pub locks_first: bool,
     /// The rows of parameters for which an INSERT of one row is repeated, in a bulk load.
@@ -148,7 +150,16 @@ impl Inputs {
         let Self { tables, known, formulas, parameters, failures, first_outer, .. } = self;
         let compiler = Compiler { parameters, eval, failures: Some(failures) };
         let has_values = first_outer.is_none();
-        Estimator { tables, known, compiler, formulas, has_values, are_samples: false, fixed: &[] }
+        Estimator {
+            tables,
+            known,
+            compiler,
+            formulas,
+            has_values,
+            are_samples: false,
+            fixed: &[],
+            has_effects_in_with: self.has_effects_in_with,
+        }
     }
 }
 

@@ -66,8 +66,8 @@ impl Builder<'_> {
 
         // A subquery defers its own errors, but neither its effects nor the errors of its outer values.
         let has_call = self.inputs.session.is_some() && expr.has_call();
-        let tracks_guards =
-            expr.branching() != Branching::None && (has_call || expr.any(&mut must_wait));
+        let tracks_guards = expr.branching() != Branching::None
+            && (has_call || expr.any(&mut |it| self.must_wait(it)));
         let outer_guards = guards.len();
         let mut lasting_guards = outer_guards;
         for (position, operand) in expr.operands().into_iter().enumerate() {
@@ -87,7 +87,7 @@ impl Builder<'_> {
         let is_call = matches!(subquery.kind, SubqueryKind::Call(_));
         let guards = if is_call || has_call && subquery.nested.query.has_call() {
             guards.as_slice()
-        } else if !guards.is_empty() && must_wait(expr) {
+        } else if !guards.is_empty() && self.must_wait(expr) {
             let mut places = around.iter().copied().chain([(expr, outer_guards)]);
             let reads = self.reads_of(subquery);
             // Its copies share one column, so only the guards of an expression with all of them apply.
@@ -101,6 +101,16 @@ impl Builder<'_> {
         } else {
             self.with_guarded(subquery, expr.ty, guards, built)
         }
+    }
+
+    /// Whether an expression is a subquery that has effects, or whose outer values may fail to compute.
+    fn must_wait(&self, expr: &Expr) -> bool {
+        let ExprKind::Subquery(subquery) = &expr.kind else { return false };
+        let Nested { query, outer } = &subquery.nested;
+        outer.iter().any(|it| Source::of(&it.value).is_none())
+            || query.is_volatile()
+            || query.has_locks()
+            || self.inputs.has_effects_in_with && query.reads_common()
     }
 
     /// The number of places in the query that read a subquery's column.
@@ -215,15 +225,6 @@ impl Builder<'_> {
     }
 }
 
-/// Whether an expression is a subquery that has effects, or whose outer values may fail to compute.
-fn must_wait(expr: &Expr) -> bool {
-    let ExprKind::Subquery(subquery) = &expr.kind else { return false };
-    let Nested { query, outer } = &subquery.nested;
-    outer.iter().any(|it| Source::of(&it.value).is_none())
-        || query.is_volatile()
-        || query.has_locks()
-}
-
 fn reads_in(expr: &Expr, subquery: &Subquery) -> usize {
     let mut count = usize::from(Source::of(expr) == Some(Source::Subquery(subquery.number)));
     expr.for_each_operand(&mut |operand| count += reads_in(operand, subquery));
@@ -232,14 +233,17 @@ fn reads_in(expr: &Expr, subquery: &Subquery) -> usize {
 
 /// The first guards, as far as they can be evaluated over `shape`, and give the values that their expression will see.
 fn repeatable<'g>(guards: &'g [Expr], shape: &Shape) -> &'g [Expr] {
-    let is_repeatable = |guard: &Expr| {
-        !guard.is_volatile()
-            && !guard.any(&mut |it| {
-                it.kind == ExprKind::Previous
-                    || Source::of(it).is_some_and(|source| shape.find(source).is_err())
-            })
-    };
-    guards.split(|guard| !is_repeatable(guard)).next().unwrap_or_default()
+    guards.split(|guard| !is_repeatable(guard, shape)).next().unwrap_or_default()
+}
+
+fn is_repeatable(guard: &Expr, shape: &Shape) -> bool {
+    // A column keeps its value, even that of a volatile call.
+    if let Some(source) = Source::of(guard) {
+        return shape.find(source).is_ok();
+    }
+    guard.kind != ExprKind::Previous
+        && !guard.is_volatile_node()
+        && guard.operands().into_iter().all(|operand| is_repeatable(operand, shape))
 }
 
 /// The query that runs for a subquery, whose outer references are the parameters from `first` on.

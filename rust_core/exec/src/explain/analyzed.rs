@@ -115,6 +115,7 @@ impl Analyzed {
             names: &analysis.names,
             known: &self.known,
             are_samples: false,
+            has_effects_in_with: self.query.has_effects_in_with(),
             shows_rows: analysis.has_costs,
             shows_keys: analysis.has_summary,
             counts: (analysis.mode != AnalysisMode::PlanOnly).then_some(&self.counts),

@@ -71,6 +71,7 @@ impl PlainExplain<'_> {
             counts: None,
             are_samples: true,
             shows_keys: false,
+            has_effects_in_with: query.has_effects_in_with(),
             known,
             shows_rows,
             report: &PlanReport::unplanned(query, tables, self.is_by_key),
@@ -81,6 +82,7 @@ impl PlainExplain<'_> {
 }
 
 /// The inputs for explaining one query.
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(crate) struct Explainer<'a> {
     /// The tables of the statement.
     pub tables: &'a [Arc<Table>],
@@ -98,6 +100,8 @@ pub(crate) struct Explainer<'a> {
     pub counts: Option<&'a Counts>,
     /// The size estimates of the tables.
     pub known: &'a [Option<Known>],
+    /// See `Query::has_effects_in_with`.
+    pub has_effects_in_with: bool,
     /// Whether the values of the statement's parameters are only samples.
     pub are_samples: bool,
     /// Whether to show row estimates, and the keys that scans have read.
@@ -200,6 +204,7 @@ impl Explainer<'_> {
             has_values: !are_samples,
             are_samples,
             fixed: &[],
+            has_effects_in_with: self.has_effects_in_with,
         }
     }
 

@@ -99,6 +99,9 @@ impl Finder<'_> {
     /// Whether an index has entries for all rows that pass the conditions and have a value in each
     /// of the columns `joined`.
     pub fn is_covered_by(&self, index: &Index, joined: &[u16]) -> bool {
+        if self.with.is_outdated(self.relation, index.oid) {
+            return false;
+        }
         if index.condition.is_none() {
             return true;
         }
@@ -211,6 +214,7 @@ impl Scope<'_> {
             .indexes
             .iter()
             .filter(|index| index.method.has_entries())
+            .filter(|index| !self.with.is_outdated(self.scan.relation, index.oid))
             .filter_map(|it| self.by_index(it))
     }
 

@@ -25,7 +25,8 @@ impl<'a> Nearest<'a> {
         let (distance, key) = *wanted.order.first().filter(|_| wanted.is_top)?;
         let ExprKind::Call(procedure, sides) = &distance.kind else { return None };
         let [left, right] = sides.as_slice() else { return None };
-        if key.descending || key.nulls_first || !with.compiler.eval.format.hnsw.uses_index {
+        let settings = with.compiler.eval.format.hnsw;
+        if key.descending || key.nulls_first || !settings.uses_index {
             return None;
         }
 
@@ -34,6 +35,7 @@ impl<'a> Nearest<'a> {
         indexes.sort_by_key(|(_, index)| index.condition.is_none());
         indexes.into_iter().find_map(|(at, index)| {
             let hnsw = index.method.hnsw().filter(|hnsw| hnsw.procedure() == *procedure)?;
+            (!hnsw.is_probed_whole(settings.probes)).then_some(())?;
             let attnum = index.columns().next()?;
             let (column, dimensions) = (Part::Column(attnum), table.column(attnum)?.typmod);
             let is_key = |side: &Expr| match converted_vector(side, hnsw.ty) {

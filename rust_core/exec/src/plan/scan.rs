@@ -54,7 +54,7 @@ impl<'q> ScanPlan<'q> {
         }
         let finder = Finder { table, relation, conditions: &conditions, with };
         let nearest = wanted.as_ref().and_then(|it| Nearest::of(&finder, it));
-        let mut late: Vec<&Expr> = above.iter().copied().filter(|it| is_late(it)).collect();
+        let mut late: Vec<&Expr> = above.iter().copied().filter(|it| is_late(it, with)).collect();
         late.retain(|_| nearest.is_none());
         let all = [conditions.as_slice(), &late].concat();
         let finder = Finder { table, relation, conditions: &all, with };
@@ -91,10 +91,19 @@ fn row_key(condition: &Expr, with: &Estimator<'_>) -> Option<Vec<u8>> {
 }
 
 /// Whether all subqueries of a condition have one value for the whole scan.
-fn is_late(condition: &Expr) -> bool {
+fn is_late(condition: &Expr, with: &Estimator<'_>) -> bool {
     if let Some(values) = named_tids(condition) {
-        return values.iter().all(is_late);
+        return values.iter().all(|value| is_late(value, with));
     }
+    let has_effects = |operand: &Expr| {
+        operand.any(&mut |node| match &node.kind {
+            ExprKind::Subquery(subquery) => {
+                let query = &subquery.nested.query;
+                query.is_volatile() || with.has_effects_in_with && query.reads_common()
+            }
+            _ => false,
+        })
+    };
     !condition.any(&mut |expr| match &expr.kind {
         // Only the filter has the key of the row.
         ExprKind::Column { attnum: ROW_KEY, .. } => true,
@@ -105,7 +114,8 @@ fn is_late(condition: &Expr) -> bool {
                 || expr.reads_columns()
                 || is_repeated
         }
-        // The guard of a call may read the row.
-        _ => expr.branching() != Branching::None && expr.has_call(),
+        // The guard of a call, or of a subquery with effects, may read the row.
+        _ if expr.branching() == Branching::None => false,
+        _ => expr.has_call() || expr.operands().into_iter().skip(1).any(has_effects),
     })
 }

@@ -3,12 +3,15 @@
 //! Each method either queues work for the next turn or reads state. After queuing work the caller
 //! must `poll` soon.
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Nanos, NodeId};
+use phantom_query::catalog::ClearedIndexes;
 use phantom_replication::frame::{BadFrame, Section};
 use phantom_replication::link::STREAM_CONTROL;
 use phantom_replication::{Formation, Peers, Replication};
 use phantom_txn::gateway::{self, Owner, Start};
 use phantom_txn::leader::work::Work;
+use phantom_types::Account;
 
 use super::NodeCore;
 use super::barriers::Purpose;
@@ -118,6 +121,17 @@ impl NodeCore {
     /// The estimated size of each shard of each distributed table, as CBOR.
     pub fn shard_sizes(&self) -> Vec<u8> {
         self.catalog.encode_shard_sizes()
+    }
+
+    /// Lets queries read these indexes of earlier releases, or all if there is no list.
+    pub fn clear_indexes(&self, oids: Option<Vec<u32>>) {
+        let listed = |oids: Vec<u32>| ClearedIndexes::Only(Arc::new(oids.into_iter().collect()));
+        self.catalog.clear_indexes(oids.map_or(ClearedIndexes::All, listed));
+    }
+
+    /// The memory account of all statements on this node.
+    pub fn memory(&self) -> &Arc<Account> {
+        &self.memory
     }
 
     /// The counts of work of the groups that this node leads.

@@ -4,7 +4,7 @@ use phantom_base::Error;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::bind::{self, Splitter};
-use phantom_sql::parse::Shape;
+use phantom_sql::parse::{Shape, charged};
 use phantom_sql::schema::{Exemptions, Password};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::partition_choice::Selection;
@@ -90,7 +90,12 @@ impl Task {
         Arc::new(prepared)
     }
 
+    /// Does the next piece of work. Its syntax trees count toward the memory of statements meanwhile.
     pub fn step(&self, work: TextWork) -> Result<Stepped, Error> {
+        charged(|| self.advance(work))
+    }
+
+    fn advance(&self, work: TextWork) -> Result<Stepped, Error> {
         Ok(match work {
             TextWork::Prepare(text, types) => {
                 Stepped::Done(Bound::Statement(self.prepare(&text, &types)?))
@@ -115,7 +120,7 @@ impl Task {
                 }))
             }
             TextWork::Split(mut splitter, shape) => {
-                if splitter.step()? {
+                if charged(|| splitter.step())? {
                     return Ok(Stepped::More(TextWork::Split(splitter, shape)));
                 }
                 let mut pieces = self.pieces(splitter.finish())?;

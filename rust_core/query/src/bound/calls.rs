@@ -123,7 +123,8 @@ impl Expr {
         self.any(&mut Self::is_volatile_node)
     }
 
-    pub(super) fn is_volatile_node(&self) -> bool {
+    /// Whether it is itself such a call, whatever its operands are.
+    pub fn is_volatile_node(&self) -> bool {
         match &self.kind {
             ExprKind::Call(FIRST_VOLATILE_CALL.., _) => true,
             ExprKind::Call(oid, _) => {
@@ -133,6 +134,13 @@ impl Expr {
             ExprKind::Subquery(it) => matches!(it.kind, SubqueryKind::Call(FIRST_VOLATILE_CALL..)),
             _ => false,
         }
+    }
+
+    /// Whether one of its subqueries reads a query of WITH.
+    pub fn reads_common(&self) -> bool {
+        self.any(
+            &mut |node| matches!(&node.kind, ExprKind::Subquery(of) if of.nested.query.reads_common()),
+        )
     }
 
     /// Its value, if it is a constant or a parameter.
@@ -219,6 +227,16 @@ impl Query {
     /// without columns then decide before FROM is read.
     pub fn may_call(&self) -> bool {
         self.has_call() || self.is_volatile() || self.reads_common()
+    }
+
+    /// Whether reading one of its WITH queries, at any depth, may have effects. A write runs even without a reader.
+    pub fn has_effects_in_with(&self) -> bool {
+        let mut found = self.with.iter().filter(|common| !common.query.is_write()).any(|common| {
+            let mut parts = common.recursion.iter().map(|it| &it.query).chain([&common.query]);
+            parts.any(|part| part.is_volatile() || part.has_locks())
+        });
+        self.for_each_query(&mut |inside| found = found || inside.has_effects_in_with());
+        found
     }
 
     /// Whether it reads a query of WITH, at any depth.

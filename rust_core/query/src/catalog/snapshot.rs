@@ -12,7 +12,7 @@ use super::descriptor::Table;
 use super::system::{self, numbers};
 use super::terms::{Term, TermIndex};
 use super::{Database, FIRST_DATABASE, ForeignKey, Index, Namespace, Object, Role, UserType};
-use crate::catalog::{Routine, Statistics, Trigger};
+use crate::catalog::{ClearedIndexes, Routine, Statistics, Trigger};
 
 static VISITED: AtomicU64 = AtomicU64::new(0);
 
@@ -80,6 +80,8 @@ pub struct CatalogSnapshot {
     terms: TermIndex,
     /// The statistics of ANALYZE, by table OID.
     statistics: SharedMap<u32, Arc<Statistics>>,
+    /// The indexes of earlier releases that queries may read. Each node's control plane sets it.
+    pub cleared_indexes: ClearedIndexes,
     /// If it has a transaction's changes: the catalog without them.
     pub committed: Option<Arc<Self>>,
 }
@@ -278,7 +280,9 @@ impl CatalogSnapshot {
     pub fn of_database(&self, database: u32) -> Self {
         let seen = self.objects().filter_map(|object| object.seen_from(database));
         let statistics = self.statistics.clone();
-        let none = Self { seen_from: Some(database), statistics, ..Self::default() };
+        let cleared_indexes = self.cleared_indexes.clone();
+        let none =
+            Self { seen_from: Some(database), statistics, cleared_indexes, ..Self::default() };
         none.with(self.version, seen.map(|object| (object.oid(), Some(object))).collect())
     }
 

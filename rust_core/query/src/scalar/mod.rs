@@ -13,7 +13,7 @@ use phantom_types::catalog::{self, Procedure};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
 use crate::bound::{Expr, ExprKind, Pure, Test};
-pub use pure::{RAISE_ROUTINE, call_pure, catches, fire_pure, is_own_refusal};
+pub use pure::{RAISE_ROUTINE, call_pure, catches, fire_pure};
 
 /// The row that columns are read from.
 pub trait Columns {

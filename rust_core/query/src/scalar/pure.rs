@@ -13,33 +13,40 @@ const INSTRUCTION_STEPS: usize = 50;
 /// The PostgreSQL routine that the errors of RAISE name.
 pub const RAISE_ROUTINE: &str = "exec_stmt_raise";
 
-/// Whether an error is a serialization failure that PostgreSQL does not have, and that no routine has raised.
+/// Whether an error is a serialization failure that PostgreSQL does not have.
 fn is_own_conflict(error: &Error) -> bool {
     let in_postgresql = ["concurrent update", "concurrent delete", "read/write dependencies"];
     let cause = error.message.strip_prefix("could not serialize access due to ");
-    error.sqlstate.as_str() == "40001"
-        && error.place.routine != RAISE_ROUTINE
+    error.sqlstate == sqlstate::SERIALIZATION_FAILURE
         && !error.message.starts_with("tuple to be locked")
         && !cause.is_some_and(|cause| in_postgresql.iter().any(|it| cause.starts_with(it)))
 }
 
-/// Whether an error refuses something that PostgreSQL supports.
-pub fn is_own_refusal(error: &Error) -> bool {
-    error.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED
-        && error.place.routine != RAISE_ROUTINE
-        && error.message.ends_with(" not supported")
-        && !error.message.contains(" multidimensional arrays ")
+/// Whether the state of the cluster has caused an error, where PostgreSQL would have a result.
+fn is_caused_by_cluster(error: &Error) -> bool {
+    // Lost links, unknown outcomes, lack of resources, absent leaders, failed disks, collected snapshots, and bugs or damage.
+    const CODES: [&str; 7] = ["08", "40003", "53", "57", "58", "72", "XX"];
+    let code = error.sqlstate.as_str();
+    error.place.routine != RAISE_ROUTINE
+        && (is_own_conflict(error) || CODES.iter().any(|start| code.starts_with(start)))
 }
 
 /// Whether the condition of a handler matches an error: a SQLSTATE, a class that ends with 000, or `others`.
+///
+/// `others` skips the errors that PostgreSQL would not raise, since its author did not mean to discard that work.
 pub fn catches(condition: &str, error: &Error) -> bool {
     let code = error.sqlstate.as_str();
-    match condition.strip_suffix("000") {
-        // The exceptions are `assert_failure`, `query_canceled`, and a conflict in whose place PostgreSQL has a result.
-        _ if condition == "others" => !is_own_conflict(error) && !matches!(code, "P0004" | "57014"),
-        Some(class) => code.starts_with(class),
-        None => code == condition,
+    if condition == "others" {
+        // PostgreSQL's own exceptions are `assert_failure` and `query_canceled`.
+        return !error.is_refusal
+            && !is_caused_by_cluster(error)
+            && !matches!(code, "P0004" | "57014");
     }
+    // Only `feature_not_supported` and the limits ask for refusals. Under another code, one would pass for a different error.
+    if error.is_refusal && !code.starts_with("0A") && !code.starts_with("54") {
+        return false;
+    }
+    condition.strip_suffix("000").map_or(code == condition, |class| code.starts_with(class))
 }
 
 /// Calls a pure routine.
@@ -176,6 +183,10 @@ impl<'p> Call<'p> {
                     )),
                 };
                 let error = Error::new(*code, text(0)?).with_detail(text(1)?).with_hint(text(2)?);
+                // A body that the binder has written raises this code only where it cannot follow PostgreSQL.
+                if self.pure.routine == 0 && *code == sqlstate::FEATURE_NOT_SUPPORTED {
+                    return Err(error.into_refusal());
+                }
                 return Err(error.with_routine(RAISE_ROUTINE));
             }
             PureOp::Try { .. } => self.blocks.push(op),
@@ -189,12 +200,8 @@ impl<'p> Call<'p> {
 
     /// Leaves blocks until one has a handler for the error. Returns the position of that.
     fn catch(&mut self, error: Error) -> Result<usize> {
-        // A pure routine cannot warn that it hides a refusal.
-        let is_hidden = |condition: &str| condition == "others" && is_own_refusal(&error);
         while let Some(PureOp::Try { sqlstate, sqlerrm, handlers }) = self.blocks.pop() {
-            if let Some((_, to)) =
-                handlers.iter().find(|(it, _)| catches(it, &error) && !is_hidden(it))
-            {
+            if let Some((_, to)) = handlers.iter().find(|(it, _)| catches(it, &error)) {
                 self.set(*sqlstate, Datum::text(error.sqlstate.as_str()))?;
                 self.set(*sqlerrm, Datum::text(&error.message))?;
                 self.caught.insert(*sqlstate, error);

@@ -29,6 +29,8 @@ pub struct Known {
     pub rows: f64,
     /// The table's statistics.
     pub of: Arc<Statistics>,
+    /// The OIDs of its indexes that await a rebuild, which no plan may read.
+    pub outdated_indexes: Vec<u32>,
 }
 
 impl CatalogSnapshot {
@@ -41,6 +43,7 @@ impl CatalogSnapshot {
     ///
     /// If a table has no statistics or has outgrown them, its rows are guessed from its size, and
     /// `Statistics::rows` is `None`. That is not worth doing if all of the tables are small.
+    /// A table with an outdated index always has an estimate, which names that index.
     pub fn known(
         &self,
         tables: &[Arc<Table>],
@@ -51,6 +54,7 @@ impl CatalogSnapshot {
         let sizes: Vec<Option<u64>> = tables.iter().map(size).collect();
         let has_large = sizes.iter().flatten().any(|bytes| *bytes > GUESSED_FROM_BYTES);
         let known = |(table, now): (&Arc<Table>, Option<u64>)| {
+            let outdated_indexes = self.cleared_indexes.outdated(table);
             let of = self.statistics(table);
             let is_current = |of: &&Arc<Statistics>| {
                 now.is_none_or(|now| now <= of.stored_bytes.max(SMALL_BYTES) * GROWTH_MAX)
@@ -58,10 +62,10 @@ impl CatalogSnapshot {
             if let Some(of) = of.filter(is_current)
                 && let Some(rows) = of.rows.filter(|rows| *rows > 0.0 || !has_large)
             {
-                return Some(Known { rows, of: Arc::clone(of) });
+                return Some(Known { rows, of: Arc::clone(of), outdated_indexes });
             }
-            let now = now.filter(|_| has_large)?;
-            Some(Known::guessed(table, now))
+            (has_large && now.is_some() || !outdated_indexes.is_empty())
+                .then(|| Known { outdated_indexes, ..Known::guessed(table, now.unwrap_or(0)) })
         };
         tables.iter().zip(sizes).map(known).collect()
     }
@@ -75,6 +79,7 @@ impl Known {
         let width = |column: &Column| u64::try_from(column.ty.length()).unwrap_or(UNKNOWN_BYTES);
         let row_bytes = UNKNOWN_BYTES + table.columns.iter().map(width).sum::<u64>();
         let of = Statistics { rows: None, bytes: 0.0, stored_bytes, columns: Vec::new() };
-        Self { rows: (stored_bytes / row_bytes).max(1) as f64, of: Arc::new(of) }
+        let rows = (stored_bytes / row_bytes).max(1) as f64;
+        Self { rows, of: Arc::new(of), outdated_indexes: Vec::new() }
     }
 }

@@ -128,6 +128,7 @@ impl Connections {
                 self.events.push_back(Event::Ended(token, counters));
             }
             Command::Churn(token, all) => self.events.push_back(bytes(token, &core.churn(all))),
+            Command::ClearIndexes(oids) => core.clear_indexes(oids),
             Command::Loads(token) => self.events.push_back(bytes(token, &core.leader_loads())),
             Command::ShardSizes(token) => self.events.push_back(bytes(token, &core.shard_sizes())),
             Command::DistributedTables(token) => {

@@ -159,6 +159,8 @@ pub enum Command {
     Churn(u64, bool),
     /// Lists the estimated size of each shard.
     ShardSizes(u64),
+    /// Names the indexes of earlier releases that queries may read; `None` is all of them.
+    ClearIndexes(Option<Vec<u32>>),
     /// Asks for the counts of work of the groups that this node leads.
     Loads(u64),
     /// Asks for this node's statement statistics: a token, and whether to reset them first.

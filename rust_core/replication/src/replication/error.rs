@@ -105,12 +105,13 @@ impl Refused {
     /// The error to send to a client whose statement was refused.
     pub fn to_client_error(&self) -> phantom_base::Error {
         let Self::NotNamed { .. } = self else {
-            return phantom_base::Error::new(self.sqlstate(), self.to_string());
+            return phantom_base::Error::new(self.sqlstate(), self.to_string()).into_refusal();
         };
         let message = "the statement needs all members to run this release";
         phantom_base::Error::new(self.sqlstate(), message)
             .with_detail(format!("It writes data that older releases cannot read: {self}."))
             .with_hint("Finish the upgrade, and have all members linked once.")
+            .into_refusal()
     }
 
     /// The SQLSTATE for reporting the refusal to a client.

@@ -178,9 +178,6 @@ impl Body {
             else {
                 continue;
             };
-            if let Some(warning) = errors::hidden_refusal(&handler.conditions, error) {
-                cx.host.notice(warning);
-            }
             self.variables.set(*sqlstate, Datum::text(error.sqlstate.as_str()));
             self.variables.set(*sqlerrm, Datum::text(&error.message));
             self.caught.insert(*number, error.clone());

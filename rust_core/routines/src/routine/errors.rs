@@ -2,7 +2,7 @@
 
 pub(super) use phantom_base::sqlstate::RAISE_EXCEPTION;
 use phantom_base::{Error, Result, Severity, SqlState, sqlstate};
-use phantom_query::scalar::{RAISE_ROUTINE, is_own_refusal};
+use phantom_query::scalar::RAISE_ROUTINE;
 use phantom_statements::routine::program::Raise;
 
 pub(super) const NO_DATA_FOUND: SqlState = SqlState(*b"P0002");
@@ -77,16 +77,6 @@ pub(super) fn matches(condition: &str, error: &Error) -> bool {
     error.severity != Severity::Fatal
         && !is_cancel
         && phantom_query::scalar::catches(condition, error)
-}
-
-/// The warning for a handler that catches a refusal without naming it. PostgreSQL would not run that handler.
-pub(super) fn hidden_refusal(conditions: &[String], error: &Error) -> Option<Error> {
-    let is_named = conditions.iter().any(|it| it != "others" && matches(it, error));
-    (is_own_refusal(error) && !is_named).then(|| {
-        Error::new(sqlstate::WARNING, format!("WHEN OTHERS caught an error: {}", error.message))
-            .with_severity(Severity::Warning)
-            .with_hint("Catch feature_not_supported to avoid this warning.")
-    })
 }
 
 /// An item of GET STACKED DIAGNOSTICS.

@@ -85,6 +85,7 @@ const SHARD_COUNT: &str = "citus.shard_count";
 
 /// The number of candidates that a search of an `hnsw` index begins with, and the most that it takes.
 const EF_SEARCH: &str = "hnsw.ef_search";
+const PROBES: &str = "ivfflat.probes";
 const MAX_SCAN_TUPLES: &str = "hnsw.max_scan_tuples";
 
 /// The configuration of text search functions that name none.
@@ -184,6 +185,7 @@ impl super::Settings {
             ef_search: number(EF_SEARCH).unwrap_or(default.ef_search),
             max_scan_tuples: number(MAX_SCAN_TUPLES).unwrap_or(default.max_scan_tuples),
             uses_index: self.values.get("enable_indexscan").is_none_or(|value| value == "on"),
+            probes: number(PROBES).unwrap_or(default.probes),
         }
     }
 
@@ -372,10 +374,10 @@ pub(super) static SETTINGS: &[Setting] = &[
     // Accepted for programs written for pgvector. A search here always goes on until it has enough rows.
     hidden(setting("hnsw.iterative_scan", Kind::Word(&["off", "relaxed_order", "strict_order"]), "off")),
     hidden(setting("hnsw.scan_mem_multiplier", Kind::Real(1.0, 1000.0), "1")),
-    // An index USING ivfflat is a graph, which has no lists to probe.
+    // An index USING ivfflat is a graph. Probing all its lists asks for an exact search.
     hidden(setting("ivfflat.iterative_scan", Kind::Word(&["off", "relaxed_order"]), "off")),
     hidden(setting("ivfflat.max_probes", Kind::Integer(1, 32_768, Unit::None), "32768")),
-    hidden(setting("ivfflat.probes", Kind::Integer(1, 32_768, Unit::None), "1")),
+    hidden(setting(PROBES, Kind::Integer(1, 32_768, Unit::None), "1")),
     hidden(setting(THRESHOLDS[0], Kind::Real(0.0, 1.0), "0.3")),
     hidden(setting(THRESHOLDS[1], Kind::Real(0.0, 1.0), "0.6")),
     hidden(setting(THRESHOLDS[2], Kind::Real(0.0, 1.0), "0.5")),

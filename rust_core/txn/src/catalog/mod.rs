@@ -26,7 +26,8 @@ use phantom_lsm::{Engine, Keyspace, OpKind, Ops, Visibility};
 use phantom_mvcc::key::{DATA, FIRST_SET, RelationId, group_of_set, row_of, set_of_group};
 use phantom_mvcc::{Overlay, Reader};
 use phantom_query::catalog::{
-    CatalogSnapshot, FIRST_DATABASE, NO_COLOCATION, Object, STATISTICS, Statistics, Table,
+    CatalogSnapshot, ClearedIndexes, FIRST_DATABASE, NO_COLOCATION, Object, STATISTICS, Statistics,
+    Table,
 };
 use phantom_replication::entry::BoundTable;
 use phantom_replication::{Applied, Observer, Replaced};
@@ -335,6 +336,13 @@ impl Catalog {
         self.version.load(Ordering::Acquire)
     }
 
+    /// Sets the indexes of earlier releases that queries may read. The version stays, since no descriptor changes.
+    pub fn clear_indexes(&self, cleared: ClearedIndexes) {
+        let shown = &mut *self.shown.write();
+        Arc::make_mut(&mut shown.all).cleared_indexes = cleared;
+        shown.of.clear();
+    }
+
     /// Changes the snapshot, which must get a new version.
     fn publish(&self, change: impl FnOnce(&mut PublishedCatalog)) {
         let mut shown = self.shown.write();
@@ -450,8 +458,11 @@ impl Catalog {
         let version = position.max(self.version() + 1);
         *self.schema.lock() = schema;
         *self.former.lock() = former;
-        let loaded = CatalogSnapshot::default().with(version, changes).with_statistics(known);
-        self.publish(|shown| *shown = PublishedCatalog { all: Arc::new(loaded), of: Map::new() });
+        let mut loaded = CatalogSnapshot::default().with(version, changes).with_statistics(known);
+        self.publish(|shown| {
+            loaded.cleared_indexes = shown.all.cleared_indexes.clone();
+            *shown = PublishedCatalog { all: Arc::new(loaded), of: Map::new() };
+        });
         Ok(())
     }
 

@@ -396,4 +396,5 @@ pub fn no_leader(group: GroupId, is_write: bool, leaders: &dyn Leaders) -> Error
     Error::new(code, message)
         .with_detail("No leader is elected, or this node has no route to it. Nothing was done.")
         .with_hint("See `phantomdb status` for the members and links that are down.")
+        .into_refusal()
 }

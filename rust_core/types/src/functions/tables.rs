@@ -23,7 +23,10 @@ pub(crate) const REQUIRE: Kernel = Kernel::scalar(|arguments, _| match arguments
     [Datum::Bool(true), ..] => Ok(Datum::Bool(true)),
     [_, Datum::Text(code), Datum::Text(message), ..] => {
         let code = code.as_bytes().try_into().map_err(|_| malformed())?;
-        Err(Error::new(SqlState(code), &**message))
+        let error = Error::new(SqlState(code), &**message);
+        // The binder requires with this code only where it cannot follow PostgreSQL.
+        let is_refusal = error.sqlstate == phantom_base::sqlstate::FEATURE_NOT_SUPPORTED;
+        Err(if is_refusal { error.into_refusal() } else { error })
     }
     _ => Err(malformed()),
 });

@@ -33,11 +33,13 @@ pub struct SearchSettings {
     pub max_scan_tuples: u32,
     /// `enable_indexscan`, which pgvector's users turn off for exact results.
     pub uses_index: bool,
+    /// `ivfflat.probes`. Other nodes get only its effect on `uses_index`.
+    pub probes: u32,
 }
 
 impl Default for SearchSettings {
     fn default() -> Self {
-        Self { ef_search: 40, max_scan_tuples: 20_000, uses_index: true }
+        Self { ef_search: 40, max_scan_tuples: 20_000, uses_index: true, probes: 1 }
     }
 }
 

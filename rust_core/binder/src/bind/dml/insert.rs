@@ -24,6 +24,12 @@ use crate::bind::scope::RangeColumn;
 use crate::bind::stored::{defaults, domain_rules, generation};
 use crate::bind::view::written::WriteTarget;
 use crate::bind::{Binder, inner, words};
+use crate::parse;
+
+/// The memory of one value of VALUES while its statement is bound, apart from its text.
+const BOUND_VALUE_BYTES: usize = 2 * size_of::<Expr>();
+/// The copies of the rows' text that exist meanwhile.
+const BOUND_TEXT_COPIES: usize = 5;
 
 /// The rows that INSERT writes, and the FROM items that they read if they come from a query.
 type Inserted = (Vec<Vec<Expr>>, Vec<JoinTree>);
@@ -327,9 +333,14 @@ impl Binder<'_> {
         table: &Arc<Table>,
         insert: &protobuf::InsertStmt,
     ) -> Result<Vec<Vec<Expr>>> {
-        let mut rows = Vec::with_capacity(select.values_lists.len());
+        // Each row gets a value for every column of the table.
+        let count = parse::row_count(&select.values_lists);
+        let text_bytes = if count > 1 { self.text.len() * BOUND_TEXT_COPIES } else { 0 };
+        parse::charge(count * (table.columns.len() + 1) * BOUND_VALUE_BYTES + text_bytes)?;
+
+        let mut rows = Vec::with_capacity(count);
         let (mut width, mut defaults) = (None, None);
-        for list in &select.values_lists {
+        parse::for_each_row(&select.values_lists, self.text, &mut |list| {
             let Some(Node::List(list)) = inner(Some(list)) else {
                 return Err(Error::unsupported(words::of(inner(Some(list)))));
             };
@@ -352,7 +363,8 @@ impl Binder<'_> {
             let mut row = defaults.clone().expect("the defaults are bound");
             fill_row(self, &mut row, bound, wanted, table, insert)?;
             rows.push(row);
-        }
+            Ok(())
+        })?;
         Ok(rows)
     }
 

@@ -4,7 +4,7 @@
 //! - A body in PL/pgSQL that only assigns, branches and returns is run symbolically. Each branch becomes a CASE.
 //!
 //! A value that is volatile must be computed once, so a body that reads one is not inlined. Nor is a body that
-//! fails to bind: the session then runs it, and reports the error only if it is reached.
+//! fails to bind or to fold: the session then runs it, and reports the error only if it is reached.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SubLinkType, a_const::Val};
@@ -12,7 +12,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_query::bound::{Branching, DERIVED, Expr, ExprKind};
 use phantom_query::catalog::{Routine, Volatility};
-use phantom_types::{Datum, NO_TYPMOD, TypeId};
+use phantom_types::{Datum, EvalContext, Meter, NO_TYPMOD, TypeId};
 
 use super::CURRENT_SETTING;
 use super::nested::only_value;
@@ -121,7 +121,10 @@ impl Binder<'_> {
             // Only a body in SQL may skip an argument's error, as when PostgreSQL inlines it.
             let keeps_errors = loaded.is_sql
                 || given.iter().all(|it| !may_fail(it) || always_evaluates(&value, it));
+            // Likewise, PostgreSQL folds the constants of a body only if it inlines that.
+            let is_folded_there = loaded.is_sql && !routine.is_strict && !value.has_subquery();
             let is_allowed = keeps_errors
+                && (is_folded_there || folds_without_error(binder, &value))
                 && !value.has_call()
                 && !needs_session(&value)
                 && (may_read || !value.has_subquery());
@@ -229,6 +232,12 @@ impl Binder<'_> {
         // The result of a function has no modifier, and is no reference to a column.
         Ok(Expr { kind: ExprKind::Relabel(Box::new(value)), ty, typmod: NO_TYPMOD })
     }
+}
+
+/// Whether the constants of an expression can be computed. Folding also computes those in branches that no row reaches.
+fn folds_without_error(binder: &Binder<'_>, value: &Expr) -> bool {
+    let eval = EvalContext { meter: Meter::folding(), ..binder.context.eval.clone() };
+    fold::fold(&mut value.clone(), &eval).is_ok()
 }
 
 /// Whether evaluating an expression may raise an error or have an effect.

@@ -16,7 +16,7 @@ use crate::bind::{Binder, names, temporary};
 use crate::routine::field;
 use crate::routine::staged::{Callable, Event, Part, Staged, Verb, Watched};
 use crate::schema::{SchemaChange, Truncate};
-use crate::simplify::fold;
+use crate::simplify::{drop_unread_columns, fold};
 use crate::statement::cluster_calls::ClusterCall;
 use crate::statement::{Body, Prepared};
 
@@ -206,6 +206,7 @@ impl Binder<'_> {
         if self.routines.is_used {
             collation::strip(&mut query);
         }
+        drop_unread_columns(&mut query);
         if self.routines.is_explained {
             triggers = Triggers::default();
         }

@@ -225,6 +225,7 @@ impl Loop {
             has_values: true,
             are_samples: false,
             fixed: &[],
+            has_effects_in_with: false,
         };
         let finder = Finder {
             table,

@@ -177,18 +177,18 @@ fn decode_notices(input: &mut Decoder<'_>) -> Result<Vec<Error>, minicbor::decod
     Ok(notices)
 }
 
-/// [SQLSTATE, message, hint], then the detail if there is one, or the detail, position and context
+/// [SQLSTATE, message, hint], then the detail if there is one, or the detail, position, context and whether it is a refusal
 fn decode_error(input: &mut Decoder<'_>) -> Result<Error, minicbor::decode::Error> {
     let fields = input.array()?.unwrap_or(0);
     let code = SqlState::parse(input.str()?).unwrap_or(sqlstate::INTERNAL_ERROR);
     let message = input.str()?.to_owned();
     let error = Error::new(code, message).with_hint(input.str()?);
     let error = if fields > 3 { error.with_detail(input.str()?) } else { error };
-    Ok(if fields > 5 {
-        error.with_position(input.u32()?).with_context(input.str()?)
-    } else {
-        error
-    })
+    if fields <= 5 {
+        return Ok(error);
+    }
+    let error = error.with_position(input.u32()?).with_context(input.str()?);
+    Ok(if fields > 6 && input.bool()? { error.into_refusal() } else { error })
 }
 
 pub(super) const WRITES: &str = "writing to a Vec cannot fail";

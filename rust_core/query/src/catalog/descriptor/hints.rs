@@ -43,6 +43,8 @@ impl Hint {
     pub const CLUSTER: &str = "CLUSTER";
     /// REPLICA IDENTITY, as the letter of `relreplident`. The table has it, and so has the index of USING INDEX.
     pub const REPLICA_IDENTITY: &str = "REPLICA IDENTITY";
+    /// The release level at which all entries of an index were computed.
+    pub const LEVEL: &str = "LEVEL";
     /// The mark of a table's last TRUNCATE, whose value each one changes.
     pub const TRUNCATED: &str = "TRUNCATED";
     /// The mark of the last rewrite that may have changed a column's values. Each one changes its value.

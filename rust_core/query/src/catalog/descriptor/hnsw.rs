@@ -16,6 +16,9 @@ use super::{Column, Table};
 /// The most dimensions of an indexed column. pgvector stops at 2,000, to fit its pages.
 const DIMENSIONS_MAX: i32 = 4_096;
 
+/// pgvector's default for `lists`.
+const DEFAULT_LISTS: u16 = 100;
+
 /// Flags beside the number of the metric, in a descriptor.
 const IS_BIT: u8 = 4;
 const IS_CONVERTED: u8 = 8;
@@ -53,6 +56,11 @@ impl Hnsw {
     /// Whether it is `USING hnsw` on a column of type `vector`, which every release with vectors reads.
     pub fn is_plain(self) -> bool {
         self.ty == TypeId::VECTOR && !self.is_ivfflat
+    }
+
+    /// Whether `ivfflat.probes` covers all its lists. pgvector's search is then exact, so the graph must not serve it.
+    pub fn is_probed_whole(self, probes: u32) -> bool {
+        self.is_ivfflat && probes >= u32::from(self.m.unwrap_or(DEFAULT_LISTS))
     }
 
     /// The name of its operator class.

@@ -82,7 +82,7 @@ use part::{
     read_grant, read_locks, read_part, read_rows, read_stamps, write_grant, write_locks,
     write_part, write_rows, write_stamps,
 };
-pub(crate) use values::{read_error, read_eval, write_error, write_eval};
+pub(crate) use values::{for_peer, read_error, read_eval, write_error, write_eval};
 use work::{read_left, read_work, write_left, write_work};
 
 pub use work::encode_values;

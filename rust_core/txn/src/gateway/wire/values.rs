@@ -1,11 +1,13 @@
 //! The CBOR encoding of session settings and errors inside messages.
 
+use std::borrow::Cow;
+
 use minicbor::Decoder;
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, ErrorFields, Place, Severity, SqlState};
-use phantom_query::catalog::Database;
+use phantom_query::catalog::{Database, Table};
 use phantom_types::vector::SearchSettings;
 use phantom_types::{
     BytesOutput, CatalogView, DateOrder, DateOutput, EvalContext, IntervalOutput, Locales,
@@ -78,10 +80,24 @@ pub fn write_eval(
     if has_database {
         out.encode(database)?;
     }
-    if let Some(SearchSettings { ef_search, max_scan_tuples, uses_index }) = hnsw {
+    if let Some(SearchSettings { ef_search, max_scan_tuples, uses_index, .. }) = hnsw {
         out.encode((ef_search, max_scan_tuples, uses_index))?;
     }
     text.map_or(Ok(()), |text| write_text_settings(text, out))
+}
+
+/// The context that another node needs for a query over these tables. The format has no place for `ivfflat.probes`, so
+/// probing all lists of one index turns off the query's vector indexes.
+pub fn for_peer<'e>(eval: &'e EvalContext, tables: &[Arc<Table>]) -> Cow<'e, EvalContext> {
+    let probes = eval.format.hnsw.probes;
+    let mut sent = Cow::Borrowed(eval);
+    if probes != SearchSettings::default().probes {
+        let indexes = tables.iter().flat_map(|table| &table.indexes);
+        let mut graphs = indexes.filter_map(|index| index.method.hnsw());
+        let settings = &mut Arc::make_mut(&mut sent.to_mut().format).hnsw;
+        settings.uses_index &= !graphs.any(|graph| graph.is_probed_whole(probes));
+    }
+    sent
 }
 
 /// The codes of the date style, the date order and the interval style.
@@ -229,8 +245,11 @@ fn read_text_settings(input: &mut Decoder<'_>) -> Read<OtherSettings> {
 
 fn read_hnsw(input: &mut Decoder<'_>) -> Read<SearchSettings> {
     let (ef_search, max_scan_tuples, uses_index) = input.decode()?;
-    Ok(SearchSettings { ef_search, max_scan_tuples, uses_index })
+    Ok(SearchSettings { ef_search, max_scan_tuples, uses_index, ..SearchSettings::default() })
 }
+
+/// Marks a refusal between nodes. It stands in the place of the routine's name, where every release accepts any text.
+const REFUSAL_ROUTINE: &str = "phantom_refusal";
 
 pub fn write_error(error: &Error, out: &mut Out<'_>) -> Written {
     let severity = match error.severity {
@@ -252,7 +271,8 @@ pub fn write_error(error: &Error, out: &mut Out<'_>) -> Written {
     out.str(&error.table)?.str(&error.column)?.str(&error.data_type)?;
     out.str(&error.constraint)?;
     if has_place {
-        out.str(&error.place.file)?.u32(error.place.line)?.str(&error.place.routine)?;
+        let routine = if error.is_refusal { REFUSAL_ROUTINE } else { &*error.place.routine };
+        out.str(&error.place.file)?.u32(error.place.line)?.str(routine)?;
     }
     if has_context {
         out.str(&error.context)?;
@@ -279,7 +299,7 @@ pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
     let code = input.str()?;
     let sqlstate =
         SqlState::parse(code).ok_or_else(|| DecodeError::message(format!("SQLSTATE {code}")))?;
-    Ok(Error::from_fields(ErrorFields {
+    let mut fields = ErrorFields {
         severity,
         sqlstate,
         message: input.str()?.to_owned(),
@@ -294,7 +314,13 @@ pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
         constraint: input.str()?.to_owned(),
         place: if has_place { read_place(input)? } else { Place::default() },
         context: if has_context { input.str()?.to_owned() } else { String::new() },
-    }))
+        is_refusal: false,
+    };
+    if fields.place.routine == REFUSAL_ROUTINE {
+        fields.is_refusal = true;
+        fields.place.routine = "".into();
+    }
+    Ok(Error::from_fields(fields))
 }
 
 fn read_place(input: &mut Decoder<'_>) -> Read<Place> {
@@ -305,6 +331,16 @@ fn read_place(input: &mut Decoder<'_>) -> Read<Place> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refusal_stays_one_in_the_format_of_other_errors() {
+        for error in [Error::unsupported("it"), Error::internal("it")] {
+            let mut bytes = Vec::new();
+            write_error(&error, &mut minicbor::Encoder::new(&mut bytes)).unwrap();
+            assert_eq!(Decoder::new(&bytes).array().unwrap(), Some(14));
+            assert_eq!(read_error(&mut Decoder::new(&bytes)).unwrap(), error);
+        }
+    }
 
     #[test]
     fn text_settings_keep_their_bytes() {

@@ -15,7 +15,7 @@ use phantom_types::{Datum, format};
 
 use super::shards::{read_request, read_values, write_request, write_values};
 use super::shards::{read_table_locks, write_table_locks};
-use super::values::{read_eval, write_eval};
+use super::values::{for_peer, read_eval, write_eval};
 use crate::cbor::{
     Out, Read, Written, counted, expect_fields, list, maybe, read_mode, write_list, write_maybe,
 };
@@ -36,7 +36,11 @@ pub fn write_work(work: &Work, has_tree: bool, all_settings: bool, out: &mut Out
                 if planned.tables.iter().any(|table| table.has_hnsw()));
             let has_additions =
                 matches!(&query.call, Call::Local { planned, .. } if planned.additions != 0);
-            write_eval(&query.eval, (has_hnsw, has_additions || all_settings), out)?;
+            let eval = match &query.call {
+                Call::Local { planned, .. } => for_peer(&query.eval, &planned.tables),
+                Call::Remote { .. } => Cow::Borrowed(&query.eval),
+            };
+            write_eval(&eval, (has_hnsw, has_additions || all_settings), out)?;
             if has_values {
                 write_list(&query.values, out, write_values)?;
             }

@@ -354,7 +354,8 @@ impl Gather {
         };
 
         // Leave out the settings and fields that some member's release lacks.
-        let mut eval = self.input.eval.clone();
+        let mut eval =
+            crate::gateway::wire::for_peer(&self.input.eval, &self.input.tables).into_owned();
         if !self.input.tables.iter().any(|table| table.has_hnsw()) {
             // An older peer cannot read these settings.
             Arc::make_mut(&mut eval.format).hnsw = phantom_types::vector::SearchSettings::default();

@@ -116,7 +116,8 @@ const ARRAY_CAT: Kernel = Kernel::typed(|ty, arguments, _| {
 const ARRAY_REMOVE: Kernel = Kernel::typed(|ty, arguments, _| {
     let Some(whole) = array(&arguments[0]) else { return Ok(Datum::Null) };
     if whole.dimensions().len() > 1 {
-        return Err(Error::unsupported("removing elements from multidimensional arrays"));
+        let message = "removing elements from multidimensional arrays is not supported";
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     let stays = |row: &u32| !is_same(whole.elements(), *row as usize, &arguments[1]);
     let rows: Vec<u32> = (0..whole.len() as u32).filter(stays).collect();

@@ -156,8 +156,8 @@ const ARRAY_POSITIONS: Kernel = Kernel::scalar(|arguments, _| {
 /// The subscripts of elements that are not distinct from a value.
 fn places<'a>(whole: &'a Array, wanted: &'a Datum) -> Result<impl Iterator<Item = i32> + 'a> {
     if whole.dimensions().len() > 1 {
-        let what = "searching for elements in multidimensional arrays";
-        return Err(Error::unsupported(what));
+        let message = "searching for elements in multidimensional arrays is not supported";
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     let lower = whole.dimensions().first().map_or(1, |dimension| dimension.lower);
     let places = (lower..=i32::MAX).zip(0..whole.len());

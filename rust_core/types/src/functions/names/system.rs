@@ -238,7 +238,7 @@ const NUMERIC_SIZE_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
     let Datum::Numeric(size) = &arguments[0] else { return Ok(Datum::Null) };
     let Some((whole, 0)) = size.trunc(0)?.as_i128() else {
         let message = "pg_size_pretty of a non-finite number or over 38 digits is not supported";
-        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message).into_refusal());
     };
     if whole.abs() >= UNITS[0].1 {
         return Ok(size_pretty(whole));

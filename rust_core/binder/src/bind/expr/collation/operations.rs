@@ -138,7 +138,7 @@ fn check_matching(name: &str, collator: &Collator) -> Result<()> {
         return Err(Error::unsupported(format!("{name} under a Turkic collation"))
             .with_hint("Use lower() or upper()."));
     }
-    Err(nondeterministic(match name {
+    let what = match name {
         _ if collator.is_deterministic() => return Ok(()),
         "~~" | "!~~" => "LIKE",
         "~~*" | "!~~*" => "ILIKE",
@@ -147,13 +147,21 @@ fn check_matching(name: &str, collator: &Collator) -> Result<()> {
         }
         "position" | "strpos" | "replace" | "split_part" | "string_to_array" | "^@"
         | "starts_with" => "substring searches",
-        "mode of an array" => "mode",
-        "array_remove" | "array_replace" | "hashtext" | "hashtextextended" => name,
+        "mode of an array" => return Err(nondeterministic("mode")),
+        "array_remove" | "array_replace" | "hashtext" | "hashtextextended" => {
+            return Err(nondeterministic(name));
+        }
         _ => return Ok(()),
-    }))
+    };
+    Err(needs_deterministic(what))
 }
 
+/// The refusal of something that PostgreSQL does under a nondeterministic collation.
 pub(super) fn nondeterministic(what: &str) -> Error {
+    needs_deterministic(what).into_refusal()
+}
+
+fn needs_deterministic(what: &str) -> Error {
     Error::new(
         sqlstate::FEATURE_NOT_SUPPORTED,
         format!("nondeterministic collations are not supported for {what}"),
