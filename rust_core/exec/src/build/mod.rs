@@ -61,6 +61,7 @@ pub(crate) struct Builder<'a> {
 /// The state that all queries of a statement share. It is cheap to clone, because operators that
 /// build others keep a copy.
 #[derive(Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub(crate) struct Inputs {
     /// The whole statement.
     pub statement: Arc<Query>,

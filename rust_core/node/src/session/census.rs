@@ -354,7 +354,7 @@ impl Sessions {
                 }
             }
             Questioner::Login { session, limit } => {
-                self.end_admission(session, census.rivals < limit)
+                self.end_admission(session, census.rivals < limit);
             }
             Questioner::Peer { node, token } => {
                 self.censuses.outgoing.push(CensusMessage::Answer(node, token, census.sessions));

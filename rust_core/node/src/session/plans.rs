@@ -19,7 +19,6 @@ use phantom_wire::pg::{Outcome, Piece, named_statements};
 use super::decisions::colocation::recheck_change;
 use super::decisions::routes::Route;
 use super::plan_cache::refuses_role;
-use super::slow::Timing;
 use super::state::PendingStatement;
 pub(super) use super::texts::is_current;
 use super::texts::{Bound, Stepped, Task, TextWork, bound_anew, declared_types, is_valid};

@@ -120,20 +120,17 @@ impl Connections {
                 core.break_deadlock(token, group, txn, request);
             }
             Command::TemporarySchemas(token) => {
-                let schemas = control::encode_bytes(&core.temporary_schemas());
-                self.events.push_back(Event::Ended(token, schemas));
+                self.events.push_back(bytes(token, &core.temporary_schemas()));
             }
             Command::StatementStatistics(token, resets) => {
-                let counters = control::encode_bytes(&core.statement_statistics(resets));
-                self.events.push_back(Event::Ended(token, counters));
+                self.events.push_back(bytes(token, &core.statement_statistics(resets)));
             }
             Command::Churn(token, all) => self.events.push_back(bytes(token, &core.churn(all))),
             Command::ClearIndexes(oids) => core.clear_indexes(oids),
             Command::Loads(token) => self.events.push_back(bytes(token, &core.leader_loads())),
             Command::ShardSizes(token) => self.events.push_back(bytes(token, &core.shard_sizes())),
             Command::DistributedTables(token) => {
-                let tables = control::encode_bytes(&core.distributed_tables());
-                self.events.push_back(Event::Ended(token, tables));
+                self.events.push_back(bytes(token, &core.distributed_tables()));
             }
             // Failures of these commands show in the status, as the leader and its
             // start time.

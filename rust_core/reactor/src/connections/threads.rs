@@ -118,9 +118,7 @@ impl Threads {
                     post(ids[0], Command::Resp(RespCommand::Push(ids.to_vec(), bytes.clone())));
                 }
             }
-            Command::OpenClients
-            | Command::Drain(_)
-            | Command::Resp(RespCommand::SetFull(_) | RespCommand::SetClockGain(_)) => {
+            Command::OpenClients | Command::Drain(_) | Command::Resp(RespCommand::SetFull(_)) => {
                 self.order_all(|| Order::Command(command.clone()));
                 return Some(command);
             }

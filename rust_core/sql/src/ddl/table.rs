@@ -104,6 +104,10 @@ fn table_definition(
     Ok(())
 }
 
+fn undefined_column(name: &str) -> Error {
+    Error::new(sqlstate::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"))
+}
+
 /// Adds the columns, constraints and LIKE clauses of a new table.
 fn table_elements(
     binder: &mut Binder<'_>,
@@ -121,13 +125,8 @@ fn table_elements(
                 if !constrained.insert(name) {
                     return Err(repeated_column(name));
                 }
-                let column =
-                    table.columns.iter_mut().find(|it| it.name == *name).ok_or_else(|| {
-                        Error::new(
-                            sqlstate::UNDEFINED_COLUMN,
-                            format!("column \"{name}\" does not exist"),
-                        )
-                    })?;
+                let column = table.columns.iter_mut().find(|it| it.name == *name);
+                let column = column.ok_or_else(|| undefined_column(name))?;
                 *column = column::inherited_column(
                     binder,
                     column.clone(),

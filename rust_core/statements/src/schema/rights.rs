@@ -10,9 +10,8 @@ use serde::Deserialize;
 
 use super::distribution::Unit;
 use super::{
-    Action, AlterTable, Delegated, Drop, Kind, NamespaceChange, RoutineAction, RoutineChange,
-    SchemaChange, TableName, TriggerAction, TriggerChange, Truncate, UserTypeAction,
-    UserTypeChange,
+    Action, AlterTable, Drop, Kind, NamespaceChange, RoutineAction, RoutineChange, SchemaChange,
+    TableName, TriggerAction, TriggerChange, Truncate, UserTypeAction, UserTypeChange,
 };
 use crate::schema::foreign_keys::NewForeignKey;
 
@@ -145,14 +144,13 @@ impl SchemaChange {
                 asked.may_become(owner)?;
                 asked.may_make_schemas()
             }
-            Self::Namespace(NamespaceChange::Clear(_)) => Ok(()),
+            // The handler of a delegated statement names the privileges that it needs.
+            Self::Namespace(NamespaceChange::Clear(_)) | Self::Delegated(_) => Ok(()),
             Self::Namespace(change) => {
                 let names = change.names();
                 names.iter().try_for_each(|(_, name)| asked.owns_schema(name))
             }
             Self::UserType(change) => asked.may_change_types(change),
-            // The handler names the privileges that its statement needs.
-            Self::Delegated(_) => Ok(()),
             Self::Routine(change) => asked.may_change_routines(change),
             Self::Trigger(change) => asked.may_change_trigger(change),
         }

@@ -193,14 +193,19 @@ impl Change {
             // The action of a foreign key is a statement of the table's owner. Its AFTER triggers fire once it has ended.
             let is_in_action =
                 *is_cascade && trigger.timing == Timing::Before && !trigger.is_for_each_row;
-            let caller = is_in_action.then_some(table.access.owner);
+            let acting_role = is_in_action.then_some(table.access.owner);
             let condition = trigger.condition(table).map(|text| {
                 let code = Code::Condition(text.into(), Arc::clone(table));
                 let columns = Arc::new([field("", TypeId::BOOL, -1)]);
-                Arc::new(Callee { caller, ..Callee::new(code, Vec::new(), columns, false) })
+                Arc::new(Callee {
+                    caller: acting_role,
+                    ..Callee::new(code, Vec::new(), columns, false)
+                })
             });
-            let mut callee =
-                Callee { caller, ..Callee::new(code, Vec::new(), Arc::clone(&fields), true) };
+            let mut callee = Callee {
+                caller: acting_role,
+                ..Callee::new(code, Vec::new(), Arc::clone(&fields), true)
+            };
             // The same text may name the transition table of one trigger, and a real table for another.
             callee.key ^= u128::from(trigger.oid);
             let callee = Arc::new(callee);
