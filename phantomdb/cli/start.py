@@ -445,7 +445,10 @@ def _join_entry(text: str) -> Address | Source:
     "--certs",
     type=_Text(),
     default=None,
-    help="Directory with node.crt, node.key and ca.crt, as made by `phantomdb cert node`.",
+    help=(
+        "Directory with node.crt, node.key and ca.crt, as made by `phantomdb cert node`. "
+        "Every client must then log in, also on this machine."
+    ),
 )
 @click.option(
     "--insecure",
@@ -458,8 +461,8 @@ def _join_entry(text: str) -> Address | Source:
     "distrusts_loopback",
     is_flag=True,
     help=(
-        "Treat local clients like remote ones: require TLS with a password or a client "
-        "certificate. On the Unix socket, require a password."
+        "Make local clients log in, as --certs always does. Without certificates, that leaves "
+        "only the Unix socket, with a password."
     ),
 )
 def start(

@@ -21,6 +21,10 @@ from phantomdb.client.transport import Connection, NoResponse, NotANode
 
 #: Slightly longer than a node's own time limit for a request.
 TIMEOUT_S = 35.0
+_LOGIN_HINT = (
+    "If the node has certificates, pass --certs: a directory from `phantomdb cert client`, or one "
+    "with ca.crt together with --user or PHANTOMDB_TOKEN."
+)
 
 
 class Absent(PhantomError):
@@ -57,6 +61,8 @@ class Admin:
             return NotANode(f"{self.address} answers {path} with HTTP status {status}")
         if status == HTTPStatus.NOT_FOUND:
             return Absent(message)
+        if status == HTTPStatus.UNAUTHORIZED and self.certs is None:
+            hint = _LOGIN_HINT
         return by_sqlstate(str(fields.get("sqlstate", "55000")), message, hint=hint)
 
     def exchange(

@@ -245,7 +245,7 @@ def test_a_role_has_only_what_was_granted(cache_node, raw, db, things):
 @pytest.mark.slow
 def test_an_untrusted_client_needs_tls_and_a_password_or_a_certificate(tmp_path):
     made, [port] = made_certificates(tmp_path), free_ports(1, RealWorld.make().random)
-    options = ("--distrust-loopback", "--listen-resp", f"127.0.0.1:{port}")
+    options = ("--listen-resp", f"127.0.0.1:{port}")
     files = made.client("postgres")
     tls = {"ssl": True, "ssl_ca_certs": files["sslrootcert"], "retry": None}
     with certified_cluster(tmp_path, made, *options), Raw(port) as plain:

@@ -132,7 +132,7 @@ def main() -> None:
             differ += differing_applications(top, oracle, [node.pg.port for node in cluster.nodes])
         made = made_certificates(top / "certificates")
         own = certificate(made, "postgres")
-        with certified_cluster(top / "encrypted", made, "--distrust-loopback", nodes=3) as nodes:
+        with certified_cluster(top / "encrypted", made, nodes=3) as nodes:
             for node in nodes:
                 differ += differing(top, wanted, node.pg.port, own)
     sys.exit(1 if differ else 0)

@@ -184,14 +184,16 @@ def test_nodes_are_found_wherever_they_are(places: list[Place], tmp_path: Path, 
         name_all(places)
         restart(nodes, 1)
         make = "CREATE ROLE alice SUPERUSER LOGIN"
-        code, said = psql(homes[0], "localhost", make, user="postgres", sslmode="disable")
+        superuser = made.client("postgres") if made else {"user": "postgres"}
+        code, said = psql(homes[0], "localhost", make, **superuser)
         assert code == 0, said
         code, said = psql(client, "n1.ph.test", "CREATE TABLE t (k int PRIMARY KEY)", **alice)
         assert code == 0, said
         assert [count(client, f"{name.host}", **alice) for name in names] == ["0"] * 3
         if made is not None:
             refuses_strangers(client, "n1.ph.test")
-        assert count(homes[0], "localhost", user="alice", sslmode="disable") == "0"
+            refuses_strangers(homes[0], "localhost")
+        assert count(homes[0], "localhost", **alice) == "0"
 
         # One comes back elsewhere, under its name.
         nodes[2].stop()

@@ -91,7 +91,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
     folder = tmp_path_factory.mktemp("guarded")
     made = made_certificates(folder)
     with (
-        certified_cluster(folder, made, "--distrust-loopback", nodes=3) as nodes,
+        certified_cluster(folder, made, nodes=3) as nodes,
         psycopg.connect(
             host="localhost", port=nodes[1].pg.port, autocommit=True, **made.client("postgres")
         ) as db,

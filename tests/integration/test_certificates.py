@@ -41,9 +41,9 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Made:
 
 @pytest.fixture(scope="module")
 def trusting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    """Give a node that trusts clients of this machine."""
+    """Give a node that trusts all clients."""
     directory = tmp_path_factory.mktemp("trusting")
-    with certified_cluster(directory, made_certificates(directory)) as [node]:
+    with certified_cluster(directory, made_certificates(directory), "--insecure") as [node]:
         yield node
 
 
@@ -51,7 +51,7 @@ def trusting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
 def strict(tmp_path_factory: pytest.TempPathFactory, made: Made) -> Iterator[NodeProcess]:
     """Give a node that asks all clients for their certificate."""
     directory = tmp_path_factory.mktemp("strict")
-    with certified_cluster(directory, made, "--distrust-loopback") as [node]:
+    with certified_cluster(directory, made) as [node]:
         add_roles(node, made, "alice")
         yield node
 
@@ -96,7 +96,7 @@ def test_psql_encrypts(strict: NodeProcess, made: Made, mode: str, version: str)
     assert f"protocol: {version}" in said
 
 
-def test_clients_of_this_machine_are_trusted_encrypted_or_not(trusting: NodeProcess) -> None:
+def test_an_insecure_node_trusts_clients_encrypted_or_not(trusting: NodeProcess) -> None:
     for mode, is_encrypted in [("disable", False), ("prefer", True), ("require", True)]:
         code, said = psql(trusting, sslmode=mode, user="postgres")
         assert (code, said.splitlines()[0]) == (0, "42"), said
@@ -229,14 +229,16 @@ def _shown(node: NodeProcess) -> str:
 
 @pytest.mark.slow
 def test_certificates_are_read_again_when_they_change(tmp_path: Path) -> None:
-    with certified_cluster(tmp_path, made_certificates(tmp_path)) as [node]:
+    made = made_certificates(tmp_path)
+    with certified_cluster(tmp_path, made) as [node]:
+        open_before = session(node, **made.client("postgres"))
         before = _shown(node)
         folder = tmp_path / "node-n1"
         fresh = made_certificates(tmp_path / "fresh")
         for path in fresh.node("n1").iterdir():
             (folder / f"{path.name}.new").write_bytes(path.read_bytes())
             (folder / f"{path.name}.new").rename(folder / path.name)
-        with session(node, user="postgres", sslmode="require") as open_before:
+        with open_before:
             os.kill(node.pid, signal.SIGHUP)
             wait_until(node, "the new one is shown", lambda: _shown(node) != before)
             assert open_before.execute("SELECT 1").fetchone() == (1,), "it lives on"

@@ -235,7 +235,7 @@ def test_a_node_that_was_away_learns_of_a_joiner_from_the_joiner(tmp_path: Path)
 @pytest.mark.slow
 def test_a_node_without_a_quorum_stops_on_request(tmp_path: Path) -> None:
     made = made_certificates(tmp_path / "certs")
-    with certified_cluster(tmp_path, made, "--distrust-loopback", nodes=3) as nodes:
+    with certified_cluster(tmp_path, made, nodes=3) as nodes:
         last = nodes.pop()
         for node in nodes:
             node.kill()

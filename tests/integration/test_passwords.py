@@ -31,7 +31,7 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Made:
 def node(tmp_path_factory: pytest.TempPathFactory, made: Made) -> Iterator[NodeProcess]:
     """Give a node that trusts nobody, with a role `ada` whose password is `pencil`."""
     directory = tmp_path_factory.mktemp("strict")
-    with certified_cluster(directory, made, "--distrust-loopback") as [node]:
+    with certified_cluster(directory, made) as [node]:
         with owner(node, made) as db:
             db.execute("CREATE ROLE ada LOGIN PASSWORD 'pencil'")
         yield node
@@ -185,7 +185,7 @@ def test_psql_lists_roles(node: NodeProcess, made: Made) -> None:
 def test_no_password_is_in_what_a_node_writes(tmp_path: Path, made: Made) -> None:
     """On this node every statement counts as slow, and is logged."""
     own = Made(made.authority, tmp_path)
-    slow = ("--slow-statement-ms", "1", "--distrust-loopback")
+    slow = ("--slow-statement-ms", "1")
     with certified_cluster(tmp_path, own, *slow) as [node]:
         with owner(node, own) as db:
             db.execute("CREATE ROLE ada LOGIN PASSWORD 'graphite'")

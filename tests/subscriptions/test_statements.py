@@ -225,7 +225,7 @@ def test_default_privileges_do_not_reach_the_positions(pair, grantee):
 def test_a_worker_needs_no_password_on_a_node_that_trusts_no_client(pair, tmp_path):
     pair.source.execute(f"{TABLE}; INSERT INTO t VALUES (1); CREATE PUBLICATION p FOR TABLE t")
     made = made_certificates(tmp_path / "certs")
-    with certified_cluster(tmp_path, made, "--distrust-loopback") as [node]:
+    with certified_cluster(tmp_path, made) as [node]:
         login = made.client("postgres")
         with psycopg.connect(host="localhost", port=node.pg.port, autocommit=True, **login) as db:
             db.execute(TABLE)
@@ -252,7 +252,7 @@ def test_pg_write_all_data_cannot_write_the_positions(pair):
 def test_a_cluster_follows_another_over_tls_and_verifies_its_certificate(pair, tmp_path):
     made = made_certificates(tmp_path / "certs")
     foreign = made_certificates(tmp_path / "foreign").client("postgres")["sslrootcert"]
-    with certified_cluster(tmp_path, made, "--distrust-loopback") as [source]:
+    with certified_cluster(tmp_path, made) as [source]:
         url = make_conninfo(host="localhost", port=source.pg.port, **made.client("postgres"))
         with psycopg.connect(url, autocommit=True) as db:
             db.execute(f"{TABLE}; INSERT INTO t VALUES (1); CREATE PUBLICATION p FOR TABLE t")

@@ -6,7 +6,7 @@ import click
 
 from phantomdb.base.world import Address
 from phantomdb.cli.operate.remote import Remote, remote
-from phantomdb.tools.haproxy import Fronts, configuration
+from phantomdb.tools.haproxy import Fronts, check_logins, configuration
 
 
 @click.group(epilog="Example: phantomdb proxy haproxy > haproxy.cfg")
@@ -16,7 +16,12 @@ def proxy() -> None:
 
 @proxy.command(epilog="Example: phantomdb proxy haproxy --bind 10.0.0.5 > /etc/haproxy/haproxy.cfg")
 @remote
-@click.option("--bind", default="127.0.0.1", show_default=True, help="HAProxy's address.")
+@click.option(
+    "--bind",
+    default="127.0.0.1",
+    show_default=True,
+    help="HAProxy's address. Beyond loopback, the nodes must run with --certs.",
+)
 @click.option(
     "--ports",
     type=click.IntRange(1, 65_535),
@@ -56,4 +61,5 @@ def haproxy(
     fronts = Fronts(*(Address(bind, port) for port in ports))
     members = api.cluster().members
     text = configuration(members, fronts, lag=lag, resolves=not no_resolve, nameservers=nameservers)
+    check_logins(bind, api.admin, members)
     api.done(text.rstrip())

@@ -150,7 +150,8 @@ class AdminApi:
         is_stop = (method, request.path) == patroni.STOP
         if self.services is None:
             if not (is_stop and is_trusted(request)):
-                raise NoLeader("this node is starting")
+                hint = "It cannot check a login yet. SIGTERM stops it." if is_stop else ""
+                raise NoLeader("this node is starting", hint=hint)
             self._process.stop()
             return Response.saying("shutdown scheduled", 202)
         power, route = ROUTES[method, request.path]

@@ -237,7 +237,8 @@ async def log_in(
         # Any web page could make a local browser send a trusted request.
         raise NotAllowed("requests from web pages are refused")
     if request.trust == "nobody":
-        raise NoLogin(request.said)
+        hint = "Use HTTPS, with a client certificate, a password or a token."
+        raise NoLogin(request.said, hint=hint)
     scheme, _, secret = headers.get("authorization", "").partition(" ")
     match scheme.lower():
         case "basic":

@@ -39,8 +39,7 @@ def serving(data: Path, now: datetime, clock: Clock, random: Random) -> Iterator
     foreign = ("PHANTOMDB_", "NOTIFY_SOCKET")
     environment = {name: it for name, it in os.environ.items() if not name.startswith(foreign)}
     try:
-        options = f"--certs={own}", "--distrust-loopback", "--auto-analyze-s=0"
-        node.start(*options, environment=environment)
+        node.start(f"--certs={own}", "--auto-analyze-s=0", environment=environment)
         node.wait_ready(_START_S)
         yield Server(
             {
