@@ -298,6 +298,13 @@ groups:
         annotations:
           summary: "Logical decoding is {{ $value | humanizeDuration }} behind"
           runbook: runbooks.md#a-replication-slot-is-behind-or-lost
+      - alert: PhantomDBSeriesWithheld
+        expr: phantomdb_withheld_series > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus is not logged in to {{ $labels.instance }}, so some alerts cannot fire"
+          runbook: runbooks.md#prometheus-is-not-logged-in
       - alert: PhantomDBCertificateExpires
         expr: phantomdb_certificate_left_seconds < 14 * 86400
         for: 5m

@@ -3,16 +3,21 @@
 import json
 import sys
 from collections import Counter, deque
+from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import asdict, replace
+from functools import cache, partial
+from pathlib import Path
 
 import click
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import FIRST_SHARD_GROUP
 from phantomdb.base.world import Address
+from phantomdb.cli.operate.remote import CERTS, USER, admin_client
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.client import view
+from phantomdb.client.admin import Admin
 from phantomdb.client.view import ClusterView, Member
 from phantomdb.server.node.world import RealWorld
 
@@ -36,6 +41,8 @@ _BUSIEST_GROUPS = 10
     metavar="HOST:PORT",
     help="The admin address of any node.",
 )
+@USER
+@CERTS
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object, for programs.")
 @click.option(
     "--timeout",
@@ -46,10 +53,20 @@ _BUSIEST_GROUPS = 10
 )
 @click.option("--watch", "watches", is_flag=True, help="Refresh every second until Ctrl-C.")
 @click.option("--no-color", is_flag=True, help="Print without colours.")
-def status(*, address: str, as_json: bool, timeout: float, watches: bool, no_color: bool) -> None:
+def status(
+    *,
+    address: str,
+    user: str,
+    certs: Path | None,
+    as_json: bool,
+    timeout: float,
+    watches: bool,
+    no_color: bool,
+) -> None:
     """Show the members with their usage, the Raft groups and their replicas.
 
-    With --watch, another member is queried if the first stops responding.
+    With --watch, another member is queried if the first stops responding. A login is needed only
+    for the details of damage, which name tables.
 
     Exit codes: 0 healthy; 1 a member is unreachable, degraded or damaged, a link is routed or
     down, or a group has no leader or a removed voter; 2 usage; 3 no PhantomDB node responds at
@@ -60,12 +77,15 @@ def status(*, address: str, as_json: bool, timeout: float, watches: bool, no_col
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--address") from error
     output = TerminalOutput(RealWorld.make().clock, no_color=no_color)
+    look = partial(
+        _look, timeout, cache(partial(admin_client, where, timeout, user, certs)), output
+    )
     if watches:
         with suppress(KeyboardInterrupt):
-            _watch(where, timeout, output, as_json=as_json)
+            _watch(where, look, output, as_json=as_json)
         sys.exit(INTERRUPTED)
     try:
-        cluster = view.look(where, timeout)
+        cluster = look(where)
     except PhantomError as error:
         output.fail(error)
         sys.exit(REFUSED)
@@ -74,12 +94,28 @@ def status(*, address: str, as_json: bool, timeout: float, watches: bool, no_col
         sys.exit(UNHEALTHY)
 
 
-def _watch(first: Address, timeout_s: float, output: TerminalOutput, *, as_json: bool) -> None:
+def _look(
+    timeout_s: float, client: Callable[[], Admin], output: TerminalOutput, address: Address
+) -> ClusterView:
+    """Return the cluster's state. Logs in only if there is damage to describe."""
+    cluster = view.look(address, timeout_s)
+    if any(member.damage for member in cluster.members):
+        try:
+            answer = replace(client(), address=address).ask("GET", "/cluster")
+            return replace(cluster, members=view.read(answer.encode(), address).members)
+        except PhantomError as error:
+            output.fail(error)
+    return cluster
+
+
+def _watch(
+    first: Address, look: Callable[[Address], ClusterView], output: TerminalOutput, *, as_json: bool
+) -> None:
     """Refresh until interrupted. If the node fails, query another, so a failover stays visible."""
     addresses = deque([first])
     while True:
         try:
-            cluster = view.look(addresses[0], timeout_s)
+            cluster = look(addresses[0])
         except PhantomError as error:
             output.fail(PhantomError(error.message))
             addresses.rotate(-1)

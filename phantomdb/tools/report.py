@@ -15,6 +15,7 @@ from urllib.parse import quote
 
 from phantomdb.base.conditions import CONDITIONS
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.metric_labels import PUBLIC_LABELS
 from phantomdb.client import view
 from phantomdb.client.admin import Admin
 
@@ -28,10 +29,7 @@ _CLUSTER_TEXTS = frozenset(
     | {"at", "from", "to", "planned_leader"}
 )
 #: The same for the labels of metrics.
-_PLAIN_LABELS = frozenset(
-    {"cause", "group", "kind", "le", "level", "name", "outcome", "path", "peer", "scope", "state"}
-    | {"version", "why"}
-)
+_PLAIN_LABELS = PUBLIC_LABELS - {"sqlstate"}
 #: RAISE can put any five characters into a SQLSTATE.
 _PLAIN_SQLSTATES = frozenset(f'sqlstate="{it}"' for codes in CONDITIONS.values() for it in codes)
 _LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')

@@ -82,7 +82,7 @@ def test_a_node_that_cannot_check_logins_yet_says_how_to_stop_it(tmp_path):
         assert "cannot tell" in command(node, "proxy", "haproxy", "--bind=192.0.2.1").stderr
 
 
-@pytest.mark.parametrize("bind", ["0.0.0.0", "::", "192.0.2.1", "proxy.example"])  # noqa: S104
+@pytest.mark.parametrize("bind", ["0.0.0.0", "::", "192.0.2.1", "proxy.example"])
 def test_haproxy_is_not_configured_to_pass_strangers_in(node, bind):
     refused = command(node, "proxy", "haproxy", f"--bind={bind}")
     assert (refused.returncode, refused.stdout) == (3, "")

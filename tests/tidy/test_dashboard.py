@@ -7,6 +7,8 @@ import sys
 from itertools import combinations
 from pathlib import Path
 
+import yaml
+
 DOCS = Path(__file__).parents[2] / "docs"
 PROMTOOL = Path(sys.executable).with_name("promtool")
 PANELS = json.loads((DOCS / "operate" / "grafana.json").read_text())["panels"]
@@ -56,6 +58,7 @@ ALERTS = [
     ('phantomdb_slot_state{state="lost"}', "1+0x20", "PhantomDBSlotLost", "_x18 1 1"),
     ("phantomdb_slot_lag_bytes", "0+1e9x20", "PhantomDBSlotLag", "1e6+0x20"),
     ("phantomdb_slot_decoding_lag_seconds", "0+60x20", "PhantomDBDecodingLag", "5+0x20"),
+    ("phantomdb_withheld_series", "4+0x20", "PhantomDBSeriesWithheld", "0+0x19 4"),
     ("phantomdb_certificate_left_seconds", "600-60x20", "PhantomDBCertificateExpires", "3e6+0x20"),
     ('phantomdb_sagas{state="stuck"}', "1+0x20", "PhantomDBSagasStuck", "_x20 1"),
     ("phantomdb_saga_wait_seconds", "0+60x20", "PhantomDBSagasWait", "2+0x20"),
@@ -106,3 +109,8 @@ def test_alerts_fire_on_trouble_and_not_otherwise(tmp_path):
     tests += [case(metric, good, alert, fires=False) for metric, _, alert, good in ALERTS]
     content = {"rule_files": [str(DOCS / "operate" / "alerts.yml")], "tests": tests}
     promtool(["test", "rules"], tmp_path / "tests", content)
+
+
+def test_the_scrape_configuration_is_valid(tmp_path):
+    content = yaml.safe_load((DOCS / "operate/deploy/prometheus/prometheus.yml").read_text())
+    promtool(["check", "config", "--syntax-only"], tmp_path / "prometheus.yml", content)

@@ -52,6 +52,7 @@ NAMES = {
     "phantomdb.search.shards.peers",
     "phantomdb.publications",
     "phantomdb.serve.admin.dispatch",
+    "phantomdb.serve.admin.login",
     "phantomdb.serve.admin.patroni",
     "phantomdb.session.decisions",
     "phantomdb.subscriptions",

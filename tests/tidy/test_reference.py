@@ -49,7 +49,9 @@ Commands that call a node's admin API share these options. To log in with a toke
 unknown, 130 interrupted."""
 METRICS_INTRODUCTION = """\
 Each node serves these at `/metrics`. Counters start at 0 with the process. Histogram buckets double
-from 62.5 µs to 16 s. The `patroni_` metrics have Patroni's names, so its dashboards work."""
+from 62.5 µs to 16 s. The `patroni_` metrics have Patroni's names, so its dashboards work.
+Series with the label `database` or `gid` need a
+[login](../operate/monitoring.md#logins-for-prometheus)."""
 FUNCTIONS_INTRODUCTION = """\
 These behave as in PostgreSQL 15 or in their extension, unless [SQL](sql.md) says otherwise. They
 take named and `VARIADIC` arguments where PostgreSQL does. Its other functions fail with `0A000`.
@@ -182,6 +184,7 @@ def metrics_page() -> list[str]:
             slots=[link | {"lag_bytes": 0, "room_bytes": 0, "decoding_lag_s": 0}],
         ),
         certificate_left_s=0,
+        shows_names=True,
     )
     sagas = Exporter(lambda: [("order", "running", 1, 0)]).text()
     rows = []

@@ -28,6 +28,19 @@ _EXIT_CODES: tuple[tuple[type[Exception], int], ...] = (
     (PhantomError, 3),
 )
 _INTERRUPTED = 130
+#: The options of a login.
+USER = click.option(
+    "--user",
+    default="",
+    envvar="PHANTOMDB_USER",
+    help="Role to log in as. The password comes from PHANTOMDB_PASSWORD or a prompt.",
+)
+CERTS = click.option(
+    "--certs",
+    type=click.Path(path_type=Path, file_okay=False),
+    envvar="PHANTOMDB_CERTS",
+    help="Directory with ca.crt for TLS, and optionally client.crt and client.key to log in.",
+)
 _OPTIONS = (
     click.option(
         "--address",
@@ -38,18 +51,8 @@ _OPTIONS = (
         metavar="HOST:PORT",
         help="The admin address of a node.",
     ),
-    click.option(
-        "--user",
-        default="",
-        envvar="PHANTOMDB_USER",
-        help="Role to log in as. The password comes from PHANTOMDB_PASSWORD or a prompt.",
-    ),
-    click.option(
-        "--certs",
-        type=click.Path(path_type=Path, file_okay=False),
-        envvar="PHANTOMDB_CERTS",
-        help="Directory with ca.crt for TLS, and optionally client.crt and client.key to log in.",
-    ),
+    USER,
+    CERTS,
     click.option(
         "--timeout",
         type=click.FloatRange(0.1, 3_600),
@@ -89,6 +92,15 @@ class Remote:
         click.echo(json.dumps({"done": what}) if self.as_json else what)
 
 
+def admin_client(address: Address, timeout_s: float, user: str, certs: Path | None) -> Admin:
+    """Return a client with the login of the options and the environment. May ask for a password."""
+    password = os.environ.get("PHANTOMDB_PASSWORD", "")
+    if user and not password:
+        password = click.prompt(f"Password of {user}", hide_input=True, err=True)
+    token = "" if user else os.environ.get("PHANTOMDB_TOKEN", "").strip()
+    return Admin(address, timeout_s, user, password, token, certs)
+
+
 def remote(command: Callable[..., None]) -> Callable[..., None]:
     """Add the shared options to a command, and pass it a `Remote` built from them."""
 
@@ -104,11 +116,7 @@ def remote(command: Callable[..., None]) -> Callable[..., None]:
         **own: object,
     ) -> None:
         output = TerminalOutput(RealWorld.make().clock, no_color=no_color)
-        password = os.environ.get("PHANTOMDB_PASSWORD", "")
-        if user and not password:
-            password = click.prompt(f"Password of {user}", hide_input=True, err=True)
-        token = "" if user else os.environ.get("PHANTOMDB_TOKEN", "").strip()
-        admin = Admin(address, timeout, user, password, token, certs)
+        admin = admin_client(address, timeout, user, certs)
         try:
             command(Remote(admin, output, as_json), **own)
         except PhantomError as error:

@@ -8,6 +8,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 import trio
 
@@ -43,7 +44,6 @@ from phantomdb.server.admin.calls import Call, Process, Response, Routes, Servic
 from phantomdb.server.admin.changes import routes as changes
 from phantomdb.server.admin.health import Health
 from phantomdb.server.admin.login import (
-    Caller,
     Guesses,
     NoLogin,
     NotAllowed,
@@ -51,6 +51,7 @@ from phantomdb.server.admin.login import (
     check_browser,
     is_trusted,
     log_in,
+    log_in_optionally,
 )
 
 logger = logging.getLogger("phantomdb.serve.admin.dispatch")
@@ -141,10 +142,13 @@ class AdminApi:
         if self.console and f"{request.path}/".startswith("/ui/"):
             return await self.console(request, self._guesses)
         method = "GET" if request.method in ("HEAD", "OPTIONS") else request.method
+        identify = partial(
+            log_in_optionally, self.services.node if self.services else None, request, self._guesses
+        )
         if method == "GET" and request.path in patroni.VIEWS:
             if self.refresh_metrics and request.path == "/metrics":
                 await self.refresh_metrics()
-            return patroni.VIEWS[request.path](self._health(), request)
+            return await patroni.VIEWS[request.path](self._health(), request, identify)
         if (method, request.path) not in ROUTES:
             return _no_route(method, request.path)
         is_stop = (method, request.path) == patroni.STOP
@@ -155,11 +159,13 @@ class AdminApi:
             self._process.stop()
             return Response.saying("shutdown scheduled", 202)
         power, route = ROUTES[method, request.path]
-        node, caller = self.services.node, Caller()
+        node = self.services.node
         if power:
             check_browser(request)
             is_local = is_stop or (method, request.path) == diagnostics.OF_NODE
             caller = await log_in(node, request, self._guesses, needs_quorum=not is_local)
+        else:
+            caller = await identify()
         caller.needs(power)
         call = Call(request, caller, self.services)
         for _ in range(_REPEATS):

@@ -121,6 +121,6 @@ class Health(Protocol):
         """Return the members and groups."""
         ...
 
-    def metrics(self, accept: str = "") -> tuple[bytes, str]:
+    def metrics(self, accept: str, *, shows_names: bool) -> tuple[bytes, str]:
         """Return the metrics in the format that an Accept header asks for, and its content type."""
         ...

@@ -9,6 +9,7 @@
 import base64
 import hashlib
 import json
+import logging
 import math
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -29,6 +30,8 @@ from phantomdb.core import Node
 from phantomdb.core.events import HttpRequest
 from phantomdb.core.rows import RowSpan
 from phantomdb.core.security import KnownRole
+
+logger = logging.getLogger("phantomdb.serve.admin.login")
 
 #: Wrong passwords per host before throttling begins, and how long they are remembered.
 FREE_GUESSES = 5
@@ -80,6 +83,11 @@ class Caller:
     power: Power = Power.NONE
     is_superuser: bool = False
     is_restricted: bool = False
+
+    @property
+    def sees_names(self) -> bool:
+        """Whether the routes that need no login show it the names of roles and other objects."""
+        return self.power >= Power.MONITOR
 
     def needs_all_rows(self) -> None:
         """Raise `NotAllowed` if row security applies to the caller. Stored rows bypass policies."""
@@ -251,6 +259,23 @@ async def log_in(
         case "" if request.trust == "anyone":
             return Caller("postgres", "trust", Power.ADMIN, is_superuser=True)
     raise NoLogin("a login is needed", hint="Send a password, a token or a client certificate.")
+
+
+async def log_in_optionally(node: Node | None, request: HttpRequest, guesses: Guesses) -> Caller:
+    """Authenticate a request to a route that needs no login, and must answer without a quorum.
+
+    If the login is absent, wrong or cannot be checked, the caller has no rights.
+    """
+    has_login = "authorization" in dict(request.headers) or request.trust == "certified"
+    if node is not None and (has_login or is_trusted(request)):
+        try:
+            with trio.move_on_after(2 * QUORUM_WAIT_S):
+                check_browser(request)
+                return await log_in(node, request, guesses, needs_quorum=False)
+        except PhantomError as error:
+            what = f"{request.method} {request.path} from {request.whence}"
+            logger.warning("%s is answered without names: %s", what, error.message)
+    return Caller()
 
 
 async def _by_password(

@@ -13,6 +13,7 @@ from prometheus_client.core import (
 )
 from prometheus_client.exposition import choose_encoder
 
+from phantomdb.base.metric_labels import PUBLIC_LABELS
 from phantomdb.control.cluster.usage import Usage
 from phantomdb.core import GroupStatus
 from phantomdb.core.distributions import Distributions, Histogram
@@ -186,8 +187,12 @@ def exposition(
     accept: str = "",
     reported: Reported | None = None,
     certificate_left_s: float = math.inf,
+    shows_names: bool = False,
 ) -> tuple[bytes, str]:
-    """Return the text of `/metrics` and its content type, as the header `accept` asks."""
+    """Return the text of `/metrics` and its content type, as the header `accept` asks.
+
+    Unless it `shows_names`, the series that name users' objects are left out.
+    """
     metrics = [
         *_of_stats(stats),
         *of_engine(stats),
@@ -206,9 +211,19 @@ def exposition(
         help_ = "Seconds until the node's certificate expires; absent without one."
         name = "phantomdb_certificate_left_seconds"
         metrics.append(GaugeMetricFamily(name, help_, value=certificate_left_s))
+    withheld = 0 if shows_names else sum(map(_withhold_names, metrics))
+    help_ = "Series left out of this scrape, because their names need a login in phantom_monitor."
+    metrics.append(GaugeMetricFamily("phantomdb_withheld_series", help_, value=withheld))
     wanted = f"{_OPENMETRICS};version=1.0.0" if _prefers_openmetrics(accept) else "text/plain"
     encode, content_type = choose_encoder(wanted)
     return encode(_Collected(metrics)), content_type
+
+
+def _withhold_names(metric: Metric) -> int:
+    """Remove the samples that have a private label, and return their number."""
+    count = len(metric.samples)
+    metric.samples = [it for it in metric.samples if it.labels.keys() <= PUBLIC_LABELS]
+    return count - len(metric.samples)
 
 
 def _prefers_openmetrics(accept: str) -> bool:

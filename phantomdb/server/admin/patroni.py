@@ -6,7 +6,7 @@ for a stop: a node without a quorum can write none, and logs the request instead
 
 import logging
 import re
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import asdict, replace
 
@@ -20,8 +20,8 @@ from phantomdb.control.cluster.availability.switchover import NoSwitchover, Swit
 from phantomdb.control.cluster.journal import Journal
 from phantomdb.core.events import HttpRequest
 from phantomdb.server.admin.calls import Call, Response, Routes, taken
-from phantomdb.server.admin.health import Health
-from phantomdb.server.admin.login import QUORUM_WAIT_S, Power
+from phantomdb.server.admin.health import ClusterHealth, Health
+from phantomdb.server.admin.login import QUORUM_WAIT_S, Caller, Power
 
 logger = logging.getLogger("phantomdb.serve.admin.patroni")
 
@@ -33,11 +33,29 @@ _HISTORY_MAX = 100
 _GRACE_S_MAX = 3_600
 #: The units of a restart's timeout, in seconds.
 _UNITS_S = {"": 1, "ms": 0.001, "s": 1, "min": 60, "h": 3_600, "d": 86_400}
+#: Stands for the descriptions of damage, which can name tables and indexes.
+_DAMAGE_WITHHELD = "the details need a login in phantom_monitor"
+
+#: Checks a request's optional login. That can take time, so a view calls it only if it has names.
+type Identify = Callable[[], Awaitable[Caller]]
 
 
 def cluster(health: Health) -> Response:
+    """Return `/cluster` for a caller who may see names."""
+    return _described(health.cluster())
+
+
+async def _cluster(health: Health, _request: HttpRequest, identify: Identify) -> Response:
+    seen = health.cluster()
+    if any(it.damage for it in seen.members) and not (await identify()).sees_names:
+        members = (replace(it, damage=it.damage and (_DAMAGE_WITHHELD,)) for it in seen.members)
+        seen = replace(seen, members=tuple(members))
+    return _described(seen)
+
+
+def _described(seen: ClusterHealth) -> Response:
     """Return members and groups, omitting unset keys as Patroni does."""
-    described = asdict(health.cluster())
+    described = asdict(seen)
     for member in described["members"]:
         lag = "unknown" if member["lag"] is None else member["lag"]
         member.update(lag=lag, receive_lag=lag, replay_lag=lag)
@@ -55,13 +73,17 @@ def cluster(health: Health) -> Response:
     return Response.of({name: it for name, it in described.items() if it or name not in optional})
 
 
-def _metrics(health: Health, request: HttpRequest) -> Response:
+async def _metrics(health: Health, request: HttpRequest, identify: Identify) -> Response:
     accept = ",".join(value for name, value in request.headers if name == "accept")
-    return Response(200, *health.metrics(accept), headers=(("vary", "accept"),))
+    exposed = health.metrics(accept, shows_names=(await identify()).sees_names)
+    return Response(200, *exposed, headers=(("vary", "accept"),))
 
 
 async def _history(call: Call) -> Response:
     rows = await Journal(call.services.node, HISTORY).read(_HISTORY_MAX)
+    if not call.caller.sees_names:
+        # The reason of a switchover can name the role that has asked for it.
+        rows = [it | {"why": re.sub(r"(?s)^(switchover):.*", r"\1", str(it["why"]))} for it in rows]
     names = ("term", "position", "why", "time", "subject")
     return Response.of([[row[name] for name in names] for row in rows])
 
@@ -173,8 +195,8 @@ async def _reinitialize(_call: Call) -> Response:
 
 
 #: Routes that need no login, and work even while the node is starting.
-VIEWS: dict[str, Callable[[Health, HttpRequest], Response]] = {
-    "/cluster": lambda health, _request: cluster(health),
+VIEWS: dict[str, Callable[[Health, HttpRequest, Identify], Awaitable[Response]]] = {
+    "/cluster": _cluster,
     "/metrics": _metrics,
 }
 ROUTES: Routes = {

@@ -60,9 +60,9 @@ class Starting:
         """Return the health check data, naming any nodes that the formation is waiting for."""
         return Profile(phase, _waiting_for(self._missing()), _described(self._name, "", {}))
 
-    def metrics(self, accept: str = "") -> tuple[bytes, str]:
+    def metrics(self, accept: str, *, shows_names: bool) -> tuple[bytes, str]:
         """Return no metrics, since the core is not open."""
-        del accept
+        del accept, shows_names
         return b"", "text/plain; charset=utf-8"
 
     def cluster(self) -> ClusterHealth:
@@ -200,7 +200,7 @@ class NodeHealth:
             is_voter=seen.is_voter,
         )
 
-    def metrics(self, accept: str = "") -> tuple[bytes, str]:
+    def metrics(self, accept: str, *, shows_names: bool) -> tuple[bytes, str]:
         """Return the metrics in the format that an Accept header asks for, and its content type."""
         node = self._node
         stats = node.stats() | self.cache_stats() | self.serving_stats() | self.repair_stats()
@@ -214,6 +214,7 @@ class NodeHealth:
             accept=accept,
             reported=self.reported.now(),
             certificate_left_s=self.certificate_left_s(),
+            shows_names=shows_names,
         )
 
     def cluster(self) -> ClusterHealth:

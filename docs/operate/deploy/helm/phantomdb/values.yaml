@@ -30,6 +30,13 @@ scaler:
   enabled: false
   # A Secret with ca.crt, client.crt and client.key of a role in phantom_operator.
   secret: phantomdb-scaler
+monitoring:
+  # Whether to create a PodMonitor for the Prometheus Operator.
+  enabled: false
+  # A Secret with ca.crt, client.crt and client.key of a role in phantom_monitor.
+  secret: phantomdb-prometheus
+  # The labels by which your Prometheus selects PodMonitors.
+  labels: {}
 backup:
   # s3://BUCKET/PREFIX turns backups on.
   url: ""
