@@ -5,6 +5,8 @@ import keyword
 
 import click
 
+from phantomdb.cli.escaping import escape_standard_streams
+
 #: Each command's module, which is imported only when the command runs.
 _COMMANDS = {
     name: name for name in ("start", "status", "demo", "cert", "saga", "scale", "region")
@@ -24,6 +26,11 @@ _COMMANDS["migrate"] = "migrate"
 
 class _LazyGroup(click.Group):
     """Imports a command's module on demand."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Parse the command line, which is the first step that can print anything."""
+        escape_standard_streams()
+        return super().parse_args(ctx, args)
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         """Return the names of all commands."""

@@ -20,6 +20,7 @@ from rich.text import Text
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.world import Clock
+from phantomdb.cli.escaping import escape_standard_streams, escaped, escaped_line, unescaped
 
 #: The interval between progress lines without a terminal.
 LINE_S = 5.0
@@ -37,12 +38,16 @@ class TerminalOutput:
 
     def say(self, text: str) -> None:
         """Print one line."""
-        self._out.print(escape(text), highlight=False, soft_wrap=True)
+        self._out.print(_literal(text), highlight=False, soft_wrap=True)
+
+    def clear(self) -> None:
+        """Clear the screen, if there is one."""
+        self._out.clear()
 
     def heading(self, text: str) -> None:
         """Print a section heading."""
         self._out.print()
-        self._out.print(escape(text), style="bold", highlight=False, soft_wrap=True)
+        self._out.print(_literal(text), style="bold", highlight=False, soft_wrap=True)
 
     def table(
         self,
@@ -58,10 +63,10 @@ class TerminalOutput:
             values = [row[at] for row in shown if row[at] not in (None, "")]
             is_number = bool(values) and all(map(_is_number, values))
             table.add_column(
-                escape(column), justify="right" if is_number else "left", overflow="fold"
+                _literal_line(column), justify="right" if is_number else "left", overflow="fold"
             )
         for row in shown:
-            table.add_row(*(escape(cell(value)) for value in row))
+            table.add_row(*(_literal_line(cell(value)) for value in row))
         self._out.print(table)
         if len(shown) < len(rows):
             self.say(f"... and {len(rows) - len(shown):,} more")
@@ -69,12 +74,13 @@ class TerminalOutput:
     def verdict(self, name: str, *, holds: bool, detail: str = "") -> None:
         """Print the result of a check."""
         mark = Text("OK", "green") if holds else Text("FAILED", "bold red")
-        text = Text.assemble(mark, f"  {name}", f": {detail}" if detail else "")
+        text = Text.assemble(mark, escaped(f"  {name}: {detail}" if detail else f"  {name}"))
         self._out.print(text, soft_wrap=True)
 
     @contextmanager
     def progress(self, label: str, total: int) -> Iterator[Callable[[int], None]]:
         """Show the progress of a task of `total` rows. Yields a function that advances it."""
+        label = _literal_line(label)
         if not self._err.is_terminal:
             yield self._lines(label, total)
             return
@@ -87,7 +93,7 @@ class TerminalOutput:
             console=self._err,
             transient=True,
         )
-        with bar:
+        with _showing(bar):
             task = bar.add_task(label, total=total)
             yield lambda rows: bar.advance(task, rows)
 
@@ -100,23 +106,26 @@ class TerminalOutput:
             nonlocal said_ns
             if self._clock.monotonic_ns() - said_ns >= LINE_S * 1e9:
                 said_ns = self._clock.monotonic_ns()
-                self._err.print(f"{done:,} of {total:,} {unit}, {escape(note)}", highlight=False)
+                self._err.print(
+                    f"{done:,} of {total:,} {unit}, {_literal_line(note)}", highlight=False
+                )
 
         if not self._err.is_terminal:
             yield say
             return
         columns = BarColumn(), MofNCompleteColumn(), TextColumn(unit + ", {task.description}")
-        with Progress(*columns, TimeLeft(), console=self._err, transient=True) as bar:
+        bar = Progress(*columns, TimeLeft(), console=self._err, transient=True)
+        with _showing(bar):
             task = bar.add_task("starting", total=None)
             yield lambda done, total, note: bar.update(
-                task, completed=done, total=total, description=escape(note)
+                task, completed=done, total=total, description=_literal_line(note)
             )
 
     def fail(self, error: PhantomError) -> None:
         """Print an error and its hint to stderr."""
-        self._err.print(f"phantomdb: {escape(error.message)}", highlight=False, soft_wrap=True)
+        self._err.print(f"phantomdb: {_literal(error.message)}", highlight=False, soft_wrap=True)
         if error.hint:
-            self._err.print(escape(error.hint), highlight=False, soft_wrap=True)
+            self._err.print(_literal(error.hint), highlight=False, soft_wrap=True)
 
     def _lines(self, label: str, total: int) -> Callable[[int], None]:
         start_ns = said_ns = self._clock.monotonic_ns()
@@ -167,6 +176,23 @@ def cell(value: object) -> str:
             return str(value)
 
 
+def _literal(text: str) -> str:
+    """Return markup that shows a text as it is, without acting on its control characters."""
+    return escape(escaped(text))
+
+
+def _literal_line(text: str) -> str:
+    return escape(escaped_line(text))
+
+
+@contextmanager
+def _showing(bar: Progress) -> Iterator[None]:
+    with bar:
+        # Until it ends, the bar puts streams of its own in place of the standard ones.
+        escape_standard_streams()
+        yield
+
+
 def _is_number(value: object) -> bool:
     if isinstance(value, str):
         return value.replace(",", "").replace(".", "", 1).isdecimal()
@@ -174,6 +200,6 @@ def _is_number(value: object) -> bool:
 
 
 def _console(*, no_color: bool, stderr: bool) -> Console:
-    stream = sys.stderr if stderr else sys.stdout
+    stream = unescaped(sys.stderr if stderr else sys.stdout)
     width = None if stream.isatty() else WIDTH
     return Console(file=stream, no_color=no_color, width=width, highlight=False, emoji=False)

@@ -124,7 +124,7 @@ def _watch(
                 it.admin for it in cluster.members if it.api_url and it.admin not in addresses
             ]
             if not as_json:
-                click.clear()
+                output.clear()
             _print(cluster, output, as_json=as_json)
         RealWorld.make().clock.sleep(WATCH_S)
 

@@ -41,6 +41,7 @@ LIMITS = tomllib.loads(Path(__file__).with_name("limits.toml").read_text())
 NOTICE = "<!-- Generated from the code by tests/tidy/test_reference.py. Do not edit. -->"
 CLI_INTRODUCTION = """\
 Every command has `--help`. Where an option has an environment variable, the command line wins.
+Control characters in names, statements and errors are printed as escapes, such as `\\u001b`.
 
 ## Admin options
 
