@@ -2,9 +2,11 @@
 
 import importlib
 import keyword
+from functools import cache
 
 import click
 
+from phantomdb.cli import variables
 from phantomdb.cli.escaping import escape_standard_streams
 
 #: Each command's module, which is imported only when the command runs.
@@ -24,6 +26,15 @@ _COMMANDS["import"] = "importing"
 _COMMANDS["migrate"] = "migrate"
 
 
+@cache
+def _load(name: str) -> click.Command:
+    module = importlib.import_module(f"phantomdb.cli.{_COMMANDS[name]}")
+    command = getattr(module, f"{name}_" if keyword.iskeyword(name) else name)
+    assert isinstance(command, click.Command), f"{name} is a command"
+    variables.attach(command, (name,), lambda: map(_load, _COMMANDS))
+    return command
+
+
 class _LazyGroup(click.Group):
     """Imports a command's module on demand."""
 
@@ -40,12 +51,7 @@ class _LazyGroup(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Return a command, or `None` for an unknown name."""
         del ctx
-        if cmd_name not in _COMMANDS:
-            return None
-        module = importlib.import_module(f"phantomdb.cli.{_COMMANDS[cmd_name]}")
-        command = getattr(module, f"{cmd_name}_" if keyword.iskeyword(cmd_name) else cmd_name)
-        assert isinstance(command, click.Command), f"{cmd_name} is a command"
-        return command
+        return _load(cmd_name) if cmd_name in _COMMANDS else None
 
 
 #: Click keeps the lines of a paragraph that begins with a backspace as they are.

@@ -17,7 +17,6 @@ FAILED, REFUSED, INTERRUPTED = 1, 3, 130
 
 
 @click.command(
-    context_settings={"auto_envvar_prefix": "PHANTOMDB"},
     epilog="Example: phantomdb demo --nodes 3 --load flights --trouble kill-leader",
 )
 @click.option(

@@ -1,9 +1,9 @@
-"""Keeps control characters in users' names, statements and errors from acting on a terminal.
+r"""Keeps control characters in users' names, statements and errors from acting on a terminal.
 
 The program's stdout and stderr escape all that is written to them, so no command has to. Only
 `TerminalOutput` writes past that, for its colours and progress bars, and escapes its own texts.
 
-An escape has the form `\\u001b`, so a line of JSON keeps its meaning.
+An escape has the form `\u001b`, so a line of JSON keeps its meaning.
 """
 
 import re
@@ -49,7 +49,7 @@ class _EscapingStream:
 
 
 def escape_standard_streams() -> None:
-    """Make `sys.stdout` and `sys.stderr` escape from now on. A closed one is `None`, and stays so."""
+    """Make `sys.stdout` and `sys.stderr` escape from now on. A closed one stays `None`."""
     sys.stdout, sys.stderr = (
         stream and cast("TextIO", _EscapingStream(unescaped(stream)))
         for stream in (sys.stdout, sys.stderr)

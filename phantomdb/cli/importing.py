@@ -55,7 +55,6 @@ def _names(_: click.Context, __: click.Parameter, value: str | None) -> tuple[st
     "--dsn",
     default="127.0.0.1:5432",
     show_default=True,
-    envvar="PHANTOMDB_DSN",
     show_envvar=True,
     help="The cluster: HOST:PORT,HOST:PORT, or a libpq connection string or URL.",
 )

@@ -47,7 +47,6 @@ _DSN = click.option(
     "--dsn",
     default="127.0.0.1:5432",
     show_default=True,
-    envvar="PHANTOMDB_DSN",
     show_envvar=True,
     help="The cluster: HOST:PORT,HOST:PORT, or a libpq connection string or URL.",
 )

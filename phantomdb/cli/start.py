@@ -198,7 +198,6 @@ def _join_entry(text: str) -> Address | Source:
 
 
 @click.command(
-    context_settings={"auto_envvar_prefix": "PHANTOMDB"},
     epilog="Example: phantomdb start --data ./n1 --listen-pg 127.0.0.1:5432",
 )
 @click.option(

@@ -31,7 +31,6 @@ _BUSIEST_GROUPS = 10
 
 
 @click.command(
-    context_settings={"auto_envvar_prefix": "PHANTOMDB"},
     epilog="Example: phantomdb status --address 127.0.0.1:5434",
 )
 @click.option(

@@ -23,7 +23,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from phantomdb.base.settings import Network
 from phantomdb.base.world import Address
-from phantomdb.cli import main
+from phantomdb.cli import main, variables
 from phantomdb.cli.operate.remote import remote
 from phantomdb.core.distributions import Distributions, Histogram
 from phantomdb.sagas.metrics import Exporter
@@ -40,8 +40,17 @@ DOCS = definitions.ROOT / "docs"
 LIMITS = tomllib.loads(Path(__file__).with_name("limits.toml").read_text())
 NOTICE = "<!-- Generated from the code by tests/tidy/test_reference.py. Do not edit. -->"
 CLI_INTRODUCTION = """\
-Every command has `--help`. Where an option has an environment variable, the command line wins.
+Every command has `--help`.
 Control characters in names, statements and errors are printed as escapes, such as `\\u001b`.
+
+## Environment variables
+
+Each option has a variable, which follows from its flag: `PHANTOMDB_LISTEN_PG` for `--listen-pg`.
+The command line wins. Except for `start`, `status`, `demo` and the options that commands share,
+the name includes the command, as in `PHANTOMDB_BACKUP_PRUNE_KEEP`.
+
+A command exits with code 2 if an unknown `PHANTOMDB_` variable resembles one of its own. It ignores
+those that Kubernetes sets for Services.
 
 ## Admin options
 
@@ -120,7 +129,7 @@ def commands(group: click.Group, path: str) -> Iterator[tuple[str, click.Command
             yield from commands(command, f"{path} {name}")
 
 
-def option_row(command: click.Command, option: click.Option) -> str:
+def option_row(option: click.Option) -> str:
     """Return an option's row: its flags and value, its default, its variable and its help."""
     flags = ", ".join(option.opts)
     if isinstance(option.type, click.Choice):
@@ -131,14 +140,13 @@ def option_row(command: click.Command, option: click.Option) -> str:
     if option.show_default:
         value = option.default if option.show_default is True else option.show_default
         default = f"`{' '.join(map(str, value)) if isinstance(value, tuple) else value}`"
-    prefix = command.context_settings.get("auto_envvar_prefix")
-    variable = option.envvar or (prefix and f"{prefix}_{option.name.upper()}")
-    return f"| `{flags}` | {default} | {f'`{variable}`' if variable else ''} | {text} |"
+    names = " or ".join(f"`{name}`" for name in variables.variables_of(option))
+    return f"| `{flags}` | {default} | {names} | {text} |"
 
 
 def option_rows(command: click.Command) -> list[str]:
     options = [it for it in command.params if isinstance(it, click.Option) and not it.hidden]
-    return [option_row(command, option) for option in options]
+    return [option_row(option) for option in options]
 
 
 def table(columns: list[str], rows: list[str]) -> str:
@@ -147,7 +155,9 @@ def table(columns: list[str], rows: list[str]) -> str:
 
 def cli_page() -> list[str]:
     columns = ["Option", "Default", "Variable", "Meaning"]
-    shared = option_rows(click.command("any")(remote(lambda _: None)))
+    example = click.command("any")(remote(lambda _: None))
+    variables.attach(example, ("any",), list)
+    shared = option_rows(example)
     blocks = ["# Command line", NOTICE, CLI_INTRODUCTION, table(columns, shared)]
     for name, command in commands(main, "phantomdb"):
         arguments = [it for it in command.params if isinstance(it, click.Argument)]

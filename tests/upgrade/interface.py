@@ -30,7 +30,8 @@ def walk(command, path, parent):
             for choice in getattr(param.type, "choices", ()):
                 print(path, flag, choice)
         if param.envvar:
-            print(path, f"${param.envvar}")
+            for name in [param.envvar] if isinstance(param.envvar, str) else param.envvar:
+                print(path, f"${name}")
         elif context.auto_envvar_prefix:
             print(path, f"${context.auto_envvar_prefix}_{param.name.upper()}")
     if isinstance(command, click.Group):

@@ -18,7 +18,6 @@ FOLDER = click.argument("path", metavar="DIR", type=click.Path(file_okay=False))
 KEY_FILE = click.option(
     "--key-file",
     type=click.Path(path_type=Path, dir_okay=False),
-    envvar="PHANTOMDB_BACKUP_KEY_FILE",
     help="The key of an encrypted folder: 64 hexadecimal digits. The first backup sets it.",
 )
 _USAGE, _REFUSED, _INTERRUPTED = 2, 3, 130

@@ -16,7 +16,6 @@ _DSN = click.option(
     "--dsn",
     default="127.0.0.1:5432",
     show_default=True,
-    envvar="PHANTOMDB_DSN",
     show_envvar=True,
     help="The cluster, as a superuser: HOST:PORT,HOST:PORT, or a libpq connection string or URL.",
 )

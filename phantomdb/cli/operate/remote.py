@@ -32,13 +32,11 @@ _INTERRUPTED = 130
 USER = click.option(
     "--user",
     default="",
-    envvar="PHANTOMDB_USER",
     help="Role to log in as. The password comes from PHANTOMDB_PASSWORD or a prompt.",
 )
 CERTS = click.option(
     "--certs",
     type=click.Path(path_type=Path, file_okay=False),
-    envvar="PHANTOMDB_CERTS",
     help="Directory with ca.crt for TLS, and optionally client.crt and client.key to log in.",
 )
 _OPTIONS = (
@@ -47,7 +45,6 @@ _OPTIONS = (
         type=Address.parse,
         default="127.0.0.1:5434",
         show_default=True,
-        envvar="PHANTOMDB_ADDRESS",
         metavar="HOST:PORT",
         help="The admin address of a node.",
     ),

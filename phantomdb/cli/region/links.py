@@ -38,13 +38,11 @@ _OTHER_OPTIONS = (
     click.option(
         "--other-user",
         default="",
-        envvar="PHANTOMDB_OTHER_USER",
         help="Like --user, for the other cluster; the password is PHANTOMDB_OTHER_PASSWORD.",
     ),
     click.option(
         "--other-certs",
         type=click.Path(path_type=Path, file_okay=False),
-        envvar="PHANTOMDB_OTHER_CERTS",
         help="Like --certs, for the other cluster.",
     ),
     click.option(

@@ -4,7 +4,9 @@ import click
 import pytest
 
 from phantomdb.base.world import Address
-from phantomdb.cli.start import start
+from phantomdb.cli import main
+
+start = main.get_command(click.Context(main), "start")
 
 
 @pytest.fixture

@@ -55,7 +55,6 @@ spec:
       labels: {app.kubernetes.io/name: phantomdb, app.kubernetes.io/component: node}
     spec:
       automountServiceAccountToken: false
-      # The variables of a Service named phantomdb would look like options of the node.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       securityContext:

@@ -53,7 +53,6 @@ spec:
       {{- with $restore.serviceAccountName }}
       serviceAccountName: {{ quote . }}
       {{- end }}
-      # The variables of a Service named phantomdb would look like options of the node.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       securityContext:
