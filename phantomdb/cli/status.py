@@ -68,8 +68,8 @@ def status(
     for the details of damage, which name tables.
 
     Exit codes: 0 healthy; 1 a member is unreachable, degraded or damaged, a link is routed or
-    down, or a group has no leader or a removed voter; 2 usage; 3 no PhantomDB node responds at
-    the address.
+    down, a group has no leader or a removed voter, or logical decoding has stopped; 2 usage; 3 no
+    PhantomDB node responds at the address.
     """
     try:
         where = Address.parse(address)

@@ -128,6 +128,8 @@ class ClusterView:
     survivable_failures: int | None = None
     #: The groups that have yet to replace the vote of a removed node.
     groups_with_removed_voters: tuple[int, ...] = ()
+    #: Why replication slots get no changes; empty if they do.
+    decoder_problem: str = ""
 
     @property
     def primary(self) -> Member | None:
@@ -145,6 +147,8 @@ class ClusterView:
         troubled += [link.trouble() for link in self.impaired_links]
         if count := len(self.groups_with_removed_voters):
             troubled.append(f"a removed node is still a voter of {count} group{'s' * (count > 1)}")
+        if self.decoder_problem:
+            troubled.append(self.decoder_problem)
         return troubled + [f"group {g.id} has no leader" for g in self.groups if g.leader is None]
 
     def notices(self) -> list[str]:
@@ -186,6 +190,7 @@ def look(address: Address, timeout_s: float) -> ClusterView:
             except PhantomError, ValueError:
                 continue  # The member's state says that it is silent.
             groups |= {g.id: g for g in theirs.groups if g.leader == leader and g.id in groups}
+            view = replace(view, decoder_problem=view.decoder_problem or theirs.decoder_problem)
     return replace(view, groups=tuple(groups.values()))
 
 
@@ -278,6 +283,7 @@ def _view(body: bytes) -> ClusterView:
         ),
         survivable_failures=None if survivable is None else int(survivable),
         groups_with_removed_voters=tuple(map(int, answer.get("groups_with_removed_voters", ()))),
+        decoder_problem=str(answer.get("decoder_problem", "")),
     )
 
 

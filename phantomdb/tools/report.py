@@ -26,7 +26,7 @@ _REFUSED_LOGIN = ("28P01", "42501")
 _CLUSTER_TEXTS = frozenset(
     {"name", "role", "state", "host", "api_url", "version", "tags", "labels", "membership", "lag"}
     | {"leader", "node", "via", "nodes", "scope", "answered_by", "network", "cluster"}
-    | {"at", "from", "to", "planned_leader"}
+    | {"at", "from", "to", "planned_leader", "decoder_problem"}
 )
 #: The same for the labels of metrics.
 _PLAIN_LABELS = PUBLIC_LABELS - {"sqlstate"}

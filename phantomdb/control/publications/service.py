@@ -22,6 +22,7 @@ from phantomdb.control.publications.log_position import LogPosition
 from phantomdb.control.publications.slots import Slots
 from phantomdb.control.sharding.rebalancing.functions import Result
 from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.core.changes import seconds
 from phantomdb.core.messages import LEVEL_1
 from phantomdb.core.profile import check_setting
 from phantomdb.core.session_events import (
@@ -100,6 +101,12 @@ class SlotService:
         return [
             views.summary(it, head, self.limit_bytes(), self.node.hlc()) for it in self.slots.known
         ]
+
+    def decoding_lag_s(self) -> float:
+        """Return the age of the last decoded moment in this node's copy; 0 if no slot waits."""
+        mark = self.journal.head.mark
+        is_read = any(it.confirmed_lsn and not it.loss for it in self.slots.known)
+        return seconds(self.node.hlc(), mark) if is_read and mark else 0.0
 
     async def step(self) -> None:
         """Renew the leases of open connections, and refresh the copy."""

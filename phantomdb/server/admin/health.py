@@ -112,6 +112,8 @@ class ClusterHealth:
     survivable_failures: int | None = None
     #: The groups that have yet to replace the vote of a removed node.
     groups_with_removed_voters: tuple[int, ...] = ()
+    #: Why replication slots get no changes; empty if they do.
+    decoder_problem: str = ""
 
 
 class Health(Protocol):

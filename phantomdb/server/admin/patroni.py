@@ -69,6 +69,7 @@ def _described(seen: ClusterHealth) -> Response:
         "hold_age_s",
         "impaired_links",
         "groups_with_removed_voters",
+        "decoder_problem",
     )
     return Response.of({name: it for name, it in described.items() if it or name not in optional})
 

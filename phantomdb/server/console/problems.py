@@ -239,7 +239,10 @@ class Advisor:
                 yield Problem("warning", title, detail, steps)
 
     def of_slots(self, slots: Sequence[Json]) -> Iterator[Problem]:
-        """Yield the replication slots that are lost, or have used half of their room."""
+        """Yield a stopped decoder, and the slots that are lost or have used half of their room."""
+        if problem := self._cluster.get("decoder_problem"):
+            detail = f"No slot gets new changes: {problem}. The primary's log has the cause."
+            yield Problem("critical", "Logical decoding has stopped", detail, [])
         for it in slots:
             title = f"The replication slot {it['name']} is"
             drop = f"SELECT pg_drop_replication_slot('{it['name']}')"

@@ -120,6 +120,8 @@ class NodeHealth:
         self.certificate_left_s: Callable[[], float] = lambda: math.inf
         #: Returns the links between running nodes that are routed or down.
         self.impaired_links: Callable[[], list[ImpairedLink]] = list
+        #: Returns why replication slots get no changes, or an empty text.
+        self.decoder_problem: Callable[[], str] = str
         self.reported = ReportedCopy(node)
 
     def profile(self, phase: str) -> Profile:
@@ -232,6 +234,7 @@ class NodeHealth:
             impaired_links=tuple(map(self._link, self.impaired_links())),
             survivable_failures=self._survey.survivable_failures(),
             groups_with_removed_voters=tuple(self._survey.groups_with_removed_voters()),
+            decoder_problem=self.decoder_problem(),
         )
 
     def _link(self, link: ImpairedLink) -> LinkHealth:

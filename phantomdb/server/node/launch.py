@@ -33,6 +33,7 @@ from phantomdb.core.ticks import sleep_to_tick
 from phantomdb.server.admin.calls import Services
 from phantomdb.server.admin.dispatch import AdminApi
 from phantomdb.server.console.service import Console, NodeFacts
+from phantomdb.server.node import scratch
 from phantomdb.server.node.events import ListenerEvents
 from phantomdb.server.node.health import NodeHealth, Starting
 from phantomdb.server.node.listeners.addresses import advertised, check_reachable, is_any
@@ -165,6 +166,7 @@ class Launcher:
         nursery.start_soon(self._keep_publishing_state)
 
         node = self._node = await self._replacement.open_or_rejoin(joining.join, own, dialler.ask)
+        scratch.prepare(settings.directory)
         node.resp.has_shortcut = settings.resp_shortcut
         read_port = listeners.readers[0].address.port if listeners.readers else 0
         parts = self._parts = Parts(

@@ -175,6 +175,7 @@ class Parts:
         self._slots = SlotService(survey)
         self.health.reported.slots = self._slots.summaries
         self._decoder = DecoderSupervisor(self._slots, listening.name)
+        self.health.decoder_problem = self._decoder.problem
 
     async def _prepare_drop(self, database: int, name: str) -> None:
         await self._subscriptions.store.check_none_in(database, name)

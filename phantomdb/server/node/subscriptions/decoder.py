@@ -18,6 +18,9 @@ _PAUSE_S_MIN, _PAUSE_S_MAX = 0.02, 0.2
 _SWEEP_S = 60
 #: The longest pause before a decoder that keeps failing is started again.
 _BACKOFF_S_MAX = 5.0
+#: The cluster is unhealthy from this many failures in a row, or from this lag.
+_FAILURES_MAX = 3
+_LAG_S_MAX = 60.0
 
 
 class DecoderSupervisor:
@@ -29,6 +32,15 @@ class DecoderSupervisor:
         self._node_name = node_name
         self._swept_index = 0
         self._backoff_s = 0.0
+        #: How many decoders in a row have failed without finishing a round.
+        self._failures = 0
+
+    def problem(self) -> str:
+        """Return why slots get no changes, or "". Only the decoding node knows of failures."""
+        if self._failures >= _FAILURES_MAX:
+            return "logical decoding keeps failing"
+        lag_s = self._service.decoding_lag_s()
+        return f"logical decoding is {lag_s:,.0f} s behind" if lag_s > _LAG_S_MAX else ""
 
     def _is_primary(self) -> bool:
         group = self._node.find_group(ROWS_GROUP)
@@ -39,9 +51,9 @@ class DecoderSupervisor:
         service = self._service
         head = service.journal.head
         has_slots = any(it.is_temporary or not it.loss for it in service.slots.known)
-        if not (has_slots or head.mark or head.first_chunk < head.end_chunk):
-            return
-        if not self._is_primary():
+        has_work = has_slots or head.mark or head.first_chunk < head.end_chunk
+        if not (has_work and self._is_primary()):
+            self._failures = 0
             return
         await trio.sleep(self._backoff_s)
         self._backoff_s = min(2 * self._backoff_s + _PAUSE_S_MAX, _BACKOFF_S_MAX)
@@ -49,8 +61,10 @@ class DecoderSupervisor:
             async with Child(self._node_name, "the decoder's process") as child:
                 await self._repeat(Rounds(service, child.request))
         except PhantomError:
+            self._failures += 1
             raise
         except Exception:
+            self._failures += 1
             # Nothing that the process sends may end the node.
             logger.exception("the decoder cannot be supervised")
 
@@ -60,6 +74,7 @@ class DecoderSupervisor:
             started_at = trio.current_time()
             has_work = await rounds.step()
             self._backoff_s = 0.0
+            self._failures = 0
             if has_work is None:
                 return
             pause_s = _PAUSE_S_MIN if has_work else min(pause_s + _PAUSE_S_MIN, _PAUSE_S_MAX)
