@@ -105,3 +105,26 @@ def test_haproxy_is_not_configured_in_front_of_one_insecure_member(tmp_path):
         wait_until(first, "it knows all", lambda: not view.ask(first.admin, 10).problems())
         refused = command(first, "proxy", "haproxy", "--bind=192.0.2.1")
         assert f"the node at {last.admin} needs no login" in refused.stderr
+
+
+@pytest.mark.slow
+def test_a_listener_of_both_ip_versions_sees_each_clients_own_address(tmp_path):
+    made, [port] = made_certificates(tmp_path), free_ports(1, RealWorld.make().random)
+
+    def address_seen(role, host):
+        login = made.client(role) | {"host": "localhost", "hostaddr": host, "port": port}
+        with psycopg.connect(**login) as db:
+            return db.execute("SELECT host(inet_client_addr())").fetchone()[0]
+
+    with certified_cluster(tmp_path, made) as [node]:
+        with psycopg.connect(host="localhost", port=node.pg.port, **made.client("postgres")) as db:
+            db.execute(
+                "CREATE ROLE four LOGIN; ALTER ROLE four SET phantom.login_from = '127.0.0.0/8'"
+            )
+        node.stop()
+        node.start(f"--listen-pg={node.pg},[::]:{port}")
+        node.wait_ready()
+        assert address_seen("postgres", "::1") == "::1"
+        assert address_seen("four", "127.0.0.1") == "127.0.0.1"
+        with pytest.raises(psycopg.OperationalError, match="four"):
+            address_seen("four", "::1")

@@ -3,6 +3,7 @@
 etcd, the API server and the controller manager are real, so StatefulSets make pods and volume
 claims. The stand-in runs each pod's own commands as local processes, with loopback addresses in
 place of its names and ports, and directories in place of its volumes.
+A node is no root, and can write only to its own volume.
 
 Every client gets a kubeconfig of this server and an environment of its own, never the machine's.
 """
@@ -21,6 +22,8 @@ from uuid import uuid4
 
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
+from kit.confined import confined
+from kit.tunnel import tunnel
 
 from phantomdb.base.world import Address
 from phantomdb.server.node.world import RealWorld
@@ -156,14 +159,16 @@ def control_plane(directory: Path) -> Iterator[ControlPlane]:
 
 
 class Kubelet:
-    """Runs the pods of one namespace. It also stands in for the first node in tests' waits."""
+    """Runs the pods of one namespace. It also stands in for the first node in tests' waits.
+
+    Its addresses log in as `postgres`, with a certificate of the authority in `directory/certs`.
+    """
 
     def __init__(self, plane: ControlPlane, namespace: str, directory: Path) -> None:
         self._plane, self._namespace, self.directory = plane, namespace, directory
         ports = iter(free_ports(6 * len(_PORTS), RealWorld.make().random))
         self._ports = [{port: next(ports) for port in _PORTS} for _ in range(6)]
-        first = (Address("127.0.0.1", it) for it in self._ports[0].values())
-        self.pg, _, self.admin, self.resp, self.search = first
+        self._tunnels = ExitStack()
         #: What ends each running pod, by its uid.
         self._pods: dict[str, ExitStack] = {}
         self._starts: dict[str, Iterator[None]] = {}
@@ -196,7 +201,10 @@ class Kubelet:
                 yield
             assert process.returncode == 0, f"{container['name']} has failed"
         [container] = pod["spec"]["containers"]
-        stack.enter_context(_process(self.command(pod, container), log, self._plane.environment))
+        command = self.command(pod, container)
+        [data] = (it for it in pod["spec"]["volumes"] if "persistentVolumeClaim" in it)
+        command = [*confined(self._mount(pod["metadata"], data)), *command]
+        stack.enter_context(_process(command, log, self._plane.environment))
 
     def stop_pods(self) -> None:
         """Kill all containers. The next `watch` starts them again."""
@@ -204,9 +212,20 @@ class Kubelet:
             self._pods.popitem()[1].close()
 
     def __enter__(self) -> Self:
+        certs = self.directory / "certs"
+        make = [BIN / "phantomdb", "cert", "client", "postgres", f"--certs={certs}"]
+        subprocess.run(make, check=True, timeout=START_S)
+
+        def forward(port: str, protocol: str | None = None) -> Address:
+            target = Address("localhost", self._ports[0][port])
+            return self._tunnels.enter_context(tunnel(target, certs / "clients/postgres", protocol))
+
+        self.pg = forward("5432", "postgresql")
+        self.admin, self.resp, self.search = map(forward, ("8008", "6379", "9200"))
         return self
 
     def __exit__(self, *failure) -> None:
+        self._tunnels.close()
         for stack in self._pods.values():
             stack.__exit__(*failure)
 
@@ -249,10 +268,10 @@ class Kubelet:
         domain = rf"\.{self._namespace}\.svc\.cluster\.local"
 
         def address(found: re.Match) -> str:
-            ordinal = pod.rpartition("-")[2] if found[0].startswith("0.0.0.0") else found[1] or 0
+            ordinal = pod.rpartition("-")[2] if found[0].startswith("[::]") else found[1] or 0
             return f"127.0.0.1:{self._ports[int(ordinal)][found[2]]}" if found[2] else "127.0.0.1"
 
-        hosts = rf"0\.0\.0\.0|phantomdb-(\d)\.phantomdb-nodes{domain}|phantomdb{domain}"
+        hosts = rf"\[::\]|phantomdb-(\d)\.phantomdb-nodes{domain}|phantomdb{domain}"
         local = re.sub(rf"(?:{hosts})(?::(\d+))?", address, word)
         assert ".svc" not in local, "no Service has this name"
         return local

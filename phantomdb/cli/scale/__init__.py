@@ -7,11 +7,12 @@ import click
 from phantomdb.cli.operate.remote import Remote, remote
 from phantomdb.cli.scale.policy import format_value, policy
 from phantomdb.cli.scale.prepare import prepare
+from phantomdb.cli.scale.roll import roll
 from phantomdb.cli.scale.run import run
 from phantomdb.control.scaling.state import describe_change
 
 
-@click.group(commands=[policy, prepare, run], epilog="Example: phantomdb scale plan")
+@click.group(commands=[policy, prepare, roll, run], epilog="Example: phantomdb scale plan")
 def scale() -> None:
     """Let the cluster ask for machines under load, and give them back.
 

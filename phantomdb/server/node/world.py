@@ -256,7 +256,13 @@ def _listening(address: Address) -> socket.socket:
     if not found:
         raise OSError(errno.EADDRNOTAVAIL, os.strerror(errno.EADDRNOTAVAIL), str(address))
     family, place = found[0]
-    listening = socket.socket(family, socket.SOCK_STREAM)
+    try:
+        listening = socket.socket(family, socket.SOCK_STREAM)
+    except OSError as error:
+        if error.errno != errno.EAFNOSUPPORT or place[0] != "::":
+            raise
+        # `[::]` means all addresses, and a kernel without IPv6 has only those of IPv4.
+        return _listening(Address("0.0.0.0", address.port))  # noqa: S104 - the operator's wildcard
     try:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if family == socket.AF_INET6:

@@ -1,6 +1,7 @@
 """A provider whose machines are the pods of StatefulSets. Each node has the name of its pod.
 
 It patches a StatefulSet's `scale`, expands volume claims, and deletes those of a released pod.
+For a rollout, it deletes outdated pods.
 Each write names the version or the object that was read, so it never overrides another change.
 Only this module imports the Kubernetes client.
 """
@@ -19,6 +20,7 @@ from kubernetes.utils import parse_quantity
 
 from phantomdb.base.errors import UsageError
 from phantomdb.tools.scaler.provider import Members, ProviderFailed
+from phantomdb.tools.scaler.rollout import Pod
 
 #: Attempts at a patch. Every change of a pod's status gives the StatefulSet a new version.
 _TRIES = 10
@@ -47,6 +49,7 @@ class KubernetesProvider:
         settings.retries = 0
         connection = client.ApiClient(settings)
         self._api = client.AppsV1Api(connection)
+        self._core = client.CoreV1Api(connection)
         self._claims = _Claims(connection, namespace, timeout_s)
         self._names, self._namespace = names, namespace
         #: For connecting, and for reading.
@@ -123,6 +126,39 @@ class KubernetesProvider:
                 for claim in self._claims.of(pod):
                     if self._claims.expand(claim.name, size):
                         yield claim.name
+
+    def pods(self) -> list[Pod]:
+        """Return the pods that the StatefulSets should have. Raises `ProviderFailed`."""
+        pods = []
+        for name in self._names:
+            with _failing(f"read {self._title(name)}"):
+                owner = self._api.read_namespaced_stateful_set(
+                    name, self._namespace, _request_timeout=self._timeouts_s
+                )
+            if owner.spec.update_strategy.type != "OnDelete":
+                raise ProviderFailed(f"{self._title(name)} needs the update strategy OnDelete")
+            pods += [self._read_pod(pod, owner) for pod in _pods(name, owner.spec.replicas)]
+        return pods
+
+    def delete_pod(self, pod: Pod) -> None:
+        """Delete a pod, but no later one of the same name. Raises `ProviderFailed`."""
+        options = client.V1DeleteOptions(preconditions=client.V1Preconditions(uid=pod.uid))
+        with _failing(f"delete pod {self._namespace}/{pod.name}"):
+            self._core.delete_namespaced_pod(
+                pod.name, self._namespace, body=options, _request_timeout=self._timeouts_s
+            )
+
+    def _read_pod(self, name: str, owner: Any) -> Pod:
+        with _failing(f"read pod {self._namespace}/{name}"):
+            try:
+                pod = self._core.read_namespaced_pod(
+                    name, self._namespace, _request_timeout=self._timeouts_s
+                )
+            except client.ApiException as error:
+                if error.status != HTTPStatus.NOT_FOUND:
+                    raise
+                return Pod(name)
+        return Pod(name) if pod.metadata.deletion_timestamp else _state_of(pod, owner)
 
     def _sizes(self, members: Members) -> dict[str, int]:
         sizes = {name: self._read(name)[0] for name in self._names}
@@ -256,6 +292,24 @@ class _Claims:
 
     def _title(self, name: str) -> str:
         return f"volume claim {self._namespace}/{name}"
+
+
+def _state_of(pod: Any, owner: Any) -> Pod:
+    # Until the controller has seen a change of the template, its revision is the former one.
+    is_observed = owner.status.observed_generation == owner.metadata.generation
+    revision = pod.metadata.labels["controller-revision-hash"]
+    ready_s = [
+        time.time() - it.last_transition_time.timestamp()
+        for it in pod.status.conditions or ()
+        if (it.type, it.status) == ("Ready", "True")
+    ]
+    return Pod(
+        pod.metadata.name,
+        pod.metadata.uid,
+        is_outdated=is_observed and revision != owner.status.update_revision,
+        is_running=any(it.state.running for it in pod.status.container_statuses or ()),
+        is_available=any(it >= (owner.spec.min_ready_seconds or 0) for it in ready_s),
+    )
 
 
 def _pods(name: str, replicas: int) -> list[str]:

@@ -1,3 +1,4 @@
+import errno
 import socket
 import stat
 from pathlib import Path
@@ -168,3 +169,19 @@ def test_a_cgroups_cpu_quota_limits_the_cores(
     monkeypatch.setattr(world, "_OWN_CGROUPS", tmp_path / "own")
     monkeypatch.setattr("os.sched_getaffinity", lambda _: set(range(16)))
     assert RealWorld.cores() == cores
+
+
+def test_the_wildcard_of_both_versions_works_on_a_kernel_without_ipv6(monkeypatch) -> None:
+    real = socket.socket
+
+    def only_ipv4(family, kind):
+        if family == socket.AF_INET6:
+            raise OSError(errno.EAFNOSUPPORT, "Address family not supported by protocol")
+        return real(family, kind)
+
+    monkeypatch.setattr(socket, "socket", only_ipv4)
+    listener = RealNetwork().bind(Address("::", 0))
+    listener.close()
+    assert listener.address.host == "0.0.0.0"
+    with pytest.raises(OSError, match="not supported"):
+        RealNetwork().bind(Address("::1", 0))

@@ -6,6 +6,7 @@ metadata:
   labels: {app.kubernetes.io/name: phantomdb}
 spec:
   clusterIP: None
+  ipFamilyPolicy: PreferDualStack
   # A node becomes ready only after it has reached its peers.
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: phantomdb, app.kubernetes.io/component: node}
@@ -19,6 +20,7 @@ metadata:
   name: phantomdb
   labels: {app.kubernetes.io/name: phantomdb}
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector: {app.kubernetes.io/name: phantomdb, app.kubernetes.io/component: node}
   ports:
     - {name: sql, port: 5432}
@@ -87,6 +89,8 @@ spec:
             - --host=phantomdb.$(NAMESPACE).svc.cluster.local
             - --host=phantomdb.$(NAMESPACE)
             - --host=phantomdb
+            # For `kubectl port-forward`.
+            - --host=localhost
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
@@ -109,9 +113,9 @@ spec:
             - --data=/var/lib/phantomdb/data
             - --certs=/certs/node
             - --network=shared
-            - --listen-peer=0.0.0.0:7400
-            - --listen-pg=0.0.0.0:5432
-            - --listen-admin=0.0.0.0:8008
+            - --listen-peer=[::]:7400
+            - --listen-pg=[::]:5432
+            - --listen-admin=[::]:8008
             - --advertise-peer=$(POD).$(DOMAIN):7400
             - --advertise-pg=$(POD).$(DOMAIN):5432
             - --advertise-admin=$(POD).$(DOMAIN):8008

@@ -2,7 +2,7 @@
 # Put your zones' names into a/, b/ and c/.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [../base, a, b, c]
+resources: [../base, a, b, c, rollout.yaml]
 patches:
   - patch: |
       $patch: delete
@@ -10,7 +10,7 @@ patches:
       kind: StatefulSet
       metadata: {name: phantomdb}
     target: {kind: StatefulSet, labelSelector: "!phantomdb/zone"}
-  - target: {kind: Role}
+  - target: {kind: Role, name: phantomdb-scaler}
     patch: |
       - {op: replace, path: /rules/0/resourceNames, value: [phantomdb-a, phantomdb-b, phantomdb-c]}
       - {op: replace, path: /rules/1/resourceNames, value: [phantomdb-a, phantomdb-b, phantomdb-c]}
@@ -27,7 +27,7 @@ patches:
           data-phantomdb-c-4, data-phantomdb-c-5, data-phantomdb-c-6, data-phantomdb-c-7,
           data-phantomdb-c-8, data-phantomdb-c-9, data-phantomdb-c-10, data-phantomdb-c-11
         ]
-  - target: {kind: Deployment}
+  - target: {kind: Deployment, name: phantomdb-scaler}
     patch: |
       - {op: test, path: /spec/template/spec/containers/0/args/2, value: --statefulset=phantomdb}
       - op: replace

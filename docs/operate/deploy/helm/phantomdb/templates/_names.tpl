@@ -61,11 +61,16 @@ of an earlier chart, and `helm template`, which is recognised by its lack of a s
 {{- end }}
 {{- end }}
 
-{{/* The names of the claims of the largest cluster. A Role has no patterns, so it lists them. */}}
-{{- define "phantomdb.claims" -}}
+{{/* The names of the pods of the largest cluster. A Role has no patterns, so it lists them. */}}
+{{- define "phantomdb.pods" -}}
 {{- range $set := include "phantomdb.sets" . | splitList "," }}
 {{- range $ordinal := until (ternary 32 12 (empty $.Values.zones)) }}
-- data-{{ $set }}-{{ $ordinal }}
+- {{ $set }}-{{ $ordinal }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* The names of their claims. */}}
+{{- define "phantomdb.claims" -}}
+{{- include "phantomdb.pods" . | replace "\n- " "\n- data-" }}
 {{- end }}

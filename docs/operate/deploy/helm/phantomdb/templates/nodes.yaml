@@ -43,6 +43,10 @@ spec:
   # Only the scaler deletes a claim, after its node has been drained and removed.
   persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}
   minReadySeconds: 5
+  {{- if $zone }}
+  # Kubernetes would replace a pod in every zone at once. The Deployment {{ $name }}-rollout takes turns.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
+  {{- end }}
   selector:
     matchLabels: {{ $pods }}
   template:
@@ -91,6 +95,8 @@ spec:
             - --host={{ $name }}.$(NAMESPACE).svc.{{ $.Values.clusterDomain }}
             - --host={{ $name }}.$(NAMESPACE)
             - --host={{ $name }}
+            # For `kubectl port-forward`.
+            - --host=localhost
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
@@ -116,14 +122,14 @@ spec:
             - --data=/var/lib/phantomdb/data
             - --certs=/certs/node
             - --network={{ $.Values.network }}
-            - --listen-peer=0.0.0.0:7400
-            - --listen-pg=0.0.0.0:5432
-            - --listen-admin=0.0.0.0:8008
+            - --listen-peer=[::]:7400
+            - --listen-pg=[::]:5432
+            - --listen-admin=[::]:8008
             {{- if ($.Values.redis).enabled }}
-            - --listen-resp=0.0.0.0:6379
+            - --listen-resp=[::]:6379
             {{- end }}
             {{- if ($.Values.search).enabled }}
-            - --listen-search=0.0.0.0:9200
+            - --listen-search=[::]:9200
             {{- end }}
             - --advertise-peer=$(POD).$(DOMAIN):7400
             - --advertise-pg=$(POD).$(DOMAIN):5432

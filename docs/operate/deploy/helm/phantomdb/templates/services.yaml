@@ -6,6 +6,7 @@ metadata:
   labels: {{ include "phantomdb.labels" $name }}
 spec:
   clusterIP: None
+  ipFamilyPolicy: PreferDualStack
   # A node becomes ready only after it has reached its peers.
   publishNotReadyAddresses: true
   selector: {{ include "phantomdb.selector" (list $name "node") }}
@@ -19,6 +20,7 @@ metadata:
   name: {{ $name }}
   labels: {{ include "phantomdb.labels" $name }}
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector: {{ include "phantomdb.selector" (list $name "node") }}
   ports:
     - {name: sql, port: 5432}

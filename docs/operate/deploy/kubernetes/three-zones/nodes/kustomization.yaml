@@ -13,3 +13,5 @@ patches:
       - op: replace
         path: /spec/template/spec/containers/0/args/0
         value: --join=phantomdb-a-0.$(DOMAIN):7400,phantomdb-b-0.$(DOMAIN):7400,phantomdb-c-0.$(DOMAIN):7400
+      # Kubernetes would replace a pod in every zone at once. ../rollout.yaml takes turns.
+      - {op: add, path: /spec/updateStrategy, value: {type: OnDelete, rollingUpdate: null}}
