@@ -205,7 +205,7 @@ class NodeSettings:
     certs: str | None = None
     #: Trust every client, without authentication.
     is_insecure: bool = False
-    #: Authenticate local clients even without certificates.
+    #: Trust no local client, not even on the Unix socket.
     distrusts_loopback: bool = False
     #: Statements that take at least this long are logged; 0 turns this off.
     slow_statement_ms: int = SLOW_STATEMENT_MS_DEFAULT

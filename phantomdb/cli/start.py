@@ -446,7 +446,7 @@ def _join_entry(text: str) -> Address | Source:
     default=None,
     help=(
         "Directory with node.crt, node.key and ca.crt, as made by `phantomdb cert node`. "
-        "Every client must then log in, also on this machine."
+        "Every TCP client must then log in, also on this machine."
     ),
 )
 @click.option(
@@ -460,8 +460,8 @@ def _join_entry(text: str) -> Address | Source:
     "distrusts_loopback",
     is_flag=True,
     help=(
-        "Make local clients log in, as --certs always does. Without certificates, that leaves "
-        "only the Unix socket, with a password."
+        "Trust no local client: require a password on the Unix socket too. Loopback clients need "
+        "TLS and a login, as they always do with --certs."
     ),
 )
 def start(

@@ -89,7 +89,7 @@ def guarded(tmp_path_factory):
     made = made_certificates(folder)
     ports = dict(zip(("pg-read", "resp", "search"), free_ports(3, WORLD.random), strict=True))
     options = [f"--listen-{name}=127.0.0.1:{port}" for name, port in ports.items()]
-    options += [f"--listen-unix={folder}"]
+    options += [f"--listen-unix={folder}", "--distrust-loopback"]
     with certified_cluster(folder, made, *options) as [node]:
         ports |= {"pg": node.pg.port, "unix": node.pg.port, "admin": node.admin.port}
         found = Guarded(node, made, ports)

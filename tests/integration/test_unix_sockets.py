@@ -123,14 +123,18 @@ def test_a_socket_that_somebody_serves_is_refused_and_left_alone(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("options", [(), ("--distrust-loopback",)], ids=["default", "flag"])
-def test_with_certificates_a_socket_needs_a_password(
+@pytest.mark.parametrize("options", [(), ("--distrust-loopback",)], ids=["trusting", "strict"])
+def test_a_socket_is_as_trusted_as_this_machine(
     tmp_path: Path, folder: Path, options: tuple[str, ...]
 ) -> None:
     made = made_certificates(tmp_path)
     listening = ("--listen-unix", str(folder))
     with certified_cluster(tmp_path, made, *listening, *options) as [node]:
         add_roles(node, made, "alice")
+        if not options:
+            with connected(node, folder) as db:
+                assert db.execute("SELECT 1").fetchone() == (1,)
+            return
         # A Unix socket has no client certificates, but it cannot be eavesdropped on either.
         with pytest.raises(psycopg.OperationalError, match="no password supplied"):
             connected(node, folder)

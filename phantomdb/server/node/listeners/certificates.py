@@ -112,8 +112,7 @@ class Certificates:
         return Security(
             files,
             is_insecure=settings.is_insecure,
-            # A proxy or a sidecar on this machine makes every client a local one.
-            distrusts_loopback=files is not None or settings.distrusts_loopback,
+            distrusts_loopback=settings.distrusts_loopback,
         )
 
     def _shown(self) -> str:
