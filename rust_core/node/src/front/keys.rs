@@ -177,7 +177,10 @@ impl KeyStore<'_> {
         let column = |at| row.column(at).ok().flatten();
         let (kind, value) = (column(1)?, column(2)?);
         let ttl_ms = match column(3)? {
-            Datum::Int8(expires) => Some(expires.checked_sub(stamp.ms().cast_signed())?),
+            Datum::Int8(expires) => {
+                let now_ms = self.front.host.cluster().wall_ms(stamp);
+                Some(expires.checked_sub(now_ms.cast_signed())?)
+            }
             _ => None,
         };
         let bytes = if let Datum::Bytes(bytes) = &value { &bytes[..] } else { &[] };
