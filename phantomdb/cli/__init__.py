@@ -61,7 +61,7 @@ _HELP = """PhantomDB: a distributed database that speaks PostgreSQL.
 phantomdb demo                      run a local cluster on real data
 phantomdb start --data ./node1      run a node
 phantomdb status --address H:P      show members and Raft groups
-phantomdb import FILE TABLE         load a CSV file into a table
+phantomdb import FILE TABLE         load CSV or JSON Lines into a table
 phantomdb migrate check SOURCE      try a move from PostgreSQL; also start or finish it
 phantomdb cert authority            create TLS certificates
 phantomdb saga work MODULE          run sagas; also list, retry or abort them

@@ -1,4 +1,4 @@
-"""`phantomdb import`: loads a CSV file into a table."""
+"""`phantomdb import`: loads a file of CSV, COPY's text format or JSON Lines into a table."""
 
 import json
 import shutil
@@ -15,16 +15,23 @@ lazy import psycopg
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.server.node.world import RealWorld
-from phantomdb.tools.importing.layout import find_layout, known_names
+from phantomdb.tools.importing import json_lines
+from phantomdb.tools.importing.formats import open_source
+from phantomdb.tools.importing.layout import known_names
 from phantomdb.tools.importing.options import Options
 from phantomdb.tools.importing.plan import Plan, make_plan
-from phantomdb.tools.importing.source import open_source
 lazy from phantomdb.client.dsn import conninfo, parse
 lazy from phantomdb.tools.importing.load import find_target, load
 
 #: Progress is reported after this many rows.
 _STEP_ROWS = 1_000
 _INTERRUPTED = 130
+#: The types of new columns, each with its name in `pg_type`.
+_TYPES = {
+    **{it: it for it in ("text", "numeric", "date", "timestamp", "timestamptz", "jsonb")},
+    "bigint": "int8",
+    "boolean": "bool",
+}
 
 
 def _delimiter(_: click.Context, __: click.Parameter, value: str | None) -> str | None:
@@ -34,9 +41,9 @@ def _delimiter(_: click.Context, __: click.Parameter, value: str | None) -> str 
     return value
 
 
-def _encoding(_: click.Context, __: click.Parameter, value: str | None) -> str | None:
+def _encoding(_: click.Context, __: click.Parameter, value: str) -> str:
     try:
-        "".encode(value or "ascii")  # Refuses codecs that are no text encodings, too.
+        "".encode(value)  # Refuses codecs that are no text encodings, too.
     except LookupError:
         raise click.BadParameter(f"unknown encoding {value!r}") from None
     return value
@@ -44,6 +51,15 @@ def _encoding(_: click.Context, __: click.Parameter, value: str | None) -> str |
 
 def _names(_: click.Context, __: click.Parameter, value: str | None) -> tuple[str, ...]:
     return tuple(name.strip() for name in value.split(",")) if value else ()
+
+
+def _types(
+    _: click.Context, __: click.Parameter, values: tuple[str, ...]
+) -> tuple[tuple[str, str], ...]:
+    parts = [value.rpartition("=") for value in values]
+    if not all(name and type_name in _TYPES for name, _, type_name in parts):
+        raise click.BadParameter(f"it must be NAME=TYPE, with one of {', '.join(_TYPES)}")
+    return tuple((name, _TYPES[type_name]) for name, _, type_name in parts)
 
 
 @click.command("import", epilog="Example: phantomdb import sales.csv sales --create")
@@ -61,10 +77,29 @@ def _names(_: click.Context, __: click.Parameter, value: str | None) -> tuple[st
 @click.option(
     "--create",
     is_flag=True,
-    help="Create the table if it does not exist, with types that fit the values.",
+    help="Create the table if it does not exist, with types by which no value changes.",
+)
+@click.option(
+    "--type",
+    "types",
+    multiple=True,
+    callback=_types,
+    metavar="NAME=TYPE",
+    help=f"The type of a new column: {', '.join(_TYPES)}. May be repeated.",
+)
+@click.option(
+    "--format",
+    type=click.Choice(["csv", "text", "jsonl"]),
+    help="CSV, the text format of COPY, or JSON Lines.",
 )
 @click.option("--delimiter", callback=_delimiter, help="The separator: one character, or 'tab'.")
-@click.option("--encoding", callback=_encoding, help="The encoding, such as utf-8 or cp1250.")
+@click.option(
+    "--encoding",
+    default="utf-8",
+    show_default=True,
+    callback=_encoding,
+    help="The encoding, such as cp1252 or utf-16.",
+)
 @click.option(
     "--header-line", type=click.IntRange(min=0), help="The line of the header; 0 if there is none."
 )
@@ -104,11 +139,11 @@ def _names(_: click.Context, __: click.Parameter, value: str | None) -> tuple[st
 def import_(
     file: Path, table: str, dsn: str, *, create: bool, as_json: bool, **options: object
 ) -> None:
-    """Load a CSV file into a table, in one transaction. FILE may be - for standard input.
+    """Load a file into a table, in one transaction. FILE may be - for standard input.
 
-    Finds the separator, the encoding and the header, skips titles and empty rows, and matches
-    columns by name. If the file has two readings, nothing is imported, and the message names the
-    line and the option that decides.
+    Reads CSV, the text format of COPY, and JSON Lines. Finds the format, the separator and the
+    header, skips titles and empty rows, and matches columns by name. If the file has two readings,
+    nothing is imported, and the message names the line and the option that decides.
     """
     given = Options(**options)  # type: ignore[arg-type]  # click has checked the types.
     output = TerminalOutput(RealWorld.make().clock)
@@ -153,9 +188,9 @@ def _run(
             if target.columns is None and not create:
                 raise Refused(f'table "{table}" does not exist', hint="Add --create to create it.")
             source = open_source(path, options, lambda row: known_names(row, target.columns or ()))
-            layout = find_layout(source, target.columns, options)
             with output.progress("checking", sum(1 for _ in source.lines())) as advance:
-                plan = make_plan(layout, _in_steps(advance))
+                read = json_lines.make_plan if source.format == "jsonl" else make_plan
+                plan = read(source, target.columns, options, _in_steps(advance))
             with connection.transaction():
                 with output.progress("importing", plan.row_count) as advance:
                     load(connection, target, plan, _in_steps(advance))
@@ -184,12 +219,14 @@ def _in_steps(advance: Callable[[int], None]) -> Callable[[], None]:
 
 
 def _report(plan: Plan, table: str, output: TerminalOutput, *, is_new: bool, as_json: bool) -> None:
-    source, header, titles = plan.layout.source, plan.layout.header, plan.layout.title_lines
+    source, header, titles = plan.source, plan.header_line, plan.title_lines
+    has_cells = source.format != "jsonl"
     if as_json:
         found = {
             "encoding": source.encoding,
-            "delimiter": source.delimiter,
-            "header_line": header.line if header else 0,
+            "format": source.format,
+            "delimiter": source.delimiter if has_cells else None,
+            "header_line": header,
             "title_lines": titles,
         }
         columns = {column.name: column.type_name for column in plan.columns}
@@ -208,10 +245,12 @@ def _report(plan: Plan, table: str, output: TerminalOutput, *, is_new: bool, as_
     if is_new:
         output.say(f"Created table {table}.")
         output.table(["column", "type"], [(it.name, it.type_name) for it in plan.columns])
-    form = f"{source.encoding}, separator {source.delimiter!r}"
-    where = f"header on line {header.line}" if header else "no header"
+    form = f"{source.format}, {source.encoding}"
+    if has_cells:
+        where = f"header on line {header}" if header else "no header"
+        form += f", separator {source.delimiter!r}, {where}"
     rows = f"{plan.row_count:,} row{'s' * (plan.row_count != 1)}"
-    output.say(f"Imported {rows} into {table} ({form}, {where}).")
+    output.say(f"Imported {rows} into {table} ({form}).")
     if titles:
         lines = ", ".join(map(str, titles))
         output.say(f"Left out as titles: line{'s' * (len(titles) > 1)} {lines}.")

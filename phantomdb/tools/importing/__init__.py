@@ -1,8 +1,16 @@
-"""Imports CSV files as people save them. It runs outside nodes, as a client.
+"""Imports files as people and programs save them. It runs outside nodes, as a client.
 
-`source` and `codepages` find a file's encoding and separator, `layout` its header and rows, and
-`values` its spelling of numbers and dates. `plan` reads the whole file with them before `load`
-writes anything.
+```text
+source      cuts a CSV file, or one in COPY's text format, into rows
+formats     finds a file's format and separator
+layout      finds the header and the data, and matches the names to columns
+values      reads the spellings of numbers and dates
+surveys     settles the spelling of a column
+new_types   chooses the type of a new column
+plan        reads a whole file with these, before anything is written
+json_lines  does the same for JSON Lines
+load        writes the rows
+```
 
 Nothing is guessed: where a file has two readings, the error names the option that decides.
 """

@@ -8,14 +8,16 @@ from dataclasses import dataclass, replace
 from difflib import get_close_matches
 
 from phantomdb.tools.importing.options import BadFile, Options
-from phantomdb.tools.importing.source import Row, Source
+from phantomdb.tools.importing.source import NULL, Row, Source
 from phantomdb.tools.importing.values import KINDS, is_value
 
 #: PostgreSQL's bound of a name, in bytes.
 _NAME_BYTES_MAX = 63
 _TOTAL = re.compile(r"\s*(grand total|totals?|sum|summe|gesamt)\s*:?\s*", re.IGNORECASE)
 #: Texts that stand for a missing number or date.
-_NO_VALUE = re.compile(r"\s*([-?.]*|#?n/?a|nan|null|none|unknown|\\N)\s*", re.IGNORECASE)
+_NO_VALUE = re.compile(r"\s*([-?.]*|#?n/?a|nan|null|none|unknown|\\N|\0)\s*", re.IGNORECASE)
+#: The name of a first column that has none, in which pandas and R write their labels of rows.
+_ROW_NAME = "row_name"
 _HEADER_HINT = (
     "Name the header's line with --header-line, which is 0 if there is no header. "
     "--columns gives the file's columns other names."
@@ -59,11 +61,27 @@ class Layout:
     unnamed: tuple[int, ...]
     #: The lines of the rows above the header and the data, which are not imported.
     title_lines: tuple[int, ...] = ()
+    #: Whether the first column has the labels of rows, and whether the table has none for them.
+    has_row_names: bool = False
+    drops_row_names: bool = False
+
+    @property
+    def usual_mark(self) -> str | None:
+        """The decimal mark of the program that wrote the file, if that is COPY, pandas or R."""
+        if self.source.format == "csv" and not self.has_row_names:
+            return None
+        return "," if self.source.delimiter == ";" else "."
 
     def rows(self) -> Iterator[Row]:
         """Yield the rows of data, each with a cell for every column. Raises `BadFile`."""
+        return _only_numbered(self._rows()) if self.drops_row_names else self._rows()
+
+    def _rows(self) -> Iterator[Row]:
         held: deque[Row] = deque()
-        skipped = self.options.skip_last
+        # COPY writes no sums.
+        skipped = (
+            self.options.skip_last or 0 if self.source.format == "text" else self.options.skip_last
+        )
         for row in self.source.rows():
             if row.line >= self.first_line and not self._repeats_header(row):
                 held.append(row)
@@ -109,19 +127,41 @@ class Layout:
         return Row(row.line, (row.cells + [""] * (width - count))[:width])
 
 
+def _only_numbered(rows: Iterator[Row]) -> Iterator[Row]:
+    """Yield rows whose first cells only count them, from 0 or 1. Other labels may be data."""
+    number = None
+    for row in rows:
+        label = row.cells[0].strip()
+        number = int(label != "0") if number is None else number + 1
+        if label != str(number):
+            raise BadFile(
+                f"line {row.line} has {label!r} in field 1, which has no name",
+                hint=f"Leave it out with --ignore-column {_ROW_NAME}, or name all fields with "
+                "--columns.",
+            )
+        yield row
+
+
 def find_layout(source: Source, table: Sequence[Column] | None, options: Options) -> Layout:
     """Find a file's header, and match it to a table or, with `None`, make columns of it.
 
     Raises `BadFile` if the header is in doubt or does not fit.
     """
     sample = source.sample()
-    header = _header(sample, table, options)
+    if not sample:
+        raise BadFile("the file has no rows")
+    is_copy = source.format == "text"
+    header = _header(sample, table, options, is_copy=is_copy)
     if header is not None and options.header_line is None:
         _check_titles(sample, header)
         if table is None:
             _check_short_header(sample, header)
     first = header or _first_of_data(sample)
-    if len(first.cells) > 1 and all(it != it.strip() for it in first.cells[1:] if it):
+    if (
+        not is_copy
+        and len(first.cells) > 1
+        and all(it != it.strip() for it in first.cells[1:] if it)
+    ):
         source = replace(source, is_padded=any(first.cells[1:]))
         first = next(row for row in source.sample() if row.line == first.line)
         header = header and first
@@ -136,23 +176,77 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
     else:
         names = [f"column_{at + 1}" for at in range(len(first.cells))]
 
-    # Match each name to a different column.
     ignored = {_key(name) for name in options.ignored_columns}
-    columns = tuple(
-        None if not name or _key(name) in ignored else _column(name, table, first.line)
-        for name in names
-    )
-    for column, count in Counter(filter(None, columns)).items():
-        if count > 1:
-            message = f'line {first.line} has {count} fields for column "{column.name}"'
-            raise BadFile(message, hint="Give the fields other names with --columns.")
-    if not any(columns):
-        raise BadFile("no column of the file is left to import")
+    unnamed = {at for at, name in enumerate(names) if not name and "" not in ignored}
 
-    unnamed = tuple(at for at, name in enumerate(names) if not name and "" not in ignored)
+    # The labels of rows get a column, unless the table has none for them.
+    has_row_names = header is not None and _has_row_names(header, sample)
+    drops_row_names = False
+    if has_row_names and 0 in unnamed:
+        unnamed.remove(0)
+        if table is None or _is_in(_ROW_NAME, table) or _key(_ROW_NAME) in ignored:
+            names[0] = _ROW_NAME
+        else:
+            drops_row_names = True
+
+    # Match each name to a different column.
+    columns = tuple(column_for(it, table, options, first.line) if it else None for it in names)
+    used = [column for column in columns if column]
+    check_distinct(used, first.line)
+    if not used:
+        raise BadFile("no column of the file is left to import")
+    if table is None:
+        check_typed(used, options)
+
     first_line = header.line + 1 if header else _first_line_of_data(sample, first, options)
     titles = tuple(row.line for row in sample if row.line < min(first.line, first_line))
-    return Layout(source, options, header, first_line, columns, unnamed, titles)
+    return Layout(
+        source,
+        options,
+        header,
+        first_line,
+        columns,
+        tuple(sorted(unnamed)),
+        titles,
+        has_row_names=has_row_names,
+        drops_row_names=drops_row_names,
+    )
+
+
+def _has_row_names(header: Row, sample: Sequence[Row]) -> bool:
+    """Whether a header lacks a name above a first column that has a value in each row."""
+    below = [row for row in sample if row.line > header.line and row.cells != header.cells]
+    return not header.cells[0].strip() and bool(below) and all(it.cells[0].strip() for it in below)
+
+
+def column_for(
+    name: str, table: Sequence[Column] | None, options: Options, line: int
+) -> Column | None:
+    """Return the column for a name in a file, or `None` if it is ignored. Raises `BadFile`."""
+    if _key(name) in map(_key, options.ignored_columns):
+        return None
+    column = _column(name, table, line)
+    types = {_key(typed): type_name for typed, type_name in options.types if table is None}
+    return replace(column, type_name=types.get(_key(column.name), column.type_name))
+
+
+def check_distinct(columns: Sequence[Column], line: int) -> None:
+    """Raise `BadFile` if two fields are for the same column."""
+    for name, count in Counter(column.name for column in columns).items():
+        if count > 1:
+            raise BadFile(
+                f'line {line} has {count} fields for column "{name}"',
+                hint="Rename one in the file. For CSV, --columns gives the fields other names.",
+            )
+
+
+def check_typed(columns: Sequence[Column], options: Options) -> None:
+    """Raise `BadFile` if `--type` names none of the new columns."""
+    for name, _ in options.types:
+        if not _is_in(name, columns):
+            names = ", ".join(column.name for column in columns)
+            message = f'--type names a column "{name}", which the file does not have'
+            raise BadFile(message, hint=f"Its columns are: {names}.")
 
 
 def _column(name: str, table: Sequence[Column] | None, line: int) -> Column:
@@ -211,11 +305,8 @@ def _check_short_header(sample: Sequence[Row], header: Row) -> None:
     spacing = below[0].line - header.line if below else 1
     if header.line - above.line - "".join(above.cells).count("\n") > spacing:
         return
-    for column, name in enumerate(header.cells):
-        cells = [row.cells[column] for row in below if column < len(row.cells)]
-        filled = [it for it in cells if not _NO_VALUE.fullmatch(it)]
-        if filled and all(map(is_value, filled)) and not _NO_VALUE.fullmatch(name):
-            return
+    if _names_values(header, below):
+        return
     raise BadFile(
         f"line {header.line} may be the header, or data below a short header in line {above.line}",
         hint=f"--header-line {header.line} leaves out the lines above it. Otherwise put quotes "
@@ -223,7 +314,19 @@ def _check_short_header(sample: Sequence[Row], header: Row) -> None:
     )
 
 
-def _header(sample: Sequence[Row], table: Sequence[Column] | None, options: Options) -> Row | None:
+def _names_values(header: Row, below: Sequence[Row]) -> bool:
+    """Whether a row has a text above a column of numbers or dates."""
+    for column, name in enumerate(header.cells):
+        cells = [row.cells[column] for row in below if column < len(row.cells)]
+        filled = [it for it in cells if not _NO_VALUE.fullmatch(it)]
+        if filled and all(map(is_value, filled)) and not _NO_VALUE.fullmatch(name):
+            return True
+    return False
+
+
+def _header(
+    sample: Sequence[Row], table: Sequence[Column] | None, options: Options, *, is_copy: bool
+) -> Row | None:
     if options.header_line == 0:
         return None
     if options.header_line is not None:
@@ -233,7 +336,7 @@ def _header(sample: Sequence[Row], table: Sequence[Column] | None, options: Opti
             raise BadFile(message, hint=_HEADER_HINT)
         return header
     if table is None:
-        return _header_by_shape(sample)
+        return _header_of_copy(sample) if is_copy else _header_by_shape(sample)
     best = max(sample, key=lambda row: known_names(row, table))
     known = known_names(best, table)
     # A single column name among numbers or dates is more likely a value than a header.
@@ -252,15 +355,31 @@ def _is_in(name: str, table: Sequence[Column]) -> bool:
     return any(_key(name) == _key(column.name) for column in table)
 
 
+def _header_of_copy(sample: Sequence[Row]) -> Row | None:
+    """Return the header of a file in COPY's format, which by default has none."""
+    first = _first_of_data(sample)
+    if NULL in first.cells or is_value(first.cells[0]):
+        return None
+    full = next((row for row in sample if row.filled == len(first.cells)), first)
+    has_values = NULL in full.cells or any(map(is_value, full.cells))
+    if not has_values and _names_values(full, sample[sample.index(full) + 1 :]):
+        return full
+    raise BadFile(f"line {first.line} may or may not be the header", hint=_HEADER_HINT)
+
+
 def _header_by_shape(sample: Sequence[Row]) -> Row:
     """Return the first row with a name for each column. Rows above it are titles."""
     [(width, _)] = Counter(len(row.cells) for row in reversed(sample)).most_common(1)
     used = {at for row in sample for at, cell in enumerate(row.cells[:width]) if cell.strip()}
     for row, following in zip(sample, [*sample[1:], None], strict=True):
-        has_values = any(map(is_value, row.cells))
+        has_values, named = any(map(is_value, row.cells)), row.filled
+        if _has_row_names(row, sample):
+            named += 1
+            # pandas numbers the columns that have no names.
+            has_values &= row.cells[1:] != [str(at) for at in range(width - 1)]
         is_apart = following is not None and following.line > row.line + 1
         may_be_title = len(used) == 1 and (is_apart or row.cells[0].startswith(("# ", "```")))
-        if row.filled >= len(used) and not has_values and not may_be_title:
+        if named >= len(used) and not has_values and not may_be_title:
             return row
         if row.filled >= len(used) or (2 * row.filled > len(used) and not has_values):
             break

@@ -72,6 +72,6 @@ def _place(context: str, plan: Plan) -> str:
     if found is None:
         return ""
     first, last = int(found[1]), int(found[2] or found[1])
-    lines = [row.line for row in islice(plan.layout.rows(), first - 1, last)]
+    lines = [row.line for row in islice(plan.read(), first - 1, last)]
     place = f"line {lines[0]}" if first == last else f"one of lines {lines[0]} to {lines[-1]}"
     return f'{place}, column "{found[3]}": ' if found[3] else f"{place}: "

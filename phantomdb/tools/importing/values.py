@@ -12,6 +12,8 @@ from functools import lru_cache
 
 #: Texts that mean NULL in a column of numbers, dates or truth values.
 MISSING = frozenset(("", "null", "\\n", "na", "n/a", "#n/a", "none", "-"))
+TEXTS = frozenset(("text", "varchar", "bpchar"))
+INTEGERS = frozenset(("int2", "int4", "int8"))
 _TRUTH = dict.fromkeys(("true", "t", "yes", "y", "on", "1"), "t") | dict.fromkeys(
     ("false", "f", "no", "n", "off", "0"), "f"
 )
@@ -36,6 +38,7 @@ def _number_pattern(mark: str, group: str) -> re.Pattern[str]:
     )
 
 
+_PLAIN_DECIMAL = re.compile(r"-?\d+\.\d+", re.ASCII)
 _NUMBERS = {".": _number_pattern(".", ","), ",": _number_pattern(",", ".")}
 _TIME = (
     r"(?:(?:T|,?\s+)(?P<time>\d{1,2}:\d\d(?::\d\d(?:[.,]\d+)?)?(?:\s*[AP]M)?)"
@@ -56,6 +59,8 @@ _DATES = [
 def read_number(text: str, mark: str) -> str | None:
     """Read a number whose decimal mark is `mark`. Thousands may be grouped."""
     if (text.isdigit() and text.isascii()) or text.lower() in _NOT_FINITE:
+        return text
+    if mark == "." and _PLAIN_DECIMAL.fullmatch(text):
         return text
     text = text.replace("\u2212", "-")
     if text.startswith("(") and text.endswith(")"):  # An accountant's negative number.

@@ -3,11 +3,10 @@
 from pathlib import Path
 
 import pytest
+from kit.imports import plan_of, rows_of
 
-from phantomdb.tools.importing.layout import Column, find_layout, known_names
-from phantomdb.tools.importing.options import BadFile, Options
-from phantomdb.tools.importing.plan import Plan, make_plan
-from phantomdb.tools.importing.source import open_source
+from phantomdb.tools.importing.layout import Column
+from phantomdb.tools.importing.options import BadFile
 
 TABLE = [
     Column("id", "int4"),
@@ -22,7 +21,7 @@ ROWS = [
 ]
 SAME = {
     "plain": PLAIN.encode(),
-    **{name: PLAIN.encode(name) for name in ("utf-8-sig", "utf-16", "utf-16-be", "cp1252")},
+    "byte-order mark": PLAIN.encode("utf-8-sig"),
     "crlf": PLAIN.replace("\n", "\r\n").encode(),
     "cr": PLAIN.replace("\n", "\r").encode(),
     "tabs": PLAIN.replace(",", "\t").encode(),
@@ -37,17 +36,6 @@ SAME = {
     .replace("2024-02-13", '"Feb 13, 2024"')
     .encode(),
 }
-
-
-def plan_of(folder: Path, data: bytes | str, table: list[Column] | None, **given) -> Plan:
-    path, options = folder / "file.csv", Options(**given)
-    path.write_bytes(data.encode() if isinstance(data, str) else data)
-    source = open_source(path, options, lambda row: known_names(row, table or ()))
-    return make_plan(find_layout(source, table, options), lambda: None)
-
-
-def rows_of(plan: Plan) -> list[dict[str, str | None]]:
-    return [dict(zip((it.name for it in plan.columns), row, strict=True)) for row in plan.rows()]
 
 
 @pytest.mark.parametrize("table", [TABLE, None], ids=["existing", "new"])
@@ -92,7 +80,7 @@ def test_every_form_of_a_file_gives_the_same_rows(tmp_path: Path, form: str, tab
         ("id,price\n1,?", "line 2: '?'", "--null", {"nulls": ("?",)}, ["1", None]),
         (
             b"full_name\n\xc3\xa9\n\xe9",
-            "line 2 is UTF-8, but line 3",
+            "line 3 is not utf-8",
             "--encoding",
             {"encoding": "cp1252"},
             ["Ã©"],
@@ -137,7 +125,7 @@ def test_a_bad_file_is_refused(tmp_path: Path, data, message: str) -> None:
 def test_a_new_table_gets_types_that_lose_nothing(tmp_path: Path) -> None:
     data = (
         "Zip,N,Big,When,Zoned,Ok,Empty\n01067,1,1,2024-01-01,2024-01-01T10:00Z,TRUE,\n"
-        f"10115,NA,{10**20},2024-01-01 9:30 PM,2024-01-01,false,\n"
+        f"10115,NA,{10**20},2024-01-01 9:30 PM,2024-01-01 9:00+01,false,\n"
     )
     types = [column.type_name for column in plan_of(tmp_path, data, None).columns]
     assert types == ["text", "int8", "numeric", "timestamp", "timestamptz", "bool", "text"]
@@ -183,48 +171,21 @@ def test_a_value_that_equals_a_name_does_not_make_its_row_the_header(tmp_path: P
     assert list(plan.rows()) == [["1", "price"], ["2", "Bo"]]
 
 
+@pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
 @pytest.mark.parametrize(
-    ("encoding", "word"),
+    ("encoding", "word", "line"),
     [
-        ("cp1251", "Ирина"),
-        ("koi8-r", "Казань"),
-        ("cp1253", "Αθήνα"),
-        ("cp1250", "Wałęsa"),
-        ("cp1250", "Dvořák"),
-        ("cp1250", "Łukasz"),
-        ("cp1254", "Eskişehir"),
-        ("cp1257", "Bērziņš"),
-        ("cp932", "東京"),
-        ("cp850", "Müller"),
-        ("mac-roman", "Málaga"),
-        ("iso2022_jp", "東京"),
+        ("cp1252", "Müller", 5002),
+        ("cp1251", "Ирина", 5002),
+        ("utf-16", "東京", 1),
+        ("utf-16-le", "a", 1),
     ],
 )
-def test_another_code_page_is_not_read_as_cp1252(tmp_path: Path, encoding: str, word: str) -> None:
-    data = ("word\n" + "plain\n" * 2_000 + word).encode(encoding)
-    with pytest.raises(BadFile, match="line 2002 ") as refusal:
+def test_another_encoding_than_utf_8_must_be_named(
+    tmp_path: Path, encoding, word, line, end
+) -> None:
+    data = end.join(["word", *["plain"] * 5_000, word, ""]).encode(encoding)
+    with pytest.raises(BadFile, match=f"line {line} ") as refusal:
         plan_of(tmp_path, data, WORDS)
     assert "--encoding" in refusal.value.hint
     assert list(plan_of(tmp_path, data, WORDS, encoding=encoding).rows())[-1] == [word]
-
-
-def test_a_doubt_about_the_code_page_shows_the_readings(tmp_path: Path) -> None:
-    with pytest.raises(BadFile) as refusal:
-        plan_of(tmp_path, b"word\n" + "Ирина Казань".encode("cp1251"), WORDS)
-    assert "'Ирина' in cp1251" in refusal.value.hint
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "Müller aus Köln in der Straße",
-        "crème brûlée à Orléans chez François",
-        "José Muñoz de Málaga compró más jamón en España",
-        "João de São Paulo",
-        "Søren fra Århus",
-        "It\u2019s \u201cquoted\u201d",
-        "5 € or £4 at 20°C per m²",
-    ],
-)
-def test_western_text_needs_no_option(tmp_path: Path, text: str) -> None:
-    assert list(plan_of(tmp_path, f"word\n{text}".encode("cp1252"), WORDS).rows()) == [[text]]

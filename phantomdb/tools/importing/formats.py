@@ -1,0 +1,186 @@
+"""Finds a file's format and separator, and the habits of the program that wrote it."""
+
+import re
+from collections import Counter
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import islice
+from pathlib import Path
+
+from phantomdb.tools.importing.options import BadFile, Options
+from phantomdb.tools.importing.source import (
+    COPY_END,
+    COPY_NULL,
+    SAMPLE_ROWS,
+    SEPARATOR_LINE,
+    Row,
+    Source,
+)
+
+_DELIMITERS = ",;\t|"
+_OTHER_FORMATS = {
+    b"PK\x03\x04": "a workbook or a ZIP archive",
+    b"\xd0\xcf\x11\xe0": "an Excel workbook",
+    b"\x1f\x8b": "compressed",
+}
+#: The start of a JSON object, or of an array of them.
+_JSON = re.compile(r'\s*(?:\[\s*)?\{\s*(?:"|\}|$)|\s*\[\s*$')
+#: A field whose backslashes all begin escapes that PostgreSQL or MySQL writes.
+_ESCAPED = re.compile(r"(?:[^\\]+|\\[\\bfnrtv]|\\$)*+")
+_QUOTED = r'"(?:[^"]|"")*"'
+#: A line of `write.table`'s names, or the start of one of its rows.
+_SPACED = re.compile(r'"[^"]*" ["\w-]')
+_R_NULL = "NA"
+
+#: A line and a value in it.
+type Place = tuple[int, str]
+
+
+def open_source(path: Path, options: Options, known: Callable[[Row], int]) -> Source:
+    """Find how a file is cut. `known` counts a row's cells that name columns of the table.
+
+    Raises `BadFile` if the file is empty, is no text, or has two readings.
+    """
+    _check_is_text(path)
+    source = Source(path, options.encoding)
+    start = list(islice(filter(str.strip, source.lines()), SAMPLE_ROWS))
+    if not start:
+        raise BadFile("the file has no rows")
+    if options.format == "jsonl" or (options.format is None and _JSON.match(start[0])):
+        return replace(source, format="jsonl")
+    if options.format == "text":
+        return replace(source, format="text", delimiter=options.delimiter or "\t")
+
+    delimiter = options.delimiter or _evident_delimiter(start) or _delimiter(source, known)
+    source = _with_habits_of_r(replace(source, delimiter=delimiter), start)
+    if options.format is None:
+        source = _with_habits_of_copy(source)
+    if not source.sample():
+        raise BadFile("the file has no rows")
+    return source
+
+
+def _check_is_text(path: Path) -> None:
+    with path.open("rb") as file:
+        start = file.read(max(map(len, _OTHER_FORMATS)))
+    for mark, kind in _OTHER_FORMATS.items():
+        if start.startswith(mark):
+            raise BadFile(f"the file is {kind}, not CSV", hint="Save or unpack it as CSV first.")
+
+
+def _evident_delimiter(start: list[str]) -> str | None:
+    """Return the separator that Excel names, or that of `write.table` or of COPY."""
+    if named := SEPARATOR_LINE.fullmatch(start[0]):
+        return named[1]
+    has_names = re.fullmatch(r'(?:"[^"]*" )*"[^"]*"\s*', start[0])
+    if has_names and any(map(_SPACED.match, start[:2])):
+        return " "
+    if any("\t" in line and COPY_NULL in line.rstrip("\r\n").split("\t") for line in start):
+        return "\t"
+    return None
+
+
+def _delimiter(source: Source, known: Callable[[Row], int]) -> str:
+    """Choose the separator that shows the table's column names, or else the most even rows."""
+    scores: dict[str, tuple[int, int]] = {}
+    samples: dict[str, list[Row]] = {}
+    for delimiter in _DELIMITERS:
+        with suppress(BadFile):  # A wrong separator may leave a quote open.
+            samples[delimiter] = rows = replace(source, delimiter=delimiter).sample()
+            widths = Counter(len(row.cells) for row in rows if len(row.cells) > 1)
+            even = max(widths.values(), default=0)
+            names = max(map(known, rows), default=0)
+            # A separator that splits only a few rows is a character of their values.
+            scores[delimiter] = (names, even if names > 1 or 2 * even > len(rows) else 0)
+    best = max(scores.values(), default=(0, 0))
+    winners = [delimiter for delimiter, score in scores.items() if score == best]
+    if not best[1]:
+        # One column: take a separator that splits nothing.
+        whole = [it for it in winners if all(len(row.cells) == 1 for row in samples[it])]
+        is_split = [it for it in winners if it not in whole and not best[0]]
+        return next(iter(is_split + whole), ",")
+    if len(winners) > 1:
+        line = next(row.line for row in samples[winners[0]] if len(row.cells) > 1)
+        raise BadFile(
+            f"line {line} can be split at {winners[0]!r} or at {winners[1]!r}",
+            hint="Name the separator with --delimiter.",
+        )
+    return winners[0]
+
+
+def _with_habits_of_r(source: Source, start: list[str]) -> Source:
+    """R quotes all names and texts, so a bare NA is NULL. `write.table` has two more habits."""
+    separator = re.escape(source.delimiter)
+    all_quoted = re.compile(rf"(?:{_QUOTED}{separator})*{_QUOTED}\s*")
+    header = next((line for line in start if source.delimiter in line), start[0])
+    if not (all_quoted.fullmatch(start[0]) or all_quoted.fullmatch(header)):
+        return source
+    source = replace(
+        source, bare_nulls=frozenset([_R_NULL]), has_escaped_quotes=source.delimiter == " "
+    )
+
+    # Each row has its name in one more cell than the header has. One name alone may be a title.
+    table = replace(source, has_escaped_quotes=True)
+    names, *rows = table.sample() or [Row(0, [])]
+    has_row_names = (
+        len(rows) > 0
+        and start[1].startswith('"')
+        and all(len(row.cells) == len(names.cells) + 1 for row in rows)
+        and len({row.cells[0] for row in rows}) == len(rows)
+        and (names.filled > 1 or rows[0].cells[0] == "1")
+    )
+    return replace(table, has_short_header=True) if has_row_names else source
+
+
+@dataclass(slots=True)
+class _Backslashes:
+    """The first fields of a file that speak for or against COPY's text format."""
+
+    null: Place | None = None
+    #: A field with backslashes, and one whose backslashes cannot be COPY's.
+    escape: Place | None = None
+    literal: Place | None = None
+
+    def take(self, line: int, field: str) -> None:
+        if field in (COPY_NULL, COPY_END):
+            self.null = self.null or (line, field)
+        elif "\\" in field:
+            self.escape = self.escape or (line, field)
+            if not (self.literal or _ESCAPED.fullmatch(field)):
+                self.literal = line, field
+
+
+def _with_habits_of_copy(source: Source) -> Source:
+    r"""Decide from the whole file what `\N` and other backslashes mean. Raises `BadFile`."""
+    found, has_tabs = _Backslashes(), source.delimiter == "\t"
+    for number, line in enumerate(source.lines(), start=1):
+        if "\\" in line:
+            for field in line.rstrip("\r\n").split(source.delimiter):
+                found.take(number, field)
+
+    if found.null is None:
+        doubt = found.escape if has_tabs and not found.literal else None
+    elif has_tabs:
+        doubt = found.literal or _first_quoted(source)
+        source = replace(source, format="text")
+    else:
+        doubt = found.escape
+        source = replace(source, bare_nulls=source.bare_nulls | {COPY_NULL})
+    if doubt:
+        raise BadFile(
+            f"line {doubt[0]}: '{doubt[1]}' reads differently in CSV and in COPY's text format",
+            hint="With --format csv, quotes enclose values and backslashes stay; add --null '\\N' "
+            "if that means NULL. With --format text, quotes stay and backslashes begin escapes.",
+        )
+    return source
+
+
+def _first_quoted(source: Source) -> Place | None:
+    """Return the first field between tabs from which CSV would remove quotes."""
+    quoted = re.compile(_QUOTED)
+    for number, line in enumerate(source.lines(), start=1):
+        for field in line.rstrip("\r\n").split("\t") if '"' in line else ():
+            if quoted.fullmatch(field):
+                return number, field
+    return None
