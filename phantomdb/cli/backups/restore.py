@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+from dataclasses import asdict
 from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
@@ -93,6 +94,9 @@ def restore(
         click.echo(json.dumps(result))
         return
     output.say(f"restored {data or result['name']} as of {result['time']}, from {result['backup']}")
+    if omitted := result["not_restored"]:
+        output.say("Not restored:")
+        output.table(["kind", "name", "consequence"], [[*it.values()] for it in omitted])
     if data:
         start = f"phantomdb start --data {shlex.quote(str(data))}"
         if count > 1:
@@ -115,7 +119,7 @@ def _write_directory(
     target: Target | None,
     share: tuple[int, int],
     data: Path,
-) -> dict[str, object]:
+) -> dict[str, Any]:
     restoring.check_empty(data)
     folder.require_key()
     choices = Contents.read(folder).choices(target)
@@ -123,5 +127,6 @@ def _write_directory(
         chain, moment = restoring.first_whole(folder, choices, advance, warn)
     with progress(output, "restoring") as advance:
         part = restoring.part_of(folder, moment, *share)
-        restoring.restore(folder, chain, moment, data, advance, part=part)
-    return {"backup": chain.full.name, "time": shown(moment), "ts": str(moment.ts)}
+        omitted = restoring.restore(folder, chain, moment, data, advance, part=part)
+    source = {"backup": chain.full.name, "time": shown(moment), "ts": str(moment.ts)}
+    return source | {"not_restored": [asdict(it) for it in omitted]}

@@ -13,7 +13,8 @@ chains      which times can be restored, and from which pieces
 copying     `create` and `follow`, which read a cluster
 upkeep      `verify` and `prune`
 restore     writes a new data directory
+omissions   what that directory lacks
 ```
 
-Only `restore` uses the core.
+Only `restore` and `omissions` use the core.
 """

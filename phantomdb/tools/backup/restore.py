@@ -2,8 +2,8 @@
 
 The result is a cluster of one with a new id, which has a copy of every group. It keeps the catalog,
 the rows, the counters, the tokens, the audit log and the settings of sessions. It forgets the old
-cluster's nodes, jobs, rules and holds. A marker file keeps nodes from starting in the directory
-until it is whole.
+cluster's nodes, jobs, rules and holds (`omissions`). A marker file keeps nodes from starting in the
+directory until it is whole.
 
 The directory can instead be one part of a larger cluster (`control/cluster/restored.py`). The parts
 are written independently, so their rows in groups 1 and 2 depend only on the backup and the time.
@@ -33,6 +33,7 @@ from phantomdb.core import claim
 from phantomdb.core.changes.restorer import RESTORED, Restorer
 from phantomdb.core.rows import RowWrite
 from phantomdb.feed.source import COUNTER_BITS
+from phantomdb.tools.backup import omissions
 from phantomdb.tools.backup.chains import Chain
 from phantomdb.tools.backup.folder import Folder, Moment
 from phantomdb.tools.backup.storage import file_errors, open_private, sync_directory
@@ -111,8 +112,11 @@ def restore(
     progress: Progress,
     *,
     part: Part | None = None,
-) -> None:
-    """Write the state at a moment of a chain. After a `PhantomError` the directory is empty."""
+) -> list[omissions.Omission]:
+    """Write the state at a moment of a chain, and return what it lacks.
+
+    After a `PhantomError` the directory is empty.
+    """
     done, total = 0, sum(piece.size_bytes for piece in chain.pieces)
     with new_cluster(directory, part) as new:
         after = 0
@@ -123,7 +127,9 @@ def restore(
                     done += len(page)
                     progress(done, total)
             after = piece.end.ts
+        omitted = omissions.find(new.rows)
         finish(new, after, written_at=at.ts + 1 if part else None)
+    return omitted
 
 
 @contextmanager
@@ -132,7 +138,7 @@ def new_cluster(directory: Path, part: Part | None = None) -> Iterator[Restorer]
     prefix = part.name_prefix if part else RESTORED
     with (
         _new_directory(directory, prefix),
-        Restorer(str(directory), secrets.token_bytes(16), _KEPT) as new,
+        Restorer(str(directory), secrets.token_bytes(16), (*_KEPT, *omissions.RELATIONS)) as new,
     ):
         if part:
             new.set_part(part.number, part.count, founder_count(part.count))
@@ -173,7 +179,7 @@ def _system_rows(
 
     `families` has the family of each shard, since not every group has a row.
     """
-    writes = []
+    writes = omissions.removals(new.rows)
     stored = {
         it.group: it for it in map(Placement.from_wire, map(cbor2.loads, new.rows(keys.PLACEMENTS)))
     }

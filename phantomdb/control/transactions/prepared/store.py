@@ -48,7 +48,8 @@ def decode(row: bytes) -> list[Entry]:
     return [Entry(Stage(stage), *fields) for stage, *fields in cbor2.loads(row)]
 
 
-def _key(name: str) -> Key:
+def key_of(name: str) -> Key:
+    """Return the key of the row that has a transaction's entry."""
     return [zlib.crc32(name.encode()) % _ROWS]
 
 
@@ -80,7 +81,7 @@ class Store:
             if swap.new is not Stage.ABSENT:
                 entries[entry.name] = replace(entry, stage=swap.new)
             value = cbor2.dumps([astuple(it) for it in entries.values()]) if entries else None
-            write = RowWrite(RELATION, _key(entry.name), value, version)
+            write = RowWrite(RELATION, key_of(entry.name), value, version)
             # The concurrent write may be that of another name.
             with suppress(Conflict):
                 await self._node.write_rows(SYSTEM_GROUP, [write])
@@ -88,7 +89,7 @@ class Store:
 
     async def _read_row(self, name: str) -> tuple[dict[str, Entry], int]:
         """Return the entries that share a name's row, and the row's version."""
-        [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(RELATION, _key(name))])
+        [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(RELATION, key_of(name))])
         if not rows:
             return {}, 0
         return {it.name: it for it in decode(rows[0].value)}, rows[0].version
