@@ -240,6 +240,28 @@ def test_a_write_that_seems_to_change_nothing_checks_the_stored_row(raw, db):
     assert raw("APPEND", "s", "a") == ":1"
 
 
+def test_a_write_of_a_remembered_row_keeps_an_update_in_sql(raw, db):
+    def update(assignment):
+        raw("SET", "n", 0)
+        assert [raw("INCR", "n") for _ in range(2)] == [":1", ":2"]
+        assert raw("APPEND", "n", 0) == ":2"
+        db.execute(f"UPDATE kv.keys0 SET {assignment} WHERE id = phantom.kv_id('n')")
+
+    update("value = phantom.kv_add(value, 5)")
+    assert (raw("APPEND", "n", 1), raw("GET", "n")) == (":3", b"251")
+    update("value = '7'")
+    assert raw("GETDEL", "n") == b"7"
+    update("expires = phantom.clock() + 900000")
+    assert (raw("APPEND", "n", 1), int(raw("TTL", "n")[1:]) > 0) == (":3", True)
+
+
+def test_watch_notices_an_update_in_sql(raw, db):
+    raw("SET", "n", 1), raw("WATCH", "n")
+    db.execute("UPDATE kv.keys0 SET value = '5' WHERE id = phantom.kv_id('n')")
+    raw("MULTI"), raw("SET", "n", 2), raw("EXEC")
+    assert raw("GET", "n") == b"5"
+
+
 @pytest.mark.parametrize(("keys", "statements"), [(16, 1), (17, 2)])
 def test_a_write_after_a_transaction_wastes_no_attempt(cache_node, raw, keys, statements):
     counts = []

@@ -4,6 +4,7 @@ As in Redis, a command that fails leaves the others standing. Queued commands th
 such as PUBLISH, run after the commit.
 """
 
+import hashlib
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import cast
@@ -84,7 +85,10 @@ async def _version(databases: Databases, watched: Key) -> Version:
         return await Row(db, key).as_json()
     await db.load([key])
     # An earlier job of the same transaction may have changed the key without writing it yet.
-    return None if db[key].is_changed else db[key].version
+    if (entry := db[key]).is_changed:
+        return None
+    # An UPDATE in SQL need not change the version.
+    return entry.version, entry.expires, hashlib.sha256(entry.value).digest()
 
 
 @TABLE.add("multi", 1)

@@ -36,8 +36,8 @@ _BUFFER_BYTES_MAX = 1 << 20
 #: Few modes occur, and building one for each reply would cost more than finding it.
 _mode = lru_cache(maxsize=256)(Mode)
 
-#: A watched key's version, or the JSON of a watched row.
-type Version = int | bytes | None
+#: A watched key's version, expiry and digest, or the JSON of a watched row.
+type Version = tuple[int, int | None, bytes] | bytes | None
 
 
 @dataclass(slots=True)

@@ -63,14 +63,25 @@ def check_keys(keys: list[bytes]) -> None:
         raise ReplyError(f"ERR key is longer than {KEY_BYTES_MAX} bytes")
 
 
+def _is_as_assumed(first: int) -> str:
+    """Return the condition for a remembered row, whose parameters begin with number `first`.
+
+    An UPDATE in SQL need not change the version, so the content is compared too.
+    """
+    return (
+        f"version = ${first} AND kind = ${first + 1} AND coalesce(value, '') = ${first + 2} "
+        f"AND expires IS NOT DISTINCT FROM ${first + 3}::int8 AND {LIVE}"
+    )
+
+
 @cache
 def _conditional_write(table: str, *, is_update: bool) -> str:
-    """Return a statement that takes a row, a time to live or NULL, and an update's old version."""
+    """Return a statement that takes a row, a time to live or NULL, and an update's old row."""
     new = {column: f"${at}" for at, column in enumerate(_STORED, 2)}
     new["expires"] = f"coalesce(phantom.clock() + $10::int8, {new['expires']}::int8)"
     if is_update:
         assignments = ", ".join(map(" = ".join, new.items()))
-        condition = f"id = $1 AND version = $11 AND {LIVE}"
+        condition = f"id = $1 AND {_is_as_assumed(11)}"
         return f"UPDATE {table} SET {assignments} WHERE {condition} RETURNING expires"
 
     # The update never happens. It makes the statement need the rights that a lock does.
@@ -222,6 +233,8 @@ class Keyspace:
         self.absent: set[bytes] = set()
         #: The keys that a writer has found expired. Its commit replaces or deletes their rows.
         self._expired: list[bytes] = []
+        #: The parameters of `_is_as_assumed`, if an optimistic transaction assumes a row.
+        self._assumed: tuple[Parameter, ...] = ()
 
     @property
     def now_ms(self) -> int:
@@ -424,23 +437,25 @@ class Keyspace:
         entry = Entry.from_state(state)
         entry.version = entry.version if entry.exists else 0
         self.entries[entry.key] = entry
+        if entry.version:
+            self._assumed = (entry.version, int(entry.kind), entry.value, entry.expires)
 
     async def commit_if_unchanged(self) -> None:
         """Write that key, on the condition that it is stored as assumed. Raises `Restart`."""
         [entry] = self.entries.values()
-        assumed = entry.version
+        assumed = self._assumed
         if not entry.is_changed or not (assumed or entry.exists):
             # FOR UPDATE refuses a role that may only read.
-            text = f"SELECT version FROM {self.table} WHERE id = $1 AND {LIVE} FOR UPDATE"
-            await self.transaction.confirm((text, (entry.id,)), [[assumed]] if assumed else [])
+            condition = _is_as_assumed(2) if assumed else LIVE
+            text = f"SELECT 1 FROM {self.table} WHERE id = $1 AND {condition} FOR UPDATE"
+            await self.transaction.confirm((text, (entry.id, *assumed)), [[1]] if assumed else [])
         elif not entry.exists:
-            text = f"DELETE FROM {self.table} WHERE id = $1 AND version = $2 AND {LIVE}"
-            await self.transaction.commit_if((text, (entry.id, assumed)))
+            text = f"DELETE FROM {self.table} WHERE id = $1 AND {_is_as_assumed(2)}"
+            await self.transaction.commit_if((text, (entry.id, *assumed)))
         else:
             row = await self._row(entry, self.store.draw())
             text = _conditional_write(self.table, is_update=bool(assumed))
-            parameters = (*row, entry.ttl_ms, assumed) if assumed else (*row, entry.ttl_ms)
-            result = await self.transaction.commit_if((text, parameters))
+            result = await self.transaction.commit_if((text, (*row, entry.ttl_ms, *assumed)))
             if result is None:
                 # Its expiry time is unknown, and a row without a version is not remembered.
                 entry.version = 0

@@ -1,7 +1,7 @@
 """The rows that this node has last written, with which a write of one key takes one round trip.
 
 Such a write runs on the remembered row, and commits by one statement on the condition that the
-stored row has the same version. Nothing is ever answered from here without that check.
+stored row is the same. Nothing is ever answered from here without that check.
 """
 
 from collections import OrderedDict
