@@ -20,7 +20,7 @@ from phantomdb.control.catalog.statements.context import LookupsNeeded
 from phantomdb.control.catalog.templates.copy import CopyDatabase
 from phantomdb.control.planning import messages, route
 from phantomdb.control.planning.plan import Query
-from phantomdb.control.planning.session import templates
+from phantomdb.control.planning.session import search_names, templates
 from phantomdb.control.planning.session.numbers import ObjectNumbers
 from phantomdb.control.planning.session.prefixes import PrefixBarrier
 from phantomdb.control.routines import INLINE, compile_body
@@ -169,6 +169,7 @@ class Decisions:
                     await self._check_droppable(database, name)
             wanted = change.oids_needed
             decision = self._decide(change, await self._numbers.take(wanted) if wanted else ())
+            decision = await search_names.guarded(self._node, encoded, decision)
             objects = {
                 oid: None if it is None else it.encode() for oid, it in decision.objects.items()
             }

@@ -18,21 +18,20 @@ from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.catalog.search_names import DATABASE, SCHEMA
 from phantomdb.core import Node
 from phantomdb.core.pacing import Pacer
 from phantomdb.core.search import Mapping
 from phantomdb.core.search.routing import shard_of_text
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, illegal, no_index
-from phantomdb.server.search.indexes import routing
+from phantomdb.server.search.indexes import routing, versions
 from phantomdb.server.search.indexes.expressions import Namespace, Options
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.values import Json
 
 logger = logging.getLogger("phantomdb.search.indexes.catalog")
 
-SCHEMA = "es"
-_DATABASE = "postgres"
 #: How long `refresh` waits for the catalog's leader.
 _BARRIER_S = 1.0
 #: How long `confirm` does: as long as a statement waits for a leader.
@@ -58,6 +57,8 @@ class Index:
     #: If a request names it only by filtered aliases, their filters. A hit must pass one of them.
     filters: tuple[Json, ...] = ()
     has_row_security: bool = False
+    #: Whether it has the trigger of `versions`, which the indexes of earlier releases lack.
+    counts_sql_writes: bool = True
     #: The numbers of the shards that a request's routing selects; empty means all.
     shards: tuple[int, ...] = ()
 
@@ -150,7 +151,7 @@ class Catalog:
             version, pacer = self._node.stats()["catalog_version"], Pacer()
             known, found = self._by_descriptor, {}
             for database, encoded in await self._node.distributed_tables():
-                if database == _DATABASE:
+                if database == DATABASE:
                     found[encoded] = known[encoded] if encoded in known else _read(encoded)
                     await pacer.pause()
             indexes = sorted(filter(None, found.values()), key=lambda it: it.name)
@@ -233,4 +234,5 @@ def _read(encoded: bytes) -> Index | None:
         definition,
         checker,
         has_row_security=table.security.is_enabled,
+        counts_sql_writes=any(it.name == versions.TRIGGER for it in table.triggers),
     )

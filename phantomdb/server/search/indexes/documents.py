@@ -2,6 +2,7 @@
 
 `_seq_no` is drawn from the clock and grows with every write of a document, so it also differs after
 the document was deleted and written again. A write that depends on a row names its `_seq_no`.
+`versions` makes the writes of SQL change it too.
 """
 
 import json
@@ -81,6 +82,11 @@ class Write:
         if self.error:
             return self.error.status
         return {"created": 201, "not_found": 404}.get(self.result, 200)
+
+    @property
+    def is_conditional(self) -> bool:
+        """Whether its effect depends on the stored document."""
+        return bool(self.update or self.external) or self.if_seq_no is not None
 
     @property
     def stored(self) -> bytes:

@@ -5,25 +5,31 @@ from collections.abc import Callable, Mapping, Sequence
 import trio
 
 from phantomdb.base.errors import Conflict, PhantomError
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.quoting import quote_identifier, quote_literal
 from phantomdb.base.retries import CONFLICT
 from phantomdb.base.world import Random
+from phantomdb.control.catalog.search_names import SCHEMA
 from phantomdb.core.messages import LEVEL_1
 from phantomdb.core.messages.search import ROUTING
 from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search.errors import SearchError, illegal, no_index
-from phantomdb.server.search.indexes import aliases, sharing
-from phantomdb.server.search.indexes.catalog import SCHEMA, Catalog, Index, table_name
+from phantomdb.server.search.indexes import aliases, sharing, versions
+from phantomdb.server.search.indexes.catalog import Catalog, Index, table_name
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.names import bad_name, check_name
 from phantomdb.server.search.indexes.sessions import ATTEMPTS, Sessions
-from phantomdb.server.search.indexes.settings import CREATED
+from phantomdb.server.search.indexes.settings import CREATED, REPLICAS, expanded_replicas
 from phantomdb.server.search.indexes.template_store import TemplateStore
 from phantomdb.server.search.values import Json
 
 _NO_SCHEMA, _DUPLICATE_SCHEMA, _DUPLICATE_TABLE = "3F000", "42P06", "42P07"
-_NO_TABLE = "42P01"
+_NO_TABLE, _DUPLICATE_FUNCTION = "42P01", "42723"
 _RETRY_S = 0.02
+#: Giving a table to a role needs CREATE on the schema, unless a superuser does it.
+_OTHER_OWNER = f"""SELECT pg_get_userbyid(relowner)::text FROM pg_class
+    WHERE oid = $1::oid AND pg_get_userbyid(relowner) <> current_user
+    AND (current_setting('is_superuser')::bool
+        OR has_schema_privilege(relowner, '{SCHEMA}', 'CREATE'))"""
 _COLUMNS = """_id text, _source json NOT NULL,
     _version int8 NOT NULL DEFAULT 1, _seq_no int8 NOT NULL DEFAULT 0"""
 
@@ -32,21 +38,35 @@ _COLUMNS = """_id text, _source json NOT NULL,
 type Plan = Callable[[Mapping[str, Definition]], Mapping[str, Definition | None]]
 
 
-def _literal(text: str) -> str:
-    return "E'" + text.replace("\\", "\\\\").replace("'", "''") + "'"
-
-
 def _creating(name: str, definition: Definition, neighbour: Index | None) -> list[str]:
     shards = int(definition.settings["number_of_shards"])
-    colocation = _literal(neighbour.table if neighbour else "none")
+    colocation = quote_literal(neighbour.table if neighbour else "none")
     table, key = table_name(name), quote_identifier(f"_{name}")
     return [
         f"SET LOCAL phantom.shard_copies = {sharing.copies_of(definition)}",
         f"CREATE TABLE {table} ({_COLUMNS}, CONSTRAINT {key} PRIMARY KEY (_id))",
-        f"""SELECT create_distributed_table({_literal(table)}, '_id',
+        f"""SELECT create_distributed_table({quote_literal(table)}, '_id',
             colocate_with => {colocation}, shard_count => {shards})""",
-        f"ALTER TABLE {table} SET (phantom.search_mapping = {_literal(definition.text)})",
+        f"ALTER TABLE {table} SET (phantom.search_mapping = {quote_literal(definition.text)})",
     ]
+
+
+def _changing(index: Index, new: Definition | None, owner: str | None) -> list[str]:
+    """Return the statements for a change. `owner` is set if the caller must stand in for it."""
+    if new is None:
+        return [f"DROP TABLE {index.table}"]
+    texts = [f"ALTER TABLE {index.table} SET (phantom.search_mapping = {quote_literal(new.text)})"]
+    if owner is not None:
+        giving = f"ALTER TABLE {index.table} OWNER TO"
+        texts = [f"{giving} CURRENT_USER", *texts, f"{giving} {quote_identifier(owner)}"]
+    if (copies := sharing.copies_of(new)) > sharing.copies_of(index.definition):
+        # Other indexes may share its groups, so its rows move to new ones.
+        texts += [
+            f"SET LOCAL phantom.shard_copies = {copies}",
+            f"""SELECT alter_distributed_table({quote_literal(index.table)},
+                colocate_with => 'none', shard_count => {len(index.groups)})""",
+        ]
+    return texts
 
 
 def changed_meanwhile(index: Index) -> Conflict:
@@ -110,7 +130,41 @@ class Lifecycle:
         await self._catalog.confirm()
         if name in self._catalog.aliases:
             raise bad_name("index", name, "already exists as alias")
-        return definition.with_settings({CREATED: str(self._now_ms())})
+        settled = {CREATED: str(self._now_ms())}
+        if (replicas := expanded_replicas(definition.settings)) is not None:
+            settled[REPLICAS] = str(replicas)
+        return definition.with_settings(settled)
+
+    async def _counting(self, name: str) -> list[str]:
+        """Return the statements of `versions` for a table, once their function exists."""
+        if not self._has_feature(LEVEL_1):
+            return []
+        for attempt in range(ATTEMPTS + 1):
+            if (await self._sessions.execute(SUPERUSER, versions.HAS_FUNCTION)).rows:
+                break
+            try:
+                await self._run(SUPERUSER, versions.CREATE_FUNCTION)
+            except PhantomError as error:
+                if error.sqlstate not in (_DUPLICATE_SCHEMA, _DUPLICATE_FUNCTION):
+                    await self._back_off(error, attempt)
+        return versions.counting(table_name(name))
+
+    async def _run(self, role: str, texts: Sequence[str]) -> None:
+        async with self._sessions.session(role) as session:
+            await session.execute_many([(text, ()) for text in ("BEGIN", *texts, "COMMIT")])
+
+    async def count_sql_writes(self, name: str) -> None:
+        """Give an index of an earlier release the trigger that its conditional writes rely on."""
+        for attempt in range(ATTEMPTS + 1):
+            index = self._catalog.indexes.get(name)
+            if index is None or index.counts_sql_writes or not self._has_feature(LEVEL_1):
+                return
+            try:
+                await self._run(SUPERUSER, await self._counting(name))
+            except PhantomError as error:
+                if error.sqlstate != _NO_TABLE:
+                    await self._back_off(error, attempt)
+            await self._catalog.confirm()
 
     async def succeed(
         self, role: str, old: Index, retired: Definition, name: str, new: Definition
@@ -121,7 +175,7 @@ class Lifecycle:
                 raise changed_meanwhile(old)
             before = self._definitions()
             aliases.check(before | {old.name: retired, name: new}, before)
-            creating = _creating(name, new, self._neighbour_for(new))
+            creating = _creating(name, new, self._neighbour_for(new)) + await self._counting(name)
             try:
                 await self._replace(role, {old: retired}, creating)
             except PhantomError as error:
@@ -140,10 +194,9 @@ class Lifecycle:
             for attempt in range(ATTEMPTS + 1):
                 await self._catalog.reload_if_changed()
                 neighbour = self._neighbour_for(definition)
-                texts = ["BEGIN", *_creating(name, definition, neighbour), "COMMIT"]
+                texts = _creating(name, definition, neighbour) + await self._counting(name)
                 try:
-                    async with self._sessions.session(role) as session:
-                        await session.execute_many([(text, ()) for text in texts])
+                    await self._run(role, texts)
                     break
                 except PhantomError as error:
                     if error.sqlstate == _DUPLICATE_TABLE:
@@ -225,18 +278,29 @@ class Lifecycle:
                     await self._back_off(error, attempt)
         await self._catalog.refresh()
 
+    async def _owner_to_replace(
+        self, role: str, index: Index, new: Definition | None
+    ) -> str | None:
+        """Return the owner of an index that joins an alias, unless that is the caller.
+
+        The catalog checks the owner's right to the alias, and the caller may have more.
+        """
+        old, taken = index.definition.aliases, self._catalog.aliases
+        wanted = new.aliases if new else {}
+        if not any(name in taken and old.get(name) != it for name, it in wanted.items()):
+            return None
+        rows = (await self._sessions.execute(role, _OTHER_OWNER, index.oid)).rows
+        return str(rows[0][0]) if rows else None
+
     async def _replace(
         self, role: str, changes: Mapping[Index, Definition | None], further: Sequence[str] = ()
     ) -> None:
         """Compare and set. The commit conflicts with any change that the statements missed."""
         for definition in changes.values():
             self.check_readable(definition)
-        texts = [
-            f"ALTER TABLE {index.table} SET (phantom.search_mapping = {_literal(it.text)})"
-            if it
-            else f"DROP TABLE {index.table}"
-            for index, it in changes.items()
-        ]
+        texts = []
+        for index, new in changes.items():
+            texts += _changing(index, new, await self._owner_to_replace(role, index, new))
         async with self._sessions.session(role) as session:
             await session.execute_many([(text, ()) for text in ("BEGIN", *texts, *further)])
             await self._catalog.reload()

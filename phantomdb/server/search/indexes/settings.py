@@ -11,13 +11,15 @@ from phantomdb.server.search.values import Json
 
 SHARDS_MAX = 256
 REPLICAS_MAX = 4
-DEFAULTS = {"number_of_shards": "1", "number_of_replicas": "2"}
+REPLICAS, AUTO_EXPAND = "number_of_replicas", "auto_expand_replicas"
+DEFAULTS = {"number_of_shards": "1", REPLICAS: "2"}
 #: Times in milliseconds. Only the node sets the first two, and it does not show the second.
 CREATED = "creation_date"
 ROLLED_OVER = "lifecycle.rollover_date"
 ORIGINATED = "lifecycle.origination_date"
 POLICY_NAME = "lifecycle.name"
 ROLLOVER_ALIAS = "lifecycle.rollover_alias"
+_RANGE = re.compile(r"([0-9]+)-([0-9]+|all)")
 _WORD_LENGTH_MAX = 255
 _DEPTH_MAX = 5
 _DEFAULT_FIELDS_MAX = 1_000
@@ -59,9 +61,24 @@ def _no_time(value: object, name: str) -> str:
 
 
 def _replica_range(value: object, name: str) -> str:
-    if not re.fullmatch(r"false|[0-9]+-([0-9]+|all)", text := _word(value, name)):
+    if (text := _word(value, name)) == "false":
+        return text
+    found = _RANGE.fullmatch(text)
+    if not found or (found[2] != "all" and int(found[1]) > int(found[2])):
         raise illegal(f"[index.{name}] must be false or a range such as 0-1, but is [{text}]")
+    if int(found[1]) > REPLICAS_MAX:
+        raise unsupported(f"[index.{name}] with a lower bound above {REPLICAS_MAX}")
     return text
+
+
+def expanded_replicas(settings: Json) -> int | None:
+    """Return the replicas that `auto_expand_replicas` asks for, if it is set.
+
+    That is its upper bound, since any shard gets its copies only as far as there are nodes.
+    """
+    if not (found := _RANGE.fullmatch(settings.get(AUTO_EXPAND) or "")):
+        return None
+    return REPLICAS_MAX if found[2] == "all" else min(int(found[2]), REPLICAS_MAX)
 
 
 #: Settings that tune Lucene's files, caches and logs. They change no result, and are only kept.
@@ -104,12 +121,12 @@ _READERS: dict[str, Callable[[object, str], object]] = {
     **dict.fromkeys((POLICY_NAME, ROLLOVER_ALIAS), _word),
     **dict.fromkeys((CREATED, ORIGINATED), partial(_integer, 0, values.LONG_MAX)),
     **{name: partial(_fixed_limit, least) for name, least in _LIMITS.items()},
-    "auto_expand_replicas": _replica_range,
+    AUTO_EXPAND: _replica_range,
     "gc_deletes": _no_time,
     "mapping.nested_fields.limit": partial(_integer, 0, values.INT_MAX),
     "mapping.depth.limit": partial(_integer, 1, values.INT_MAX),
     "number_of_shards": partial(_integer, 1, SHARDS_MAX),
-    "number_of_replicas": partial(_integer, 0, REPLICAS_MAX),
+    REPLICAS: partial(_integer, 0, REPLICAS_MAX),
     "refresh_interval": _interval,
     "hidden": _flag,
     "blocks.write": _flag,

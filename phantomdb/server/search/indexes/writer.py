@@ -78,6 +78,10 @@ class Writer:
                 if name not in known and any(it.action != "delete" for it in own):
                     await self.lifecycle.get_or_create(self.role, name)
                 _check_allowed(self.catalog.get(name), own)
+                if not self.catalog.get(name).counts_sql_writes and any(
+                    it.is_conditional for it in own
+                ):
+                    await self.lifecycle.count_sql_writes(name)
                 await self._admit_routing(name, own)
                 rest = await self._run_extending_updates(name, own, pacer)
                 await self._plan(name, rest, waves, pacer)
@@ -146,7 +150,7 @@ class Writer:
                 write.key = write.key or index.key_of(write.id, write.routing)
                 wave = earlier.get(write.key, 0)
                 earlier[write.key] = wave + 1
-                if write.update or write.external or write.if_seq_no is not None:
+                if write.is_conditional:
                     yield wave, partial(rows.write_one, write, self._admit_one)
                 else:
                     alike[wave, index.shard_of(write.key), write.action].append(write)

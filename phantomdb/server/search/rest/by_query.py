@@ -66,6 +66,8 @@ async def _by_query(action: str, call: Call) -> Json:
         return write
 
     job = _Job.read(call, body, write_of)
+    for index in await call.indexes():
+        await call.services.lifecycle.count_sql_writes(index.name)
     reply = await job.run(replace(Search.read(wanted, parameters), is_delete=action == "delete"))
     return {
         k: it for k, it in reply.items() if k not in ("created", "updated" * (action == "delete"))

@@ -113,9 +113,15 @@ async def _put_settings(call: Call) -> Json:
 
     def edit(old: Definition) -> Definition:
         new = given | old.settings if call.flag("preserve_existing") else given
+        if (wanted := settings.expanded_replicas(old.settings | new)) is not None:
+            # The range overrides the number, as in Elasticsearch. It takes no copies away.
+            new = {name: it for name, it in new.items() if name != settings.REPLICAS}
         for name in filter(settings.is_fixed, new):
             if new[name] != old.settings.get(name):
                 raise illegal(f"[index.{name}] cannot be changed")
+        kept = old.settings.get(settings.REPLICAS, settings.DEFAULTS[settings.REPLICAS])
+        if settings.AUTO_EXPAND in given and wanted is not None and wanted > int(kept):
+            new = new | {settings.REPLICAS: str(wanted)}
         changed = old.with_settings(new)
         if changed.analysis is not old.analysis:
             changed.analysis.specs(set())  # A lower limit must still allow the index's filters.

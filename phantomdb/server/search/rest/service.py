@@ -135,10 +135,26 @@ class SearchService:
 
     async def run(self) -> None:
         """Release idle sessions and expired scrolls, until cancelled."""
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._upgrade_indexes)
+            while True:
+                await trio.sleep(_TIDY_S)
+                self._services.sessions.close_old()
+                self._services.cursors.forget_expired()
+
+    async def _upgrade_indexes(self) -> None:
+        """Add the trigger to old indexes, before clients rely on the `_seq_no` that they read."""
+        catalog, lifecycle = self._services.catalog, self._services.lifecycle
         while True:
+            try:
+                await catalog.refresh()
+                for name in list(catalog.indexes):
+                    await lifecycle.count_sql_writes(name)
+                if all(it.counts_sql_writes for it in catalog.indexes.values()):
+                    return
+            except (SearchError, PhantomError) as error:
+                logger.info("cannot upgrade the search indexes yet: %s", error)
             await trio.sleep(_TIDY_S)
-            self._services.sessions.close_old()
-            self._services.cursors.forget_expired()
 
     def scroll_points(self) -> list[PointInTime]:
         """Return the points in time that this node's scrolls have pinned."""

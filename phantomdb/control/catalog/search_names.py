@@ -1,0 +1,106 @@
+"""Keeps a role from taking the name or an alias of a search index that it does not own. Pure.
+
+An alias is an entry in each of its indexes' options, so the owner of any table could join it, or
+become its write index. The search API and SQL both set the option by a schema change, which is
+therefore the place of this rule. Names that no index has yet are free.
+"""
+
+import json
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from phantomdb.base.quoting import quote_literal
+from phantomdb.control.catalog.descriptors import Table
+
+DATABASE, SCHEMA = "postgres", "es"
+_CHECK = """BEGIN
+    IF pg_catalog.current_database() OPERATOR(pg_catalog.=) '{database}' AND NOT ({condition}) THEN
+        RAISE USING ERRCODE = 'insufficient_privilege', MESSAGE = {message};
+    END IF;
+END"""
+
+
+@dataclass(frozen=True, slots=True)
+class Claim:
+    """An index's use of a name: as its own, or as an alias."""
+
+    index: int
+    owner: int = field(compare=False)
+    name: str
+    is_alias: bool
+    is_write_index: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Requirement:
+    """The privileges of one or all of some `owners`, which an index of `claimant` needs."""
+
+    claimant: int
+    owners: frozenset[int]
+    needs_all: bool
+    message: str
+
+    def query(self) -> str:
+        """Return a query that has a row if the claimant has the privileges."""
+        return f"SELECT 1 WHERE {self._condition(f'{self.claimant}::pg_catalog.oid')}"
+
+    def step(self) -> str:
+        """Return a statement that fails unless its session's role has the privileges."""
+        condition, message = self._condition("current_user"), quote_literal(self.message)
+        body = _CHECK.format(database=DATABASE, condition=condition, message=message)
+        return f"DO {quote_literal(body)}"
+
+    def _condition(self, role: str) -> str:
+        return (" AND " if self.needs_all else " OR ").join(
+            f"pg_catalog.pg_has_role({role}, {it}::pg_catalog.oid, 'USAGE')"
+            for it in sorted(self.owners)
+        )
+
+
+def claims_of(table: Table) -> list[Claim]:
+    """Return the names that a table has in the search API: none, unless it is an index."""
+    if table.schema != SCHEMA or table.search_mapping is None or table.sharding is None:
+        return []
+    index = table.oid, table.granted.owner
+    claims = [Claim(*index, table.name, is_alias=False)]
+    # The search API reads no aliases from an option of another shape either.
+    with suppress(ValueError, LookupError, TypeError, AttributeError):
+        aliases = json.loads(table.search_mapping, parse_int=float)["settings"]["aliases"]
+        claims += [
+            Claim(*index, name, is_alias=True, is_write_index=bool(it.get("is_write_index")))
+            for name, it in aliases.items()
+        ]
+    return claims
+
+
+def requirements(wanted: Iterable[Claim], committed: Iterable[Claim]) -> list[Requirement]:
+    """Return the privileges that some claims need, if other indexes have their names.
+
+    A role may add to an alias if it owns one of its indexes, whose documents it could change as
+    well. To direct the writes, it must own the index that takes them, or else all. To turn an
+    alias into an index or the reverse, it must own all.
+    """
+    by_name: dict[str, list[Claim]] = {}
+    for claim in committed:
+        by_name.setdefault(claim.name, []).append(claim)
+    return [
+        _requirement(claim, held)
+        for claim in wanted
+        if claim not in (held := by_name.get(claim.name, []))
+        and any(it.index != claim.index and (it.is_alias or claim.is_alias) for it in held)
+    ]
+
+
+def _requirement(claim: Claim, held: list[Claim]) -> Requirement:
+    needs_all = True
+    if any(it.is_alias != claim.is_alias for it in held):
+        message = f"must own the indexes that have the name [{claim.name}]"
+    elif claim.is_write_index:
+        writers = [it for it in held if it.is_write_index]
+        held, needed = (writers, "the write index") if writers else (held, "all indexes")
+        message = f"must own {needed} of alias [{claim.name}] to direct its writes"
+    else:
+        needs_all = False
+        message = f"must own an index of alias [{claim.name}] to add another"
+    return Requirement(claim.owner, frozenset(it.owner for it in held), needs_all, message)
