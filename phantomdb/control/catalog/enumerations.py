@@ -8,7 +8,14 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from phantomdb.base.errors import AbsentFeature, LimitExceeded, Notice, NotSupported, PhantomError, UsageError
+from phantomdb.base.errors import (
+    AbsentFeature,
+    LimitExceeded,
+    Notice,
+    NotSupported,
+    PhantomError,
+    UsageError,
+)
 from phantomdb.control.catalog.actions import Rename, SetComment, SetOwner, SetSchema
 from phantomdb.control.catalog.alter import without_column
 from phantomdb.control.catalog.decisions import (

@@ -9,7 +9,14 @@ from itertools import count
 
 import trio
 
-from phantomdb.base.errors import AbsentFeature, NoLeader, NotSupported, PhantomError, Refused, UsageError
+from phantomdb.base.errors import (
+    AbsentFeature,
+    NoLeader,
+    NotSupported,
+    PhantomError,
+    Refused,
+    UsageError,
+)
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.decisions import unsupported
 from phantomdb.control.catalog.roles.changes import Denied
