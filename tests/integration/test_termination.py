@@ -142,9 +142,9 @@ def test_arguments_and_privileges_are_checked_before_the_signal(shared_cluster, 
             target.execute("SELECT pg_sleep(30)")
 
 
-def test_an_ordinary_role_is_told_that_it_cannot_signal_other_nodes(shared_cluster, db):
+def test_an_ordinary_role_cannot_signal_a_session_whose_role_is_unknown(shared_cluster, db):
     with session(shared_cluster.nodes[1]) as target, db.transaction(force_rollback=True):
-        db.execute("SET LOCAL ROLE pg_signal_backend")
+        db.execute("SET LOCAL ROLE pg_signal_backend; SET LOCAL phantom.activity_scope = node")
         with pytest.raises(psycopg.errors.InsufficientPrivilege, match="of another node"):
             terminate(db, target.info.backend_pid)
 
