@@ -81,7 +81,7 @@ def restore(
     folder, target = Folder(path, key_in(key_file)), None if at is None else parse_target(at)
     write = partial(_write_directory, output, folder, target, (number, count))
     if data is not None and all(it in (None, False) for it in extraction.values()):
-        result = {"data": str(data)} | write(data)
+        result: dict[str, Any] = {"data": str(data)} | write(data)
     elif data is None and extraction["into"] and (extraction["database"] or extraction["table"]):
         if not find_spec("psycopg"):
             hint = "In a clone of PhantomDB, run: pip install '.[client]'"

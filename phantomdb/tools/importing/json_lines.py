@@ -188,7 +188,7 @@ def make_plan(
         for key, value in members.items():
             if key not in by_key:
                 column = column_for(key, table, options, line)
-                by_key[key] = column and _Field(column, options)
+                by_key[key] = _Field(column, options) if column else None
                 check_distinct([it.column for it in by_key.values() if it], line)
             if field := by_key[key]:
                 field.take(line, value)

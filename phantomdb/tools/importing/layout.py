@@ -166,16 +166,7 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
         first = next(row for row in source.sample() if row.line == first.line)
         header = header and first
 
-    # Take the names from the first source that has them.
-    if options.columns:
-        names = list(options.columns)
-    elif header is not None:
-        names = [cell.strip() for cell in header.cells]
-    elif table is not None:
-        names = [column.name for column in table]
-    else:
-        names = [f"column_{at + 1}" for at in range(len(first.cells))]
-
+    names = _names(header, first, table, options)
     ignored = {_key(name) for name in options.ignored_columns}
     unnamed = {at for at, name in enumerate(names) if not name and "" not in ignored}
 
@@ -211,6 +202,19 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
         has_row_names=has_row_names,
         drops_row_names=drops_row_names,
     )
+
+
+def _names(
+    header: Row | None, first: Row, table: Sequence[Column] | None, options: Options
+) -> list[str]:
+    """Return the names of the fields, from the first source that has them."""
+    if options.columns:
+        return list(options.columns)
+    if header is not None:
+        return [cell.strip() for cell in header.cells]
+    if table is not None:
+        return [column.name for column in table]
+    return [f"column_{at + 1}" for at in range(len(first.cells))]
 
 
 def _has_row_names(header: Row, sample: Sequence[Row]) -> bool:

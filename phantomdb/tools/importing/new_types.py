@@ -93,6 +93,7 @@ class Numbers(Guess):
 
     @override
     def accepts(self, line: int, text: str) -> bool:
+        """Take a value, unless it is no number or would lose its meaning as one."""
         if len(text) > _NUMERIC_CHARS_MAX:
             return False
         if text.isdigit():
@@ -139,6 +140,7 @@ class Numbers(Guess):
     @property
     @override
     def fits(self) -> bool:
+        """Whether the column has digits, and is not one of versions or dialling codes."""
         # Programs write no zeros at the end, or equally many digits. 1.9 and 1.10 are neither.
         are_versions = self._majors is not None and not self._majors[0].isdisjoint(self._majors[1])
         are_dialled = self._has_plus and not self._has_minus
@@ -146,12 +148,14 @@ class Numbers(Guess):
 
     @override
     def doubt(self) -> BadFile | None:
+        """Return the error for groups of digits or signs that no other value explains."""
         if not (self._dressed.keys() - self._proved).issuperset(self.conventions):
             return None
         return self._or_text(*self._dressed[self.conventions[0]], "numeric")
 
     @override
     def type_name(self, convention: str) -> str:
+        """Return `int8` if it holds all values, or else `numeric`."""
         return "numeric" if convention in self._wide else "int8"
 
 
@@ -167,6 +171,7 @@ class Moments(Guess):
 
     @override
     def accepts(self, line: int, text: str) -> bool:
+        """Take a value, unless it is no date, or a timestamp would change its time."""
         if text.isdigit() or _RELEASE.fullmatch(text):
             return False
         if not (readings := self._readings(line, text)):
@@ -182,17 +187,20 @@ class Moments(Guess):
     @property
     @override
     def fits(self) -> bool:
+        """Whether the column has dates, and either all or none of them have zones."""
         # Among times with zones, one without would get that of the session.
         return len(self._types) == 1 or self._types == {"date", "timestamp"}
 
     @override
     def doubt(self) -> BadFile | None:
+        """Return the error for three short numbers, which need not be a date."""
         if self._short_year is None or len(self.conventions) > 1:
             return None
         return self._or_text(*self._short_year, "date")
 
     @override
     def type_name(self, convention: str) -> str:
+        """Return the type that has all parts of the values."""
         return max(self._types, key=len)
 
 
@@ -204,14 +212,17 @@ class Truths(Guess):
 
     @override
     def accepts(self, line: int, text: str) -> bool:
+        """Take a value if it is `true` or `false`."""
         self._has_values = True
         return text.lower() in ("true", "false")
 
     @property
     @override
     def fits(self) -> bool:
+        """Whether the column has a value."""
         return self._has_values
 
     @override
     def type_name(self, convention: str) -> str:
+        """Return `bool`."""
         return "bool"
