@@ -6,7 +6,10 @@ from click.testing import CliRunner
 from kit import stand_in
 from kit.cluster import running_cluster
 
+from phantomdb.base.world import Address
 from phantomdb.cli.status import status
+from phantomdb.client import view
+from phantomdb.client.admin import Admin
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import free_ports
 
@@ -58,3 +61,25 @@ def test_an_address_without_a_port_is_a_mistake_of_usage():
     result = CliRunner().invoke(status, ["--address", "localhost"])
     assert result.exit_code == 2
     assert "HOST:PORT" in result.stderr
+
+
+def test_a_login_is_used_only_to_ask_for_the_details_of_damage(monkeypatch):
+    def cluster(*damage):
+        member = {"name": "n1", "role": "leader", "state": "running", "host": "h", "port": 1}
+        member |= {"api_url": "", "timeline": 1, "lag": 0, "damage": damage}
+        return json.dumps({"members": [member], "groups": []})
+
+    def shown(*damage):
+        seen = view.read(cluster(*damage).encode(), Address("127.0.0.1", 1))
+        monkeypatch.setattr(view, "look", lambda *_: seen)
+        return CliRunner().invoke(status, [], env={"PHANTOMDB_TOKEN": "t"}).stdout
+
+    tokens = []
+
+    def ask(admin, *_):
+        tokens.append(admin.token)
+        return cluster("rows of salaries differ")
+
+    monkeypatch.setattr(Admin, "ask", ask)
+    assert ("healthy" in shown(), tokens) == (True, [])
+    assert ("salaries" in shown("withheld"), tokens) == (True, ["t"])
