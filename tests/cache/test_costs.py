@@ -242,9 +242,9 @@ def test_a_write_that_seems_to_change_nothing_checks_the_stored_row(raw, db):
 
 def test_a_write_of_a_remembered_row_keeps_an_update_in_sql(raw, db):
     def update(assignment):
-        raw("SET", "n", 0)
-        assert [raw("INCR", "n") for _ in range(2)] == [":1", ":2"]
-        assert raw("APPEND", "n", 0) == ":2"
+        raw("DEL", "n")
+        # The first may find an outdated row, and is then not remembered.
+        assert [raw("APPEND", "n", digit) for digit in "20"] == [":1", ":2"]
         db.execute(f"UPDATE kv.keys0 SET {assignment} WHERE id = phantom.kv_id('n')")
 
     update("value = phantom.kv_add(value, 5)")
