@@ -1,6 +1,6 @@
 """A condition that tells equal values apart does not move below the operation that compares them.
 
-PostgreSQL moves some of these conditions itself, so the reference is the same query behind OFFSET 0.
+PostgreSQL moves some of these conditions itself, so the reference is the query behind OFFSET 0.
 """
 
 import pytest

@@ -58,6 +58,20 @@ SELECT k FROM unread WHERE k = coalesce((SELECT min(k) FROM unread_keys), (SELEC
 
 SELECT nextval('unread_numbers')
 
+WITH w AS (SELECT set_config('unread.mark', 'x', false) AS x) SELECT coalesce(s, (SELECT x FROM w)) FROM unread
+
+SELECT current_setting('unread.mark', true)
+
+WITH w AS (SELECT pg_advisory_lock(77001)::text AS x) SELECT coalesce(s, (SELECT x FROM w)) FROM unread
+
+SELECT pg_advisory_unlock(77001)
+
+WITH w AS (SELECT unread_fail(1) AS x) SELECT coalesce(k, (SELECT x FROM w), (SELECT x FROM w)) FROM unread
+
+WITH w AS MATERIALIZED (SELECT unread_fail(k) AS x FROM unread) SELECT CASE WHEN k > 9 THEN (SELECT max(x) FROM w) END FROM unread
+
+SELECT CASE WHEN k > 9 THEN (SELECT count(*) FROM unread_keys WHERE unread_fail(1) > 0) END FROM unread
+
 # A routine's branch is not computed for constant arguments.
 CREATE FUNCTION unread_ratio(a int, b int) RETURNS int LANGUAGE plpgsql AS $$ BEGIN IF a > 100 THEN RETURN 1 / b; END IF; RETURN 0; END $$
 
@@ -108,7 +122,7 @@ SELECT n, c FROM (SELECT n, sum(s::int) AS total, count(*) AS c, 1 / n AS q FROM
 
 SELECT count(*) FROM (SELECT sum(1 / n) FROM unread) s
 
-SELECT k, r FROM (SELECT k, sum(1 / n) OVER w AS total, rank() OVER w AS r, rank() OVER (ORDER BY s::int) AS other FROM unread WINDOW w AS (ORDER BY k)) s ORDER BY k
+SELECT k, r FROM (SELECT k, sum(1 / n) OVER w AS total, rank() OVER w AS r, min(s::int) OVER () AS other FROM unread WINDOW w AS (ORDER BY k)) s ORDER BY k
 
 SELECT k FROM (SELECT k, 1 / n AS q FROM unread UNION ALL SELECT k, s::int FROM unread) s ORDER BY k
 
@@ -157,7 +171,11 @@ SELECT k, other FROM unread_view JOIN unread_keys USING (k) ORDER BY k
 
 SELECT k, CASE WHEN n <> 0 THEN q END FROM unread, LATERAL (SELECT 1 / n AS q) a ORDER BY k
 
-SELECT k, other FROM unread_view ORDER BY k
+SELECT k, q FROM unread_keys LEFT JOIN (SELECT k, 1 / (k - 2) AS q FROM generate_series(1, 3) k) s USING (k) ORDER BY k
+
+SELECT u.k, q, r FROM unread u LEFT JOIN (SELECT k, k + 1 AS q, coalesce(k, 0) + 1 AS r FROM unread_keys) s USING (k) ORDER BY 1
+
+SELECT max(other) FROM unread_view
 
 # The rows that EXCEPT removes meet no condition above it.
 SELECT * FROM (SELECT n FROM unread EXCEPT SELECT 0) s WHERE 1 / n > 0

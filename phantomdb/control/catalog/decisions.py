@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, NamedTuple, Protocol
 
-from phantomdb.base.errors import AbsentFeature, Notice, NotSupported, PhantomError
+from phantomdb.base.errors import AbsentFeature, Notice, PhantomError
 from phantomdb.control.catalog.descriptors import Descriptor
 
 #: The SQLSTATE of a plain notice.

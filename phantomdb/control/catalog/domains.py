@@ -6,7 +6,7 @@ Both kinds are made of columns. They are renamed, moved and dropped like enum ty
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from phantomdb.base.errors import AbsentFeature, Conflict, NotSupported
+from phantomdb.base.errors import AbsentFeature, Conflict
 from phantomdb.control.catalog.decisions import Decision, DuplicateObject, UndefinedObject, skipped
 from phantomdb.control.catalog.descriptors import (
     COMPOSITE_BITS,

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import ClassVar
 
-from phantomdb.base.errors import AbsentFeature, NotSupported
+from phantomdb.base.errors import AbsentFeature
 from phantomdb.control.catalog import parameters
 from phantomdb.control.catalog.decisions import (
     Decision,

@@ -7,7 +7,7 @@ import re
 from dataclasses import astuple, dataclass
 from typing import NamedTuple
 
-from phantomdb.base.errors import AbsentFeature, NotSupported, UsageError
+from phantomdb.base.errors import AbsentFeature, UsageError
 
 LIBC, ICU = "c", "i"
 #: The OID of the collation `default`.

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from phantomdb.base.errors import AbsentFeature, Notice, NotSupported
+from phantomdb.base.errors import AbsentFeature, Notice
 from phantomdb.control.catalog.decisions import SUCCESS, Decision, DuplicateTable, WrongObjectType
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import FIRST_SET

@@ -1,6 +1,6 @@
 """Compiles a block's DECLARE section: variables, aliases and bound cursors."""
 
-from phantomdb.control.routines.errors import SYNTAX, UNDEFINED, UNSUPPORTED
+from phantomdb.control.routines.errors import SYNTAX, UNDEFINED
 from phantomdb.control.routines.program import BoundCursor, Json, Place, Program, Scope
 from phantomdb.control.routines.tokens import Token
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Any, Literal, NamedTuple
 
-from phantomdb.control.routines.errors import UNSUPPORTED, SYNTAX, TOO_LARGE, CompileError
+from phantomdb.control.routines.errors import SYNTAX, TOO_LARGE, UNSUPPORTED, CompileError
 from phantomdb.control.routines.tokens import Reader
 
 FORMAT = 1

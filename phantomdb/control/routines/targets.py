@@ -1,6 +1,6 @@
 """Reads the variables that a statement assigns."""
 
-from phantomdb.control.routines.errors import SYNTAX, TOO_LARGE, UNSUPPORTED
+from phantomdb.control.routines.errors import SYNTAX, TOO_LARGE
 from phantomdb.control.routines.program import Json, Program
 
 #: PostgreSQL's limit on the variables after INTO.

@@ -21,7 +21,7 @@ use super::tokens::{Token, Tokens};
 /// the parser's threads bounds their sum.
 const FREE_BYTES: usize = 4 << 20;
 /// The copies of a text that exist at once: in the scanner, in the grammar's tree, in its encoding and in ours.
-const TEXT_COPIES: usize = 5;
+const TEXT_COPIES: usize = 6;
 /// The bytes of a node apart from the `Node` itself: its box, and its forms in the grammar and in the binder.
 const OTHER_BYTES: usize = 200;
 

@@ -18,6 +18,8 @@ use super::{CHUNK_BYTES, budget, constants, ffi, position_of};
 const TEXT_BYTES_MIN: usize = 2 << 10;
 /// The minimum number of such rows.
 const ROWS_MIN: usize = 16;
+/// The minimum length of a batch in bytes, except for the last.
+const BATCH_BYTES_MIN: usize = 4 << 10;
 /// The most batches of a statement. The grammar skips blanks up to each, so that its locations are right.
 const BATCHES_MAX: usize = 32;
 
@@ -54,7 +56,7 @@ fn find(text: &str) -> Option<Found> {
     let first_ends = next_row(&mut tokens)?.end;
 
     // Group the other rows into batches.
-    let batch_bytes = CHUNK_BYTES.max(text.len() / BATCHES_MAX);
+    let batch_bytes = BATCH_BYTES_MIN.max(text.len() / BATCHES_MAX);
     let mut batches: Vec<Range<usize>> = Vec::new();
     let mut count = 0;
     while tokens.next().is_some() && tokens.last_text() == b"," {

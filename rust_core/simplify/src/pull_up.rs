@@ -1,7 +1,7 @@
 //! Subqueries of FROM that only filter and compute become part of the query around them.
 //!
-//! On the nullable side of an outer join, unmatched rows need NULL in every column, so only plain
-//! columns and NULLs are pulled up there, and the conditions of the subquery become those of the join.
+//! On the nullable side of an outer join, unmatched rows need NULL in every column, so only columns and
+//! strict calls on them are pulled up there, and the conditions of the subquery become those of the join.
 //!
 //! A costly column normally keeps its subquery in place, where a shard can compute it. It is pulled up where the
 //! subquery would compute it for rows that never need it, and might fail on those:
@@ -14,7 +14,7 @@ use phantom_base::Map;
 use phantom_query::bound::{
     Branching, Command, Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows,
 };
-use phantom_types::Datum;
+use phantom_types::{Datum, catalog};
 
 use super::parts::{Values, handed, replace, replace_in};
 
@@ -229,6 +229,21 @@ fn only_computes(query: &Query) -> bool {
         && !query.is_security_barrier()
 }
 
+/// Whether an expression is NULL, and computes nothing, if all its columns are NULL.
+fn is_strict(expr: &Expr) -> bool {
+    let is_value = |operand: &Expr| matches!(operand.kind, ExprKind::Const(_) | ExprKind::Param(_));
+    match &expr.kind {
+        ExprKind::Column { .. } => true,
+        ExprKind::Relabel(of) | ExprKind::CastByText(of) => is_strict(of),
+        ExprKind::Call(oid, arguments) => {
+            catalog::procedure(*oid).is_some_and(|procedure| procedure.strict)
+                && !arguments.iter().all(is_value)
+                && arguments.iter().all(|argument| is_value(argument) || is_strict(argument))
+        }
+        _ => false,
+    }
+}
+
 /// Whether a subquery can be pulled up whole.
 fn is_simple(nested: &Nested, may_lack: bool, is_late: impl Fn(u16, &Expr) -> bool) -> bool {
     let query = &nested.query;
@@ -236,7 +251,11 @@ fn is_simple(nested: &Nested, may_lack: bool, is_late: impl Fn(u16, &Expr) -> bo
         |expr: &Expr| matches!(expr.kind, ExprKind::Column { .. } | ExprKind::Const(Datum::Null));
     let is_cheap = |expr: &Expr| expr.size() <= VALUE_MAX && !expr.has_subquery();
     let fits = |attnum, expr: &Expr| {
-        is_plain(expr) || !may_lack && (is_cheap(expr) || is_late(attnum, expr))
+        if may_lack {
+            is_plain(expr) || is_cheap(expr) && is_strict(expr)
+        } else {
+            is_cheap(expr) || is_late(attnum, expr)
+        }
     };
     // Outer references stay valid after the pull-up, except on the nullable side of an outer join.
     !query.from.is_empty()

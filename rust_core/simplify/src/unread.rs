@@ -15,7 +15,7 @@ type Columns = Set<(u16, u16)>;
 
 /// Removes the unread columns in a query and in those inside it. It must run before constants are folded.
 pub fn drop_unread_columns(query: &mut Query) {
-    if !query.is_nested() {
+    if query.derived().next().is_none() && !query.is_nested() {
         return;
     }
     // A LATERAL item that has lost columns may no longer read those of an earlier item.

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
-from phantomdb.base.errors import AbsentFeature, Notice, NotSupported
+from phantomdb.base.errors import AbsentFeature, Notice
 from phantomdb.control.catalog.decisions import WARNING, Decision, updated
 from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
 from phantomdb.control.catalog.distribution.residents import with_marked_parents

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar
 
-from phantomdb.base.errors import AbsentFeature, Notice, NotSupported, PhantomError
+from phantomdb.base.errors import AbsentFeature, Notice, PhantomError
 from phantomdb.control.catalog.actions import SetComment, SetOwner
 from phantomdb.control.catalog.decisions import SUCCESS, Decision, updated
 from phantomdb.control.catalog.descriptors import Descriptor, Table

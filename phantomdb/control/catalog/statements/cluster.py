@@ -1,6 +1,6 @@
 """CLUSTER. Rows are always stored in the order of the primary key, and can have no other."""
 
-from phantomdb.base.errors import AbsentFeature, NotSupported
+from phantomdb.base.errors import AbsentFeature
 from phantomdb.control.catalog.alter.hints import CLUSTER, Hinted, set_hint
 from phantomdb.control.catalog.decisions import (
     Change,

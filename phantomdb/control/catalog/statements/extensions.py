@@ -6,7 +6,7 @@ with a reserved name, which `pg_extension` then shows.
 
 from dataclasses import dataclass
 
-from phantomdb.base.errors import AbsentFeature, Notice, NotSupported
+from phantomdb.base.errors import AbsentFeature, Notice
 from phantomdb.control.catalog.decisions import (
     Change,
     Decision,

@@ -229,11 +229,12 @@ impl Query {
         self.has_call() || self.is_volatile() || self.reads_common()
     }
 
-    /// Whether reading one of its WITH queries, at any depth, may have effects. A write runs even without a reader.
+    /// Whether reading one of its WITH queries, at any depth, may have effects, or call a routine, whose error cannot be deferred.
+    /// A write runs even without a reader.
     pub fn has_effects_in_with(&self) -> bool {
         let mut found = self.with.iter().filter(|common| !common.query.is_write()).any(|common| {
             let mut parts = common.recursion.iter().map(|it| &it.query).chain([&common.query]);
-            parts.any(|part| part.is_volatile() || part.has_locks())
+            parts.any(|part| part.is_volatile() || part.has_locks() || part.has_call())
         });
         self.for_each_query(&mut |inside| found = found || inside.has_effects_in_with());
         found

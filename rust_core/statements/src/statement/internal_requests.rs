@@ -424,8 +424,10 @@ type Visit<'a> = dyn FnMut(&mut Expr, bool) + 'a;
 /// Calls `visit` for the calls of a query that use the session, always in the same order. `is_certain` says
 /// whether the query runs exactly once.
 fn visit_query(query: &mut Query, is_certain: bool, visit: &mut Visit<'_>) {
+    let scanned = scanned_commons(query);
     for common in &mut query.with {
-        visit_query(&mut common.query, is_certain && common.recursion.is_none(), visit);
+        let runs_once = common.recursion.is_none() && scanned.contains(&common.number);
+        visit_query(&mut common.query, is_certain && runs_once, visit);
         if let Some(recursion) = &mut common.recursion {
             visit_query(&mut recursion.query, false, visit);
         }
@@ -447,6 +449,32 @@ fn visit_query(query: &mut Query, is_certain: bool, visit: &mut Visit<'_>) {
     let is_certain = has_one_row && filter.is_none() && query.checks.is_empty();
     query.for_each_expr_mut(&mut |expr| visit_expr(expr, is_certain, visit));
     (query.filter, query.from) = (filter, from);
+}
+
+/// The numbers of a query's WITH queries that write, or that a FROM reads. Expressions may never reach the others.
+fn scanned_commons(query: &Query) -> Vec<u16> {
+    fn add_scanned(query: &Query, numbers: &mut Vec<u16>) {
+        for derived in query.derived() {
+            match &derived.rows {
+                Rows::Common(number) => numbers.push(*number),
+                Rows::Query(nested) => add_scanned(&nested.query, numbers),
+                Rows::Set { of, .. } => of.iter().for_each(|arm| add_scanned(arm, numbers)),
+                Rows::Values(_) | Rows::Gathered(_) | Rows::Calls { .. } => {}
+            }
+        }
+    }
+
+    let mut numbers = Vec::new();
+    if !query.with.is_empty() {
+        add_scanned(query, &mut numbers);
+    }
+    for common in query.with.iter().rev() {
+        if common.query.is_write() || common.query.is_merge() || numbers.contains(&common.number) {
+            numbers.push(common.number);
+            add_scanned(&common.query, &mut numbers);
+        }
+    }
+    numbers
 }
 
 fn visit_tree(tree: &mut JoinTree, is_certain: bool, visit: &mut Visit<'_>) {

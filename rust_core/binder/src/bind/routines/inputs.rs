@@ -42,6 +42,23 @@ fn is_plain_select(query: &Query) -> bool {
         && !query.is_nested()
 }
 
+/// Collects the subqueries with calls that CASE, COALESCE or OR may skip.
+fn add_branch_queries(expr: &Expr, is_in_branch: bool, found: &mut Vec<Query>) {
+    if let ExprKind::Subquery(subquery) = &expr.kind
+        && is_in_branch
+        && subquery.nested.query.has_call()
+    {
+        found.push(subquery.nested.query.clone());
+    }
+    let has_branches =
+        matches!(expr.kind, ExprKind::Case { .. } | ExprKind::Coalesce(_) | ExprKind::Or(_));
+    let mut is_skippable = is_in_branch;
+    expr.for_each_operand(&mut |operand| {
+        add_branch_queries(operand, is_skippable, found);
+        is_skippable |= has_branches;
+    });
+}
+
 /// Visits the operands of an expression until one fails.
 pub(super) fn try_operands(
     expr: &mut Expr,
@@ -97,6 +114,16 @@ impl<'b, 'a> Hoisting<'b, 'a> {
     /// Hoists the calls in LIMIT and its like, and stable calls on constants in conditions, as in `tenant = my_tenant()`.
     /// The latter stay if the statement changes settings, which they may read.
     pub fn hoist_constants(&mut self, query: &mut Query, changes_settings: bool) -> Result<()> {
+        self.hoist_in(query, changes_settings, true)
+    }
+
+    /// Like `hoist_constants`, for a query that a branch may skip unless `is_reached`.
+    fn hoist_in(
+        &mut self,
+        query: &mut Query,
+        changes_settings: bool,
+        is_reached: bool,
+    ) -> Result<()> {
         let ends = query.windows.iter_mut().flat_map(|it| [&mut it.frame.start, &mut it.frame.end]);
         let counts = ends
             .filter_map(|end| end.offset_mut())
@@ -119,9 +146,22 @@ impl<'b, 'a> Hoisting<'b, 'a> {
                     pending.extend([left.as_mut(), right]);
                 }
             }
-            query.filter.iter_mut().try_for_each(|filter| self.hoist_stable(filter))?;
+            // PostgreSQL's planner evaluates the calls that a column is compared with, even in a branch, but no others.
+            let conditions = match &mut query.filter {
+                Some(Expr { kind: ExprKind::And(of), .. }) => of.as_mut_slice(),
+                filter => filter.as_mut_slice(),
+            };
+            for condition in conditions.iter_mut().filter(|it| is_reached || it.reads_columns()) {
+                self.hoist_stable(condition)?;
+            }
         }
-        try_inside(query, &mut |inside| self.hoist_constants(inside, changes_settings))
+
+        let mut in_branches = Vec::new();
+        query.for_each_expr(&mut |expr| add_branch_queries(expr, false, &mut in_branches));
+        try_inside(query, &mut |inside| {
+            let is_skippable = in_branches.contains(inside);
+            self.hoist_in(inside, changes_settings, is_reached && !is_skippable)
+        })
     }
 
     /// The call whose rows are all that the statement returns, as in CALL and `SELECT * FROM f()`.
