@@ -50,6 +50,9 @@ def test_functions_and_types_of_a_later_level_wait_for_the_last_node(tmp_path):
         settled(lambda: db.execute(ROUTINE))
         newer_sql.set_up(db)
         assert newer_sql.refusals(db, NEWER + OLDER) == dict.fromkeys(NEWER, "55000")
+        handled = """DO $$ BEGIN PERFORM to_number(name, 'L9') FROM mixed;
+            EXCEPTION WHEN object_not_in_prerequisite_state OR OTHERS THEN NULL; END $$"""
+        assert newer_sql.refusals(db, [handled]) == {handled: "55000"}
         old.stop()
         is_old.unlink()
         old.start()

@@ -25,6 +25,7 @@ pub mod editor;
 mod ffi;
 mod guard;
 mod literals;
+mod position;
 mod split;
 mod thread;
 mod tokens;
@@ -41,6 +42,7 @@ pub use literals::Shape;
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
 
+pub use position::position_of;
 pub use split::{Piece, Splitter, split};
 pub use thread::on_parser_thread;
 pub use values::{for_each_row, is_alone, row_count};
@@ -103,15 +105,6 @@ fn parse_whole(text: &str) -> Result<protobuf::ParseResult> {
         }
     }
     ffi::parse(text)
-}
-
-/// The 1-based position, in characters, of a byte offset of `text`: field P of an error.
-///
-/// An offset below zero (the grammar's "unknown") has position 0, which is "absent".
-pub fn position_of(text: &str, byte_offset: i32) -> u32 {
-    let Ok(offset) = usize::try_from(byte_offset) else { return 0 };
-    let before = text.char_indices().take_while(|(at, _)| *at < offset).count();
-    u32::try_from(before + 1).unwrap_or(0)
 }
 
 #[cfg(test)]

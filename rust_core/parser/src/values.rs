@@ -11,8 +11,10 @@ use std::ops::Range;
 use pg_query::protobuf::{self, AConst, Node, SelectStmt, a_const, node};
 use phantom_base::{Error, Result};
 
+use super::chunk::CHUNK_BYTES;
+use super::position::position_of;
 use super::tokens::{Token, Tokens};
-use super::{CHUNK_BYTES, budget, constants, ffi, position_of};
+use super::{budget, constants, ffi};
 
 /// The minimum length of a text whose rows are cut out, in bytes.
 const TEXT_BYTES_MIN: usize = 2 << 10;
