@@ -59,6 +59,15 @@ def test_a_function_that_runs_in_the_executor_hides_no_refusal(db):
         db.execute("SELECT shown(id + 'NaN'::numeric) FROM t")
 
 
+def test_others_does_not_hide_a_key_that_postgresql_would_compress(node):
+    insert = "INSERT INTO keys VALUES (repeat('x', 9000))"
+    with session(node) as db:
+        db.execute("CREATE TEMPORARY TABLE keys (v text UNIQUE)")
+        with pytest.raises(psycopg.errors.ProgramLimitExceeded):
+            db.execute(BLOCK.format(insert, "others"))
+        db.execute(BLOCK.format(insert, "program_limit_exceeded"))
+
+
 def test_others_does_not_hide_a_lack_of_memory(tmp_path):
     large = "PERFORM array_agg(repeat('x', 1000)) FROM generate_series(1, 50000)"
     with (
