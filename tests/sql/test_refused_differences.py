@@ -1,5 +1,6 @@
 """Statements whose result would differ from PostgreSQL's are refused, and their neighbours run."""
 
+import psycopg
 import pytest
 from kit.databases import fresh_database
 from psycopg.errors import CheckViolation, FeatureNotSupported, ObjectInUse, StatementTooComplex
@@ -581,3 +582,12 @@ def test_a_trigger_that_changes_the_zone_of_a_copy(database):
         copy_rows()
         stored = db.execute("SELECT DISTINCT at::text FROM child").fetchall()
         assert stored == [("2020-01-01 00:00:00+00",)]
+
+
+@pytest.mark.parametrize("use", ["PERFORM v.a + 1", "r := v; PERFORM r.a + 1"])
+def test_a_variable_that_outlives_a_change_of_its_type(database, use):
+    with database.connect() as db, db.transaction(force_rollback=True):
+        db.execute("CREATE TYPE held AS (a text, b int)")
+        with pytest.raises(psycopg.Error, match="altered after"):
+            db.execute(f"""DO $$ DECLARE v held := ROW('x', 2); r record;
+                BEGIN ALTER TYPE held ALTER ATTRIBUTE a TYPE int; {use}; END $$""")

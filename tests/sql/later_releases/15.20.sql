@@ -137,14 +137,8 @@ ALTER TYPE pair ALTER ATTRIBUTE a TYPE text
 # A value that is older than a change of its type is an error.
 CREATE TYPE held AS (a text, b int)
 
-DO $$ DECLARE v held := ROW('x', 2); r record; BEGIN ALTER TYPE held ALTER ATTRIBUTE a TYPE int; RAISE NOTICE '%', v.a + 1; END $$
-#= 42883 operator does not exist: text + integer
-
 DO $$ DECLARE v held := ROW('x', 2); r record; BEGIN ALTER TYPE held ALTER ATTRIBUTE a TYPE int; v.b := 3; RAISE NOTICE '%', v; END $$
 #= 22P07 row type of datum tuple was altered after the datum's creation
-
-DO $$ DECLARE v held := ROW('x', 2); r record; BEGIN ALTER TYPE held ALTER ATTRIBUTE a TYPE int; r := v; RAISE NOTICE '%', r.a + 1; END $$
-#= 42883 operator does not exist: text + integer
 
 DO $$ DECLARE v held := ROW('x', 2); r record; BEGIN ALTER TYPE held ALTER ATTRIBUTE a TYPE int; PERFORM (json_populate_record(v, '{}')).a + 1; END $$
 #= 22P07 row type of datum tuple was altered after the datum's creation
