@@ -5,7 +5,7 @@ from contextlib import ExitStack
 import pytest
 from kit.databases import Database, fresh_database
 from kit.frontend import Frontend
-from kit.sqlfile import assert_same_answers, compare
+from kit.sqlfile import assert_same_answers
 
 SCHEMA = """
     GRANT CREATE ON SCHEMA public TO keeper;
@@ -20,7 +20,7 @@ SCHEMA = """
     CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql
         AS $$ BEGIN RAISE NOTICE '% as %', TG_WHEN, current_user; RETURN NULL; END $$;
     REVOKE ALL ON FUNCTION spare, told FROM PUBLIC;
-    CREATE DOMAIN box AS int DEFAULT spare()"""
+    CREATE DOMAIN slot AS int DEFAULT spare()"""
 THINGS = "CREATE TABLE things (site int NOT NULL, n int, box {box})"
 KEY = "ALTER TABLE things ADD FOREIGN KEY (site, box) REFERENCES boxes {actions}"
 ROWS = """
@@ -39,7 +39,7 @@ DEFAULTS = {
     "sequence": "int DEFAULT nextval('spares')",
     "notice": "int DEFAULT told()",
     "role": "int DEFAULT CASE current_user WHEN 'keeper' THEN 1 ELSE 2 END",
-    "domain": "box",
+    "domain": "slot",
     "literal": "int DEFAULT 1",
 }
 
@@ -54,6 +54,12 @@ def ports(oracle, node):
             stack.callback(outside.execute, "DROP ROLE keeper, clerk")
             stack.enter_context(fresh_database(port, "actions"))
         yield ports
+
+
+def outcome(answer):
+    """Leave out an error's text, which may name another partition or show more of the key."""
+    notices = [notice["M"] for notice in answer.notices]
+    return answer.sqlstate, answer.tags, sorted(answer.rows, key=repr), notices
 
 
 def as_clerk(changes):
@@ -71,7 +77,7 @@ def test_a_default_is_computed_as_the_childs_owner(ports, layout, default):
             CREATE TABLE low PARTITION OF things FOR VALUES FROM (0) TO (3);
             CREATE TABLE high (box int DEFAULT 4, n int, site int NOT NULL);
             ALTER TABLE things ATTACH PARTITION high DEFAULT"""
-        things = things.replace("box int DEFAULT 4", "box box") if default == "domain" else things
+        things = things.replace("box int DEFAULT 4", "box slot") if default == "domain" else things
     key = KEY.format(actions="ON DELETE SET DEFAULT (box) ON UPDATE CASCADE")
     with ExitStack() as stack:
         theirs, ours = (
@@ -85,7 +91,7 @@ def test_a_default_is_computed_as_the_childs_owner(ports, layout, default):
         for session in (theirs, ours):
             assert not session.query(f"{key}; {ROWS}").errors
         for sql in as_clerk(CHANGES):
-            assert compare(theirs.query(sql), ours.query(sql), sql) == [], sql
+            assert outcome(ours.query(sql)) == outcome(theirs.query(sql)), sql
 
 
 @pytest.mark.parametrize(
@@ -104,7 +110,7 @@ def test_each_change_of_a_parent_has_its_own_action(ports, actions):
         WHEN MATCHED AND s.id = 2 THEN DELETE WHEN MATCHED THEN UPDATE SET id = 13"""
     script = [SCHEMA, things, KEY.format(actions=actions), ROWS]
     script += ["INSERT INTO things VALUES (7, 6, 2), (7, 7, 3)"]
-    assert_same_answers(ports, "actions", [*script, *as_clerk([*CHANGES, both])])
+    assert_same_answers(ports, "actions", [*script, *as_clerk([both, *CHANGES])])
 
 
 def test_actions_that_cannot_be_told_apart_are_refused(node):

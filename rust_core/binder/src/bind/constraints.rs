@@ -21,10 +21,12 @@ pub(super) fn set_constraints(
     let mut named = Vec::new();
     for range in &set.constraints {
         let Some(Node::RangeVar(range)) = inner(Some(range)) else { continue };
-        if range.schemaname == BY_OID {
+        // The session refuses these forms if a client sends them itself.
+        let may_name_oids = !binder.routines.is_in_users_routine;
+        if may_name_oids && range.schemaname == BY_OID {
             return Ok(due_constraints(binder, oids_of(set)));
         }
-        if range.schemaname == TRIGGERS_BY_OID {
+        if may_name_oids && range.schemaname == TRIGGERS_BY_OID {
             let body = deferred_firings(binder, oids_of(set));
             return Ok((Bound::Other(Box::new(body)), Vec::new()));
         }

@@ -154,7 +154,7 @@ fn expression_key(
             "a parameter or a value of the session in a statistics expression",
         ));
     }
-    if expr.ty.is_pseudo() || expr.ty == TypeId::VOID {
+    if matches!(expr.ty, TypeId::RECORD | TypeId::RECORD_ARRAY | TypeId::VOID) {
         let message = format!("expression has pseudo-type {}", binder.type_name(expr.ty));
         return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }

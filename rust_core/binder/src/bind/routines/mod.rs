@@ -137,6 +137,8 @@ pub struct Routines {
     pub is_used: bool,
     /// Whether the statement is the action of a foreign key, which writes its table regardless of FORCE ROW LEVEL SECURITY.
     pub is_action: bool,
+    /// Whether the statement is one of any other routine.
+    pub is_in_users_routine: bool,
     /// Whether an expression is bound only to be printed, so that its calls must stay as they are.
     pub is_printed: bool,
     /// Whether stored calls take the session's zone, formats and overloads, instead of those of their definition.

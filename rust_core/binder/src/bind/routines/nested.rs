@@ -120,6 +120,7 @@ fn prepare_nested(
     binder.literals.kept =
         environment.literals.clone().filter(|it| it.is_current(context.catalog, context.settings));
     binder.routines.is_action = environment.is_action;
+    binder.routines.is_in_users_routine = !environment.is_action;
     binder.routines.reader = reader_of(usage, environment);
     locking_cursor::enter(&mut binder, environment);
     let takes_variables = matches!(
@@ -154,11 +155,10 @@ fn prepare_nested(
         let message = format!("there is no parameter ${}", at + 1);
         return Err(Error::new(sqlstate::UNDEFINED_PARAMETER, message));
     }
-    let is_action = environment.is_action;
     let environment = has_steps.then(|| environment.clone());
     binder.parameters = used.iter().map(|at| binder.parameters[usize::from(*at)]).collect();
     let sources = used.iter().map(|at| sources[usize::from(*at)]).collect();
-    let nested = Some(Arc::new(NestedUse { sources, yields_row, is_action, environment }));
+    let nested = Some(Arc::new(NestedUse { sources, yields_row, environment }));
     // A cursor's query runs as a statement of the routine, so it is declared last.
     let declared = binder.declared.take();
     let mut prepared = Prepared { nested, ..binder.finish((body, columns))?.0 };

@@ -339,8 +339,6 @@ pub struct NestedUse {
     pub sources: Vec<Source>,
     /// Whether it is an expression whose value is a row. It then returns the fields, or no row for NULL.
     pub yields_row: bool,
-    /// See `Environment::is_action`.
-    pub is_action: bool,
     /// For CREATE TABLE AS: the variables that its steps can read. The statement has a parameter for each.
     pub environment: Option<Environment>,
 }

@@ -81,11 +81,11 @@ pub fn note_retry(session: &mut PgSession, statement: &Prepared) {
     session.transaction.note_due(&session.settings, statement);
 }
 
-/// The error for a statement that names constraints by OID, as only steps and the actions of foreign keys may. It
-/// would otherwise lock and scan tables without any privilege.
+/// The error for a client's statement that names constraints by OID, as only steps and the actions of foreign keys may.
+/// It would otherwise lock and scan tables without any privilege. The binder refuses that form in routines.
 pub(in crate::pg) fn refusal_of_check(statement: &Prepared) -> Option<Error> {
     let schema = match &statement.body {
-        _ if statement.nested.as_ref().is_some_and(|nested| nested.is_action) => return None,
+        _ if statement.nested.is_some() => return None,
         Body::Query(planned) if matches!(planned.query.command, Command::Settle(_)) => BY_OID,
         Body::Staged(staged) if matches!(staged.verb, Verb::SetConstraints) => TRIGGERS_BY_OID,
         _ => return None,
