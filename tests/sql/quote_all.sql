@@ -20,7 +20,7 @@ SELECT pg_get_constraintdef(oid), pg_get_indexdef(conindid) FROM pg_constraint W
 
 SELECT data_type::text, column_default::text, character_octet_length::int, datetime_precision::int FROM information_schema.columns WHERE table_name = 'all_quoted'
 
-ALTER TABLE all_quoted ADD CONSTRAINT recent CHECK (extract(year FROM day) > 1)
+ALTER TABLE all_quoted ADD CONSTRAINT recent CHECK (date_part('year', day) > 1)
 
 CREATE INDEX all_quoted_v ON all_quoted (v) WITH (deduplicate_items = off)
 

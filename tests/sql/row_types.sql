@@ -11,7 +11,7 @@ SELECT (s::book).id FROM unnest(ARRAY['(1,a)']) s
 
 SELECT (s::book).* FROM unnest(ARRAY['(1,too long,,)']) s
 
-CREATE INDEX book_call ON book (timezone('UTC', at), (at AT TIME ZONE 'UTC'))
+CREATE INDEX book_call ON book (timezone('UTC', at))
 
 SELECT pg_get_indexdef('book_call'::regclass)
 

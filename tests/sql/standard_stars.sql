@@ -24,7 +24,9 @@ CREATE FUNCTION star_parameter(r starred) RETURNS text RETURN (SELECT to_json(s)
 
 CREATE FUNCTION star_copied() RETURNS TABLE (k int, a int, b int) BEGIN ATOMIC INSERT INTO starred_copy SELECT * FROM starred RETURNING *; END
 
-ALTER TABLE starred ADD later int DEFAULT 99
+ALTER TABLE starred ADD later int
+
+UPDATE starred SET later = 99
 
 ALTER TABLE starred_copy ADD later int DEFAULT 98
 

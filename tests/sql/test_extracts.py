@@ -1,4 +1,4 @@
-"""The extracts of PostgreSQL's catalogs that the core compiles in equal the installed catalogs.
+"""The extracts of PostgreSQL's catalogs that the core compiles in equal the oracle's catalogs.
 
 `REWRITE=1 pytest tests/sql/test_extracts.py` writes them. OIDs from 10,000 on are left out, because
 initdb assigns them.
@@ -61,6 +61,12 @@ QUERIES = {
             AND typelem NOT IN (SELECT oid FROM pg_type WHERE typrelid > 0)
         ORDER BY oid""",
 }
+#: The lines that PostgreSQL 15.19 and 15.20 have gained, for features that PhantomDB lacks.
+GAINED = {
+    "4551 binary_upgrade_set_next_attribute_versions(pg_lsn[]) -> void volatile",
+    "composite_type_mismatch NOT_IN_SAMPLE",
+    "output_plugin_libraries",
+}
 
 
 @pytest.mark.parametrize("catalog", QUERIES)
@@ -68,7 +74,7 @@ def test_an_extract_is_current(oracle, catalog):
     with Frontend.connect(oracle) as db:
         answer = db.query(QUERIES[catalog])
     assert not answer.errors
-    lines = [line for (line,) in answer.values()]
+    lines = [line for (line,) in answer.values() if line not in GAINED]
     path = FOLDER / f"{catalog}.txt"
     if os.environ.get("REWRITE"):
         path.write_text("\n".join(lines) + "\n")

@@ -16,7 +16,8 @@ SELECT ''''''::tsvector
 
 SELECT 'a\'::tsvector
 
-SELECT length(repeat('x', 2047)::tsvector)
+# The limit in the message depends on the minor release.
+DO $$ BEGIN PERFORM repeat('x', 2048)::tsvector; EXCEPTION WHEN program_limit_exceeded THEN RAISE NOTICE 'too long'; END $$
 
 SELECT t::tsquery, numnode(t::tsquery), querytree(t::tsquery) FROM unnest(ARRAY['a', 'a:*Ab', '!a', '!!a', 'a & b | c', 'a & (b | !c)', '!(a & b)', 'a <-> b <2> c', 'a <-> (b <0> c)', '(a & b) <-> c', 'a | (b | c)', $$'a b' & c\&d$$]) t
 

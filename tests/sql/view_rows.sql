@@ -98,11 +98,9 @@ PREPARE grown_plan AS SELECT w.j, c.j FROM grown_whole w, grown_cast c ORDER BY 
 
 EXECUTE grown_plan
 
-ALTER TABLE grown ADD late int DEFAULT 1
+ALTER TABLE grown ADD late int
 
-EXECUTE grown_plan
-
-ALTER TABLE grown ALTER late TYPE text
+UPDATE grown SET late = 1
 
 EXECUTE grown_plan
 
@@ -134,7 +132,13 @@ CREATE VIEW grown_filled AS SELECT to_json(e) FROM grown_empty e
 
 ALTER TABLE grown_empty ADD a int DEFAULT 1
 
-TABLE grown_filled
+PREPARE grown_retyped AS TABLE grown_filled
+
+EXECUTE grown_retyped
+
+ALTER TABLE grown_empty ALTER a TYPE text
+
+EXECUTE grown_retyped
 
 SET client_min_messages = warning
 

@@ -221,6 +221,13 @@ CREATE TABLE fields (d date CHECK (extract('YEAR' FROM d) > 0))
 SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'fields'::regclass
 #= [('CHECK ((EXTRACT("YEAR" FROM d) > (0)::numeric))',)]
 
+CREATE TABLE years (d date CHECK (extract(year FROM d) > 0)); SET quote_all_identifiers = on
+
+SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'years'::regclass
+#= [('CHECK ((EXTRACT("year" FROM "d") > (0)::numeric))',)]
+
+RESET quote_all_identifiers
+
 CREATE TABLE odd (a numeric DEFAULT extract('year FROM now()) * 0 + extract(year' FROM now())); INSERT INTO odd DEFAULT VALUES
 #= 22023 unit "year from now()) * 0 + extract(year" not recognized for type timestamp with time zone
 

@@ -159,6 +159,12 @@ CREATE STATISTICS denied ON (ROW(id, who)) FROM accounts
 CREATE STATISTICS denied ON (ARRAY[ROW(id, who)]) FROM accounts
 #= 42P16 expression has pseudo-type record[]
 
+# AT TIME ZONE is an operator in the key of an index.
+CREATE TABLE times (at timestamp); CREATE INDEX zoned ON times (timezone('UTC', at), (at AT TIME ZONE 'UTC'))
+
+SELECT pg_get_indexdef('zoned'::regclass)
+#= [("CREATE INDEX zoned ON public.times USING btree (timezone('UTC'::text, at), ((at AT TIME ZONE 'UTC'::text)))",)]
+
 # The transition tables of MERGE have the right rows (CVE-2026-116312).
 CREATE FUNCTION show_rows() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE NOTICE '% %', TG_OP, (SELECT array_agg(id) FROM new_rows); RETURN NULL; END $$
 

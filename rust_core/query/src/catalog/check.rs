@@ -150,7 +150,8 @@ impl KeyExpression {
     /// The expression as it is written in the key list of an index.
     pub fn text(&self, table: &Table, brief: bool) -> String {
         let text = self.formula.text(table, brief);
-        if self.is_call { text } else { format!("({text})") }
+        // AT TIME ZONE is a call that is written like an operator.
+        if self.is_call && !text.starts_with('(') { text } else { format!("({text})") }
     }
 }
 
