@@ -1,5 +1,6 @@
 """Unix sockets, and their access permissions."""
 
+import json
 import os
 import socket
 import stat
@@ -14,6 +15,7 @@ from kit.certified import add_roles, certified_cluster, made_certificates
 from kit.cluster import running_cluster, wait_ready
 from psycopg.rows import TupleRow
 
+from phantomdb.client.admin import Admin
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import COMMAND, NodeProcess, free_ports
 
@@ -143,3 +145,11 @@ def test_a_socket_is_as_trusted_as_this_machine(
             db.execute("ALTER ROLE alice PASSWORD 'pencil'")
         with connected(node, folder, password="pencil") as db:
             assert db.execute("SELECT current_user").fetchone() == ("alice",)
+
+
+def test_a_client_cannot_hide_behind_the_name_of_the_console(
+    node: NodeProcess, folder: Path
+) -> None:
+    with connected(node, folder, application_name="phantomdb console") as db, db.transaction():
+        listed = json.loads(Admin(node.admin).ask("GET", "/v1/sessions"))["sessions"]
+        assert [session["pid"] for session in listed] == [db.info.backend_pid]

@@ -146,8 +146,6 @@ INSERT INTO docs VALUES (3, 1, 'draft')
 
 INSERT INTO docs VALUES (3, 2, 'draft') RETURNING id
 
-INSERT INTO docs VALUES (1, 2, '1') ON CONFLICT (tenant, id) DO UPDATE SET n = 7 WHERE docs.n < 0
-
 INSERT INTO docs VALUES (1, 1, '1') ON CONFLICT (tenant, id) DO UPDATE SET n = 700
 
 INSERT INTO docs VALUES (1, 1, '1') ON CONFLICT (tenant, id) DO UPDATE SET n = 7 RETURNING n

@@ -39,7 +39,6 @@ pub(crate) fn with_all_quoted(text: &str) -> String {
         let is_word = (first.is_ascii_lowercase() || first == '_') && !after.starts_with('\'');
         let is_keyword = is_word
             && (keywords::is_reserved(token)
-                || out.ends_with("EXTRACT(")
                 || token == "double" && after.starts_with(" precision")
                 || is_in_type && out.ends_with(' ') && TYPE_WORDS.contains(&token));
         if is_word && out.ends_with("\"=") {

@@ -83,6 +83,9 @@ SET ROLE later_user
 INSERT INTO notes VALUES (1, 'later_user') ON CONFLICT (id) DO UPDATE SET who = 'later_user' WHERE notes.who::int = 1
 #= 42501 new row violates row-level security policy (USING expression) for table "notes"
 
+INSERT INTO notes VALUES (1, 'later_user') ON CONFLICT (id) DO UPDATE SET who = 'later_user' WHERE notes.id < 0
+#= 42501 new row violates row-level security policy (USING expression) for table "notes"
+
 INSERT INTO numbers VALUES (1, 'later_user') ON CONFLICT (id) DO UPDATE SET who = 'later_user'
 #= 42501 new row violates row-level security policy (USING expression) for table "notes"
 
