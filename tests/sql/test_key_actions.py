@@ -5,6 +5,7 @@ from contextlib import ExitStack
 import pytest
 from kit.databases import Database, fresh_database
 from kit.frontend import Frontend
+from kit.marks import slow_except
 from kit.sqlfile import assert_same_answers
 
 SCHEMA = """
@@ -69,7 +70,7 @@ def as_clerk(changes):
 
 
 @pytest.mark.parametrize("layout", ["local", "partitioned", "distributed"])
-@pytest.mark.parametrize("default", DEFAULTS)
+@pytest.mark.parametrize("default", slow_except(DEFAULTS, {"query"}))
 def test_a_default_is_computed_as_the_childs_owner(ports, layout, default):
     things = THINGS.format(box=DEFAULTS[default])
     if layout == "partitioned":

@@ -4,6 +4,7 @@ from contextlib import ExitStack
 
 import pytest
 from kit.databases import Database, fresh_database
+from kit.marks import slow_except
 from kit.sqlfile import assert_same_answers
 
 SESSION = [
@@ -56,6 +57,13 @@ COMMANDS = [
     "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY",
     "RESET ALL",
 ]
+OPERATIONS = {
+    "refresh": "REFRESH MATERIALIZED VIEW report",
+    "concurrently": "REFRESH MATERIALIZED VIEW CONCURRENTLY report",
+    "nested": "DO 'BEGIN REFRESH MATERIALIZED VIEW report; END'",
+    "create": """SET LOCAL ROLE analyst; CREATE MATERIALIZED VIEW second AS SELECT work();
+        DROP MATERIALIZED VIEW second""",
+}
 STATE = [
     "EXECUTE nightly",
     "SELECT name FROM pg_prepared_statements",
@@ -80,18 +88,8 @@ def ports(oracle, node):
         yield ports
 
 
-@pytest.mark.parametrize(
-    "operation",
-    [
-        "REFRESH MATERIALIZED VIEW report",
-        "REFRESH MATERIALIZED VIEW CONCURRENTLY report",
-        "DO 'BEGIN REFRESH MATERIALIZED VIEW report; END'",
-        """SET LOCAL ROLE analyst; CREATE MATERIALIZED VIEW second AS SELECT work();
-        DROP MATERIALIZED VIEW second""",
-    ],
-    ids=["refresh", "concurrently", "nested", "create"],
-)
-def test_an_owners_function_leaves_the_session_unchanged(ports, operation):
-    attempts = [f"UPDATE command SET text = $${it}$$; {operation}" for it in COMMANDS]
+@pytest.mark.parametrize("name", slow_except(OPERATIONS, {"refresh"}))
+def test_an_owners_function_leaves_the_session_unchanged(ports, name):
+    attempts = [f"UPDATE command SET text = $${it}$$; {OPERATIONS[name]}" for it in COMMANDS]
     afterwards = ["DEALLOCATE nightly; CLOSE held; UNLISTEN news"]
     assert_same_answers(ports, "restricted", [*SESSION, *attempts, *STATE, *afterwards])
