@@ -116,7 +116,7 @@ pub(super) fn take(core: &mut NodeCore, peer: NodeId, bytes: &[u8]) -> bool {
 
 fn answer(core: &mut NodeCore, peer: NodeId, &Question { token, asks, .. }: &Question) {
     match asks {
-        CensusQuestion::Sessions => core.front.sessions.count_for_peer(peer, token),
+        CensusQuestion::Sessions => core.front.sessions.censuses.count_for_peer(peer, token),
         CensusQuestion::Rivals(claim) => {
             let rivals = core.directory.rivals_of(claim);
             let part =

@@ -140,7 +140,7 @@ impl Front<'_> {
         outbox
             .extend(signals.into_iter().map(|(node, pid, ends)| Outbound::Signal(node, pid, ends)));
         outbox.extend(sessions.signals.take_terminations().into_iter().map(Outbound::Termination));
-        outbox.extend(sessions.take_census_messages().into_iter().map(Outbound::Census));
+        outbox.extend(sessions.censuses.take_outgoing().into_iter().map(Outbound::Census));
         outbox.extend(sessions.take_notifications().into_iter().map(Outbound::Notified));
         outbox.extend(sessions.take_catalog_waits().into_iter().map(Outbound::AwaitCatalog));
         outbox.extend(sessions.take_build_waits().into_iter().map(Outbound::AwaitBuilds));

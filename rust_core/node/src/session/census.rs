@@ -5,12 +5,14 @@
 //! every client that had disconnected before the question.
 
 use minicbor::{Decode, Encode};
+use phantom_base::sync::Arc;
 use phantom_base::{Map, NodeId};
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_system::progress::Progress;
 use phantom_system::{self as system, Usage};
+use phantom_wire::pg::Outcome;
 
-use super::directory::{FrontMessage, LoginClaim};
+use super::directory::{Directory, FrontMessage, LoginClaim};
 use super::state::{Running, Session};
 use super::{SessionId, Sessions, TxnServices};
 
@@ -217,8 +219,10 @@ struct Pending {
 }
 
 /// The censuses in which a front takes part.
-#[derive(Default)]
-pub(super) struct Censuses {
+pub struct Censuses {
+    /// The index of that front.
+    front: usize,
+    directory: Arc<Directory>,
     pending: Map<u64, Pending>,
     last_number: u64,
     /// The requests that have come in this turn, and in the one before.
@@ -228,19 +232,53 @@ pub(super) struct Censuses {
 }
 
 impl Censuses {
-    pub fn note_request(&mut self, census: CensusId) {
+    pub(super) fn new(front: usize, directory: Arc<Directory>) -> Self {
+        Self {
+            front,
+            directory,
+            pending: Map::new(),
+            last_number: 0,
+            new: Vec::new(),
+            due: Vec::new(),
+            outgoing: Vec::new(),
+        }
+    }
+
+    pub(super) fn note_request(&mut self, census: CensusId) {
         self.new.push(census);
     }
 
-    pub fn has_outgoing(&self) -> bool {
+    pub(super) fn has_outgoing(&self) -> bool {
         !self.outgoing.is_empty()
     }
 
+    /// Takes the messages for the core.
+    pub fn take_outgoing(&mut self) -> Vec<CensusMessage> {
+        std::mem::take(&mut self.outgoing)
+    }
+
     /// Starts to wait for a number of answers, which will be added to `census`.
-    fn begin(&mut self, front: usize, pending: Pending) -> CensusId {
+    fn begin(&mut self, questioner: Questioner, census: Census, unanswered: usize) -> CensusId {
         self.last_number += 1;
-        self.pending.insert(self.last_number, pending);
-        CensusId { front, number: self.last_number }
+        self.pending.insert(self.last_number, Pending { questioner, census, unanswered });
+        CensusId { front: self.front, number: self.last_number }
+    }
+
+    /// Starts to count the sessions of a role on all nodes, for the login of an authenticated client.
+    pub(super) fn count_for_login(&mut self, session: &Session, role: u32, limit: usize) {
+        let claim = self.directory.claim(session.pg.identity().pid, role);
+        let own = Census { rivals: self.directory.rivals_of(claim), ..Census::default() };
+        let census = self.begin(Questioner::Login { session: session.id, limit }, own, 1);
+        self.outgoing.push(CensusMessage::Ask(census, CensusQuestion::Rivals(claim)));
+    }
+
+    /// Starts to collect the sessions of all fronts for a peer.
+    pub fn count_for_peer(&mut self, node: NodeId, token: u64) {
+        let fronts = self.directory.fronts();
+        let census = self.begin(Questioner::Peer { node, token }, Census::default(), fronts);
+        for front in 0..fronts {
+            self.directory.post(front, FrontMessage::Count(census));
+        }
     }
 }
 
@@ -260,7 +298,7 @@ impl Sessions {
         if others.is_none() && unanswered > 0 {
             let questioner = Questioner::Statement { session: id, number: running.number, then };
             let census = Census { scope, ..Census::default() };
-            let census = self.censuses.begin(own, Pending { questioner, census, unanswered });
+            let census = self.censuses.begin(questioner, census, unanswered);
             for front in (0..fronts).filter(|it| *it != own) {
                 self.directory.post(front, FrontMessage::Count(census));
             }
@@ -274,32 +312,6 @@ impl Sessions {
         census.add(self.own_census());
         census.sessions.sort_unstable_by_key(|it| it.pid);
         Some(census)
-    }
-
-    /// Counts the sessions of a role on all nodes, and then admits its authenticated client or refuses it.
-    pub(super) fn check_connection_limit(&mut self, id: SessionId, role: u32, limit: usize) {
-        let claim = self.directory.claim(self.live[id].pg.identity().pid, role);
-        let census = Census { rivals: self.directory.rivals_of(claim), ..Census::default() };
-        let questioner = Questioner::Login { session: id, limit };
-        let pending = Pending { questioner, census, unanswered: 1 };
-        let census = self.censuses.begin(self.front.index(), pending);
-        self.censuses.outgoing.push(CensusMessage::Ask(census, CensusQuestion::Rivals(claim)));
-    }
-
-    /// Starts to collect the sessions of all fronts for a peer.
-    pub(crate) fn count_for_peer(&mut self, node: NodeId, token: u64) {
-        let fronts = self.directory.fronts();
-        let questioner = Questioner::Peer { node, token };
-        let pending = Pending { questioner, census: Census::default(), unanswered: fronts };
-        let census = self.censuses.begin(self.front.index(), pending);
-        for front in 0..fronts {
-            self.directory.post(front, FrontMessage::Count(census));
-        }
-    }
-
-    /// Takes the messages for the core.
-    pub(crate) fn take_census_messages(&mut self) -> Vec<CensusMessage> {
-        std::mem::take(&mut self.censuses.outgoing)
     }
 
     fn own_census(&self) -> Census {
@@ -354,7 +366,9 @@ impl Sessions {
                 }
             }
             Questioner::Login { session, limit } => {
-                self.end_admission(session, census.rivals < limit);
+                if self.live.get(session).is_some_and(|it| !it.closing) {
+                    self.resume(session, Outcome::Admitted(census.rivals < limit));
+                }
             }
             Questioner::Peer { node, token } => {
                 self.censuses.outgoing.push(CensusMessage::Answer(node, token, census.sessions));

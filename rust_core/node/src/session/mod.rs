@@ -165,7 +165,7 @@ pub struct Sessions {
     node: u32,
     front: FrontId,
     directory: Arc<Directory>,
-    censuses: census::Censuses,
+    pub(crate) censuses: census::Censuses,
     limit: usize,
     catalog: Catalog,
     catalogs: SessionCatalogs,
@@ -242,8 +242,8 @@ impl Sessions {
             signals: Signals::new(node, front, Arc::clone(&directory)),
             metrics: StatementMetrics::new(front, Arc::clone(&directory), catalog.clone()),
             temporary: TemporarySchemas::new(node, Arc::clone(&directory), catalog.clone()),
+            censuses: census::Censuses::new(front.index(), Arc::clone(&directory)),
             directory,
-            censuses: census::Censuses::default(),
             limit: limit.min(SLOTS - 1),
             sizes: Arc::new(catalog.clone()),
             catalogs: SessionCatalogs::new(catalog.clone(), front),
@@ -461,7 +461,7 @@ impl Sessions {
             Request::Login { role, database, by_password } => {
                 self.log_in(services, id, role, database, by_password);
             }
-            Request::Admit { role, limit } => self.check_connection_limit(id, role, limit),
+            Request::Admit { role, limit } => self.censuses.count_for_login(session, role, limit),
             Request::WrongPassword(role) => {
                 self.logins.record_wrong_password(&session.from, role, services.now);
             }

@@ -210,9 +210,11 @@ impl super::Settings {
         self.values.get(DATABASE_HOMES).filter(|value| *value != "auto").map(|value| value == "on")
     }
 
-    /// The value of `phantom.show_node_role`.
-    pub fn shows_node_role(&self) -> bool {
-        self.values.get(SHOW_NODE_ROLE).is_some_and(|value| value == "on")
+    /// Whether the session presents its node as a standby: always on the listener for readers, and on a
+    /// replica if `phantom.show_node_role` is on.
+    pub fn presents_standby(&self, is_replica: bool) -> bool {
+        let shows_role = || self.values.get(SHOW_NODE_ROLE).is_some_and(|value| value == "on");
+        self.refuses_writes() || is_replica && shows_role()
     }
 
     /// Whether `phantom.activity_scope` is `node`.

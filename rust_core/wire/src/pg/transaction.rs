@@ -193,12 +193,6 @@ impl PgSession {
         self.standby.is_replica = is_replica;
     }
 
-    /// Whether the session presents its node as a standby: always on the listener for readers, and
-    /// otherwise only if its client has asked for the node's role.
-    pub fn is_standby(&self) -> bool {
-        self.settings.refuses_writes() || self.standby.is_replica && self.settings.shows_node_role()
-    }
-
     /// Begins the next transaction, if none is in progress.
     pub(super) fn begin_transaction(&mut self) {
         if self.times.transaction.is_none() {
@@ -211,7 +205,7 @@ impl PgSession {
     /// At the start of a transaction, updates `in_hot_standby` and
     /// reports the change to the client.
     fn follow_node(&mut self) {
-        if self.standby.is_shown != self.is_standby() {
+        if self.standby.is_shown != self.settings.presents_standby(self.standby.is_replica) {
             self.standby.is_shown = !self.standby.is_shown;
             self.transaction.reported.get_or_insert_with(|| self.settings.reported());
             self.settings.stand_by(self.standby.is_shown);

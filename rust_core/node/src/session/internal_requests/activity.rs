@@ -180,7 +180,7 @@ impl Sessions {
             }
             Fact::Start => self.started.unwrap_or(services.wall_us),
             Fact::Token => self.live.get(id).map_or(0, |it| it.seen().0.cast_signed()),
-            Fact::IsStandby => session.pg.is_standby().into(),
+            Fact::IsStandby => session.pg.settings().presents_standby(self.is_standby).into(),
             Fact::Position => {
                 let of_slots = self.live.get(id).and_then(|it| it.slot_positions.as_ref()?.end);
                 of_slots.unwrap_or_else(|| services.leaders.position().0.cast_signed())

@@ -228,13 +228,6 @@ impl Sessions {
         self.resume(id, Outcome::Login(Box::new(login)));
     }
 
-    /// Ends a login's wait for the count of its role's sessions.
-    pub(in crate::session) fn end_admission(&mut self, id: SessionId, has_room: bool) {
-        if self.live.get(id).is_some_and(|session| !session.closing) {
-            self.resume(id, Outcome::Admitted(has_room));
-        }
-    }
-
     /// Describes a role for the control plane's authentication, as CBOR.
     ///
     /// The form is [true, [OID, verifier, whether it is a superuser, [roles whose rights it inherits..],

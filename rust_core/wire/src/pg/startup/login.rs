@@ -28,7 +28,7 @@ pub struct Authentication {
     /// The role's login information and the SCRAM state, if a password is required.
     asked: Option<(Login, Proof)>,
     /// That information once the client is authenticated, while its role's sessions are counted.
-    proved: Option<Login>,
+    pub proved: Option<Login>,
 }
 
 /// The stage of the SCRAM exchange.
@@ -45,6 +45,16 @@ enum Proof {
 impl Authentication {
     pub fn new(role: String, minor: u16, parameters: Vec<(String, String)>) -> Self {
         Self { role, minor, parameters, asked: None, proved: None }
+    }
+
+    /// The login of an authenticated client, now that its role's sessions are counted.
+    fn counted(&mut self, has_room: bool) -> Result<Login> {
+        if !has_room {
+            let message = format!("too many connections for role \"{}\"", self.role);
+            return Err(fatal(sqlstate::TOO_MANY_CONNECTIONS, message));
+        }
+        let login = self.proved.take().expect("the client is authenticated");
+        Ok(Login { connection_limit: None, ..login })
     }
 
     /// The requested database, which defaults to the role's name.
@@ -80,7 +90,10 @@ impl PgSession {
     pub(in crate::pg) fn login_outcome(&mut self, outcome: Outcome) {
         let result = match outcome {
             Outcome::Login(login) => self.found(*login),
-            Outcome::Admitted(has_room) => self.counted(has_room),
+            Outcome::Admitted(has_room) => {
+                let mut entering = self.entering.take().expect("a login is in progress");
+                entering.counted(has_room).and_then(|login| self.enter(*entering, login))
+            }
             Outcome::Failed(error) => Err(error),
             other => unreachable!("expected a role lookup, got {other:?}"),
         };
@@ -92,7 +105,7 @@ impl PgSession {
     fn found(&mut self, login: Login) -> Result<()> {
         let mut entering = self.entering.take().expect("a login is in progress");
         let Admission::Password(end_point) = &self.admission else {
-            return self.authenticated(entering, login);
+            return self.enter(*entering, login);
         };
         let exchange = Exchange::new(login.verifier.clone(), login.nonce, end_point.clone());
         let mut mechanisms = Vec::new();
@@ -104,29 +117,6 @@ impl PgSession {
         entering.asked = Some((login, Proof::Begun(exchange)));
         self.entering = Some(entering);
         Ok(())
-    }
-
-    /// Starts the session, after a count of its role's sessions if they have a limit. Only an
-    /// authenticated client is counted, so that strangers cannot use up the limit.
-    fn authenticated(&mut self, mut entering: Box<Authentication>, login: Login) -> Result<()> {
-        let Some(limit) = login.connection_limit.filter(|_| login.refusal.is_none()) else {
-            return self.enter(*entering, login);
-        };
-        let request = Request::Admit { role: login.role, limit };
-        entering.proved = Some(login);
-        self.entering = Some(entering);
-        self.ask(request, Activity::Entering);
-        Ok(())
-    }
-
-    fn counted(&mut self, has_room: bool) -> Result<()> {
-        let mut entering = self.entering.take().expect("a login is in progress");
-        let login = entering.proved.take().expect("the client is authenticated");
-        if !has_room {
-            let message = format!("too many connections for role \"{}\"", entering.role);
-            return Err(fatal(sqlstate::TOO_MANY_CONNECTIONS, message));
-        }
-        self.enter(*entering, login)
     }
 
     /// Handles the client's next SASL response.
@@ -154,7 +144,7 @@ impl PgSession {
                     return Err(fatal(sqlstate::INVALID_PASSWORD, message));
                 };
                 self.out.authentication(PROVED, own_proof.as_bytes());
-                return self.authenticated(entering, login);
+                return self.enter(*entering, login);
             }
         };
         let said = match &next {

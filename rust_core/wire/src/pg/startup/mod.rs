@@ -8,7 +8,7 @@ mod login;
 use phantom_base::{Error, Result, Severity, sqlstate};
 use phantom_sql::settings::{READ_LISTENER_HINT, Settings};
 
-use super::activity::Phase;
+use super::activity::{Activity, Phase};
 use super::codec::{self, Startup};
 use super::message::{Login, Request};
 use super::session::PgSession;
@@ -96,10 +96,18 @@ impl PgSession {
         Ok(())
     }
 
-    /// Starts the session of an authenticated client.
-    fn enter(&mut self, entering: Authentication, login: Login) -> Result<()> {
+    /// Starts the session of an authenticated client, or first has its role's sessions counted.
+    fn enter(&mut self, mut entering: Authentication, login: Login) -> Result<()> {
         if let Some(why) = login.refusal {
             return Err(make_fatal(why));
+        }
+        // Only now does the client count, so that strangers cannot use up a role's connections.
+        if let Some(limit) = login.connection_limit {
+            let request = Request::Admit { role: login.role, limit };
+            entering.proved = Some(login);
+            self.entering = Some(Box::new(entering));
+            self.ask(request, Activity::Entering);
+            return Ok(());
         }
         let name = entering.database().to_owned();
         let Authentication { role, minor, parameters, .. } = entering;
@@ -143,7 +151,7 @@ impl PgSession {
         if minor > 0 || !unknown_options.is_empty() {
             self.out.negotiate(&unknown_options);
         }
-        self.standby.is_shown = self.is_standby();
+        self.standby.is_shown = self.settings.presents_standby(self.standby.is_replica);
         self.settings.stand_by(self.standby.is_shown);
         self.greet();
         self.phase = Phase::Ready;
