@@ -33,7 +33,7 @@ def reassign_owned(context: Context, *, roles: tuple[RoleSpec, ...], newrole: Ro
                 "because they are required by the database system"
             )
 
-    # As in PostgreSQL, only databases, schemas and routines need the privileges of ALTER .. OWNER TO.
+    # As in PostgreSQL, only databases, schemas and routines need the rights of ALTER .. OWNER TO.
     # A schema with a reserved name records an extension.
     owned = context.descriptors({"owned": [role.oid for role in old if role != new]})
     if any(isinstance(it, Database) for it in owned):
