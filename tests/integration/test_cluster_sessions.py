@@ -182,6 +182,43 @@ def test_a_drop_waits_for_a_client_that_is_about_to_leave(shared_cluster, admin)
         assert drop.result() == "DROP DATABASE"
 
 
+def test_a_forced_drop_ends_the_sessions_that_its_role_may_signal(shared_cluster, admin, new_role):
+    first, second, third = shared_cluster.nodes
+    owner = new_role("CREATEDB")
+    with connect(first, user=owner) as db:
+        db.execute("CREATE DATABASE forced")
+        busy, idle = (connect(it, user=owner, dbname="forced") for it in (second, third))
+        busy.execute("CREATE TABLE t (k int)")
+        busy.execute("BEGIN; INSERT INTO t VALUES (1)")
+        with connect(second, dbname="forced"):
+            assert result(db, "DROP DATABASE forced WITH (FORCE)") == "42501"
+            assert result(idle, "SELECT 1") == [(1,)], "it ends all sessions or none"
+        inside = "SELECT count(*) FROM pg_stat_activity WHERE datname = 'forced'"
+        wait_until(first, "the superuser has left", lambda: result(admin, inside) == [(2,)])
+
+        assert result(db, "DROP DATABASE forced WITH (FORCE)") == "DROP DATABASE"
+        of_owner = f"SELECT count(*) FROM pg_stat_activity WHERE usename = '{owner}'"
+        assert result(admin, of_owner) == [(1,)]
+        for ended in (busy, idle):
+            with pytest.raises(psycopg.OperationalError):
+                ended.execute("SELECT 1")
+            ended.close()
+
+
+def test_a_long_application_name_is_cut_and_hides_no_session(shared_cluster, admin):
+    with session(shared_cluster.nodes[1]) as db:
+        db.execute("SELECT set_config('application_name', repeat('x', 2000000), false)")
+        named = f"SELECT application_name FROM pg_stat_activity WHERE pid = {db.info.backend_pid}"
+        assert result(admin, named) == [("x" * 63,)]
+
+
+@pytest.mark.slow
+def test_a_closed_session_leaves_its_place_to_the_next_login_on_any_node(shared_cluster, new_role):
+    role = new_role("CONNECTION LIMIT 1")
+    for node in shared_cluster.nodes * 100:
+        connect(node, user=role).close()
+
+
 @pytest.mark.slow
 def test_a_node_that_is_down_is_named_and_holds_up_nothing(tmp_path):
     with running_cluster(tmp_path) as cluster, session(cluster.nodes[0]) as db:

@@ -104,6 +104,7 @@ def test_no_setting_lets_a_reader_write(reader, before):
         "VACUUM orders",
         "REINDEX TABLE orders",
         "BEGIN; LOCK orders",
+        "DO 'BEGIN LOCK orders; END'",
         "NOTIFY orders",
         "SELECT pg_notify('orders', '')",
         "SELECT pg_logical_emit_message(false, 'prefix', 'text')",

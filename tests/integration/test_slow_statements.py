@@ -99,7 +99,8 @@ def test_nothing_is_logged_if_the_log_is_turned_off(tmp_path: Path) -> None:
 
 
 def test_the_log_has_no_literal_or_comment_of_a_slow_statement(node: NodeProcess) -> None:
-    secrets = "'key-5f2c9e', E'key\\'5f2c9e', $k$5f2c9e$k$, 59293 /* 5f2c9e */"
+    secrets = "'key-5f2c9e', E'key\\'5f2c9e', "
+    secrets += "E'a' -- b\n 'it\\'s 5f2c9e', $k$5f2c9e$k$, 59293 /* 5f2c9e */"
     with session(node) as db:
         db.execute("DO 'BEGIN PERFORM pg_sleep(1), ''5f2c9e''; END'")
         db.execute(f"SELECT pg_sleep($1), {secrets} AS masked", (1,))
@@ -108,5 +109,5 @@ def test_the_log_has_no_literal_or_comment_of_a_slow_statement(node: NodeProcess
         return [line["statement"] for line in slow_lines(node.log)]
 
     wait_until(node, "it is logged", lambda: any("masked" in it for it in statements()))
-    assert "SELECT pg_sleep($1), $2, $3, $4, $5 AS masked" in statements()
+    assert "SELECT pg_sleep($1), $2, $3, $4, $5, $6 AS masked" in statements()
     assert "5f2c9e" not in node.log.read_text()

@@ -86,8 +86,8 @@ class Decision:
     steps: tuple[str, ...] = ()
     #: The OID and name of a database that must have no sessions or prepared transactions.
     unused_database: tuple[int, str] | None = None
-    #: Whether that database may have sessions, which then end.
-    ends_sessions: bool = False
+    #: The role in whose name the sessions of that database are terminated, if they are.
+    terminating_role: str | None = None
     template: TemplateCopy | None = None
 
     def decide(self, numbers: Sequence[int]) -> Decision:

@@ -12,7 +12,6 @@ from phantomdb.base.errors import (
     AbsentFeature,
     LimitExceeded,
     Notice,
-    NotSupported,
     PhantomError,
     UsageError,
 )

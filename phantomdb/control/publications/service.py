@@ -12,7 +12,6 @@ import trio
 from phantomdb.base.errors import (
     AbsentFeature,
     NoLeader,
-    NotSupported,
     PhantomError,
     Refused,
     UsageError,

@@ -148,12 +148,16 @@ class Slots:
         """Delete a slot. Raises `Conflict` if it has changed since it was read."""
         await self._write(slot, None)
 
-    async def drop_all_in(self, database: int, name: str) -> None:
-        """Drop the slots of a database that is being dropped. Raises `InUse` if one is active."""
+    async def inactive_in(self, database: int, name: str) -> list[Slot]:
+        """Return the slots of a database that is being dropped. Raises `InUse` if one is active."""
         own = [it for it in await self.read() if it.database == database]
         if any(it.is_active(self._node.hlc()) for it in own):
             raise InUse(f'database "{name}" is used by an active logical replication slot')
-        for slot in own:
+        return own
+
+    async def drop_all_in(self, database: int, name: str) -> None:
+        """Drop the slots that `inactive_in` returns."""
+        for slot in await self.inactive_in(database, name):
             await self.remove(slot)
 
     async def _write(self, old: Slot, new: Slot | None) -> int:

@@ -51,5 +51,6 @@ class RemoteNode(Node):
         passed_ms = self._wall_ns() // 1_000_000 - stats["wall_clock_ms"]
         stats["wall_clock_ms"] += passed_ms
         stats["clock_ms"] += passed_ms
+        stats["agreed_wall_ms"] += passed_ms
         stats["catalog_version"] = self._remote.catalog_version
         return stats.copy()

@@ -9,7 +9,7 @@ from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import World
 from phantomdb.control.cluster.activity import peers as activity
 from phantomdb.control.cluster.activity.citus import CitusActivity
-from phantomdb.control.cluster.activity.databases import check_unused
+from phantomdb.control.cluster.activity.databases import DatabaseUsers
 from phantomdb.control.cluster.activity.sessions import Sessions
 from phantomdb.control.cluster.activity.statements import Statements
 from phantomdb.control.cluster.analyzer import Analyzer
@@ -177,9 +177,9 @@ class Parts:
         self._decoder = DecoderSupervisor(self._slots, listening.name)
         self.health.decoder_problem = self._decoder.problem
 
-    async def _prepare_drop(self, database: int, name: str) -> None:
+    async def _check_droppable(self, database: int, name: str) -> None:
         await self._subscriptions.store.check_none_in(database, name)
-        await self._slots.slots.drop_all_in(database, name)
+        await self._slots.slots.inactive_in(database, name)
 
     def _make_links(
         self, world: World, settings: NodeSettings, own: Self, software: str
@@ -296,8 +296,9 @@ class Parts:
                 prefixes,
                 decide=self._migration.decide,
                 prepared=self._prepared,
-                check_droppable=self._prepare_drop,
-                check_sessions=partial(check_unused, self._activity),
+                check_droppable=self._check_droppable,
+                drop_slots=self._slots.slots.drop_all_in,
+                sessions=DatabaseUsers(self._activity),
                 replicate=partial(self._slots.on_request, nursery),
             ),
             self._elections,

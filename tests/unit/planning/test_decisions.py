@@ -46,7 +46,8 @@ class Fixture:
             decide=lambda it, oids: it.decide(oids),
             prepared=AsyncMock(),
             check_droppable=AsyncMock(),
-            check_sessions=AsyncMock(),
+            drop_slots=AsyncMock(),
+            sessions=AsyncMock(),
             replicate=Mock(),
         )
 

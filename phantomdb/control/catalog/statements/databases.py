@@ -275,5 +275,5 @@ def drop(
     return Decision(
         dict.fromkeys([*contents, database.oid]),
         unused_database=(database.oid, dbname),
-        ends_sessions=bool(options),
+        terminating_role=context.session.role if options else None,
     )

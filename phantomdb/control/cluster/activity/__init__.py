@@ -4,7 +4,7 @@
 peers       asks all nodes for their shares, and answers them
 statements  adds up `pg_stat_statements`
 citus       gathers `citus_stat_activity`
-databases   checks that a database has no sessions
+databases   finds or ends the sessions in a database
 sessions    lists the sessions with their lock waits, and cancels one
 ```
 """

@@ -58,6 +58,16 @@ class TwoPhaseCoordinator(Protocol):
         """Raise if a database has prepared transactions."""
 
 
+class DatabaseSessions(Protocol):
+    """The sessions that all nodes have in a database, which is given by its OID."""
+
+    async def check_unused(self, database: int, subject: str, own_count: int = 0) -> None:
+        """Raise if more than `own_count` of them stay. `subject` names the database."""
+
+    async def terminate(self, database: int, role: str) -> None:
+        """End them all, or raise if a role may not."""
+
+
 def _distribute(facts: bytes) -> bytes:
     try:
         return messages.distribute(facts)
@@ -81,17 +91,18 @@ class Decisions:
         decide: Callable[[Change, Sequence[int]], Decision],
         prepared: TwoPhaseCoordinator,
         check_droppable: Callable[[int, str], Awaitable[None]],
-        check_sessions: Callable[[int, str, int], Awaitable[None]],
+        drop_slots: Callable[[int, str], Awaitable[None]],
+        sessions: DatabaseSessions,
         replicate: Callable[[int, SlotRequest], None],
     ) -> None:
         """`nursery` has the decisions in progress. `place` finds shards; `call` runs functions.
 
         `decide` decides a schema change, given its fresh OIDs. `check_droppable` may refuse to
-        drop the database with an OID and a name. `check_sessions` raises if a database, given by
-        its OID and its description, keeps more than a number of sessions. `replicate` takes the
-        requests on slots.
+        drop the database with an OID and a name. `drop_slots` then drops its replication slots.
+        `replicate` takes the requests on slots.
         """
-        self._check_sessions = check_sessions
+        self._sessions = sessions
+        self._drop_slots = drop_slots
         self._check_droppable = check_droppable
         self._replicate = replicate
         self._decide = decide
@@ -152,9 +163,21 @@ class Decisions:
             return change
         await self._prepared.check_unused(change.template.oid, change.template.name)
         subject = f'source database "{change.template.name}"'
-        await self._check_sessions(change.template.oid, subject, int(change.is_from_inside))
+        await self._sessions.check_unused(change.template.oid, subject, int(change.is_from_inside))
         await templates.check_stored_oids(self._node, change)
         return replace(change, positions=await templates.positions(self._node, change))
+
+    async def _vacate(self, change: Decision, database: int, name: str) -> None:
+        """Check that a database may be dropped or renamed, and wait for its sessions to end."""
+        is_dropped = change.objects[database] is None
+        if is_dropped:
+            await self._check_droppable(database, name)
+        if change.terminating_role is None:
+            await self._sessions.check_unused(database, f'database "{name}"')
+        else:
+            await self._sessions.terminate(database, change.terminating_role)
+        if is_dropped:
+            await self._drop_slots(database, name)
 
     async def _change(self, session: int, event: int, encoded: bytes) -> None:
         try:
@@ -163,10 +186,7 @@ class Decisions:
             if isinstance(change, Decision) and change.unused_database:
                 database, name = change.unused_database
                 await self._prepared.check_unused(database, name)
-                if not change.ends_sessions:
-                    await self._check_sessions(database, f'database "{name}"', 0)
-                if change.objects[database] is None:
-                    await self._check_droppable(database, name)
+                await self._vacate(change, database, name)
             wanted = change.oids_needed
             decision = self._decide(change, await self._numbers.take(wanted) if wanted else ())
             decision = await search_names.guarded(self._node, encoded, decision)

@@ -108,7 +108,12 @@ class SearchService:
         rollovers = Rollovers(catalog, lifecycle, executor, topology, now_ms)
         settings = ClusterSettings(lifecycle.templates)
         self.enforcer = Enforcer(
-            catalog, lifecycle, sessions, rollovers, settings, lambda: node.stats()["clock_ms"]
+            catalog,
+            lifecycle,
+            sessions,
+            rollovers,
+            settings,
+            lambda: node.stats()["agreed_wall_ms"],
         )
         self._services = Services(
             node=node,

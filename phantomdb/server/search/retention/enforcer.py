@@ -40,7 +40,7 @@ class Enforcer:
     sessions: Sessions
     rollovers: Rollovers
     settings: ClusterSettings
-    #: The cluster's time, so that one node's wrong clock deletes nothing early.
+    #: The agreed wall time, so that one node's wrong clock deletes nothing early.
     now_ms: Callable[[], int]
 
     async def run(self) -> None:

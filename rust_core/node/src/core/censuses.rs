@@ -42,6 +42,7 @@ struct AnswerPart {
     /// The number of parts of the whole answer.
     #[n(2)]
     parts: usize,
+    /// The answer to `CensusQuestion::Rivals`, which has only one part.
     #[n(3)]
     rivals: usize,
     #[n(4)]
@@ -68,12 +69,13 @@ pub(super) struct PeerCensuses {
 pub(super) fn send(core: &mut NodeCore, now: Nanos, message: CensusMessage) {
     match message {
         CensusMessage::Ask(id, question) => ask(core, now, id, question),
-        CensusMessage::Answer(peer, token, sessions) => {
+        CensusMessage::Answer(peer, token, census) => {
+            let (sessions, rivals) = (census.sessions, census.rivals);
             let parts = sessions.len().div_ceil(SESSIONS_PER_PART).max(1);
             let mut sessions = sessions.into_iter();
             for _ in 0..parts {
                 let sessions = sessions.by_ref().take(SESSIONS_PER_PART).collect();
-                let part = AnswerPart { tag: ANSWER_TAG, token, parts, rivals: 0, sessions };
+                let part = AnswerPart { tag: ANSWER_TAG, token, parts, rivals, sessions };
                 core.send_bulk(peer, minicbor::to_vec(part).expect(WRITES));
             }
         }
@@ -108,21 +110,13 @@ fn ask(core: &mut NodeCore, now: Nanos, id: CensusId, asks: CensusQuestion) {
 pub(super) fn take(core: &mut NodeCore, peer: NodeId, bytes: &[u8]) -> bool {
     let mut input = minicbor::Decoder::new(bytes);
     match input.array().and_then(|_| input.u8()) {
-        Ok(QUESTION_TAG) => minicbor::decode(bytes).map(|it| answer(core, peer, &it)).is_ok(),
+        Ok(QUESTION_TAG) => {
+            let Ok(Question { token, asks, .. }) = minicbor::decode(bytes) else { return false };
+            core.front.sessions.censuses.count_for_peer(peer, token, asks);
+            true
+        }
         Ok(ANSWER_TAG) => minicbor::decode(bytes).map(|it| add_part(core, peer, it)).is_ok(),
         _ => false,
-    }
-}
-
-fn answer(core: &mut NodeCore, peer: NodeId, &Question { token, asks, .. }: &Question) {
-    match asks {
-        CensusQuestion::Sessions => core.front.sessions.censuses.count_for_peer(peer, token),
-        CensusQuestion::Rivals(claim) => {
-            let rivals = core.directory.rivals_of(claim);
-            let part =
-                AnswerPart { tag: ANSWER_TAG, token, parts: 1, rivals, sessions: Vec::new() };
-            core.send_control(peer, minicbor::to_vec(part).expect(WRITES));
-        }
     }
 }
 

@@ -136,6 +136,7 @@ impl NodeCore {
             ("contained_panics", phantom_base::panics::count()),
             ("uptime_ms", self.clock.monotonic_ns().saturating_sub(self.opened_at) / MS),
             ("clock_ms", self.replication.hlc().ms()),
+            ("agreed_wall_ms", self.replication.wall_ms(self.replication.hlc())),
             ("clock_bound_ms", self.replication.uncertainty_ms()),
             ("wall_clock_ms", self.clock.wall_ns() / MS),
             ("descriptors_visited", phantom_query::catalog::descriptors_visited()),

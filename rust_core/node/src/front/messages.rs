@@ -12,7 +12,6 @@ use crate::health::Profile;
 use crate::session::{BuildWait, CatalogWait, CensusMessage, SessionId, TerminationMessage};
 
 /// A message for the core.
-#[expect(clippy::large_enum_variant, reason = "nearly every message is the large one")]
 pub enum Outbound {
     /// A request for a leader, or a result for an owner in the core.
     Gateway(gateway::Effect),

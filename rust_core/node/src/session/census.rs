@@ -7,7 +7,7 @@
 use minicbor::{Decode, Encode};
 use phantom_base::sync::Arc;
 use phantom_base::{Map, NodeId};
-use phantom_query::catalog::CatalogSnapshot;
+use phantom_query::catalog::{CatalogSnapshot, FIRST_DATABASE};
 use phantom_system::progress::Progress;
 use phantom_system::{self as system, Usage};
 use phantom_wire::pg::Outcome;
@@ -49,6 +49,9 @@ pub struct CountedSession {
     waits: Option<(String, String)>,
     #[n(11)]
     text: String,
+    /// The OID of its database, whose name a newer database may have by now.
+    #[n(12)]
+    database_oid: u32,
 }
 
 impl CountedSession {
@@ -74,6 +77,7 @@ impl CountedSession {
             state: state.to_owned(),
             waits: waits.map(|(kind, name)| (kind.to_owned(), name.to_owned())),
             text: session.text.to_string(),
+            database_oid: pg.settings().other_database().unwrap_or(FIRST_DATABASE),
         }
     }
 
@@ -91,7 +95,7 @@ impl CountedSession {
     pub fn activity(&self, is_open: bool) -> system::Activity<'_> {
         let named = system::Activity {
             pid: self.pid,
-            database: &self.database,
+            database: self.database_oid,
             role: self.role,
             application: &self.application,
             query: "<insufficient privilege>",
@@ -192,14 +196,16 @@ pub struct CensusId {
     /// The index of the front that collects the answers.
     pub(super) front: usize,
     number: u64,
+    /// Whether the fronts list their sessions. For a login they only confirm that they have had their turn.
+    lists_sessions: bool,
 }
 
 /// A front's message to the core about a census.
 pub enum CensusMessage {
     /// A question for all other nodes. The core answers with `Directory::post_census`.
     Ask(CensusId, CensusQuestion),
-    /// This node's sessions, for the peer that has asked for them with this token.
-    Answer(NodeId, u64, Vec<CountedSession>),
+    /// This node's answer, for the peer that has asked with this token.
+    Answer(NodeId, u64, Census),
 }
 
 /// The step of a statement that follows its census.
@@ -208,8 +214,8 @@ pub(super) type CensusFollowUp = fn(&mut Sessions, &mut TxnServices<'_>, Session
 /// The party that waits for a census.
 enum Questioner {
     Statement { session: SessionId, number: u64, then: CensusFollowUp },
-    Login { session: SessionId, limit: usize },
-    Peer { node: NodeId, token: u64 },
+    Login { session: SessionId, claim: LoginClaim, limit: usize },
+    Peer { node: NodeId, token: u64, question: CensusQuestion },
 }
 
 struct Pending {
@@ -257,28 +263,37 @@ impl Censuses {
         std::mem::take(&mut self.outgoing)
     }
 
-    /// Starts to wait for a number of answers, which will be added to `census`.
-    fn begin(&mut self, questioner: Questioner, census: Census, unanswered: usize) -> CensusId {
+    /// Asks the fronts of this node, and with `CensusScope::Cluster` the other nodes.
+    ///
+    /// Only a peer's question goes to this front too. A local questioner is counted when all answers are in.
+    fn begin(&mut self, questioner: Questioner, scope: CensusScope, question: CensusQuestion) {
         self.last_number += 1;
-        self.pending.insert(self.last_number, Pending { questioner, census, unanswered });
-        CensusId { front: self.front, number: self.last_number }
+        let lists_sessions = matches!(question, CensusQuestion::Sessions);
+        let id = CensusId { front: self.front, number: self.last_number, lists_sessions };
+        let is_for_peer = matches!(questioner, Questioner::Peer { .. });
+        let mut unanswered = 0;
+        for front in (0..self.directory.fronts()).filter(|it| is_for_peer || *it != self.front) {
+            self.directory.post(front, FrontMessage::Count(id));
+            unanswered += 1;
+        }
+        if scope == CensusScope::Cluster {
+            self.outgoing.push(CensusMessage::Ask(id, question));
+            unanswered += 1;
+        }
+        let census = Census { scope, ..Census::default() };
+        self.pending.insert(id.number, Pending { questioner, census, unanswered });
     }
 
     /// Starts to count the sessions of a role on all nodes, for the login of an authenticated client.
     pub(super) fn count_for_login(&mut self, session: &Session, role: u32, limit: usize) {
         let claim = self.directory.claim(session.pg.identity().pid, role);
-        let own = Census { rivals: self.directory.rivals_of(claim), ..Census::default() };
-        let census = self.begin(Questioner::Login { session: session.id, limit }, own, 1);
-        self.outgoing.push(CensusMessage::Ask(census, CensusQuestion::Rivals(claim)));
+        let questioner = Questioner::Login { session: session.id, claim, limit };
+        self.begin(questioner, CensusScope::Cluster, CensusQuestion::Rivals(claim));
     }
 
-    /// Starts to collect the sessions of all fronts for a peer.
-    pub fn count_for_peer(&mut self, node: NodeId, token: u64) {
-        let fronts = self.directory.fronts();
-        let census = self.begin(Questioner::Peer { node, token }, Census::default(), fronts);
-        for front in 0..fronts {
-            self.directory.post(front, FrontMessage::Count(census));
-        }
+    /// Starts to answer a peer's question.
+    pub fn count_for_peer(&mut self, node: NodeId, token: u64, question: CensusQuestion) {
+        self.begin(Questioner::Peer { node, token, question }, CensusScope::Node, question);
     }
 }
 
@@ -292,19 +307,9 @@ impl Sessions {
     ) -> Option<Census> {
         let running = self.live.get_mut(id)?.running.as_mut()?;
         let others = running.census.take().map(|it| *it);
-        let (own, fronts) = (self.front.index(), self.directory.fronts());
-        let asks_peers = scope == CensusScope::Cluster;
-        let unanswered = fronts - 1 + usize::from(asks_peers);
-        if others.is_none() && unanswered > 0 {
+        if others.is_none() && (scope == CensusScope::Cluster || self.directory.fronts() > 1) {
             let questioner = Questioner::Statement { session: id, number: running.number, then };
-            let census = Census { scope, ..Census::default() };
-            let census = self.censuses.begin(questioner, census, unanswered);
-            for front in (0..fronts).filter(|it| *it != own) {
-                self.directory.post(front, FrontMessage::Count(census));
-            }
-            if asks_peers {
-                self.censuses.outgoing.push(CensusMessage::Ask(census, CensusQuestion::Sessions));
-            }
+            self.censuses.begin(questioner, scope, CensusQuestion::Sessions);
             return None;
         }
 
@@ -336,7 +341,8 @@ impl Sessions {
     pub fn answer_censuses(&mut self) -> bool {
         let new = std::mem::take(&mut self.censuses.new);
         for census in std::mem::replace(&mut self.censuses.due, new) {
-            self.directory.post_census(census, self.own_census());
+            let answer = if census.lists_sessions { self.own_census() } else { Census::default() };
+            self.directory.post_census(census, answer);
         }
         !self.censuses.due.is_empty()
     }
@@ -356,7 +362,7 @@ impl Sessions {
             return;
         }
 
-        let Pending { questioner, census, .. } = pending;
+        let Pending { questioner, mut census, .. } = pending;
         match questioner {
             Questioner::Statement { session, number, then } => {
                 let running = self.live.running_mut(session);
@@ -365,13 +371,17 @@ impl Sessions {
                     then(self, services, session);
                 }
             }
-            Questioner::Login { session, limit } => {
+            Questioner::Login { session, claim, limit } => {
+                census.rivals += self.directory.rivals_of(claim);
                 if self.live.get(session).is_some_and(|it| !it.closing) {
                     self.resume(session, Outcome::Admitted(census.rivals < limit));
                 }
             }
-            Questioner::Peer { node, token } => {
-                self.censuses.outgoing.push(CensusMessage::Answer(node, token, census.sessions));
+            Questioner::Peer { node, token, question } => {
+                if let CensusQuestion::Rivals(claim) = question {
+                    census.rivals = self.directory.rivals_of(claim);
+                }
+                self.censuses.outgoing.push(CensusMessage::Answer(node, token, census));
             }
         }
     }

@@ -129,7 +129,7 @@ impl Directory {
     }
 
     /// The number of this node's sessions that count against a claim.
-    pub(crate) fn rivals_of(&self, claim: LoginClaim) -> usize {
+    pub(super) fn rivals_of(&self, claim: LoginClaim) -> usize {
         let listed = self.listed.lock();
         self.last_claim.fetch_max(claim.order, Ordering::Relaxed);
         let is_rival = |(pid, entry): &(&u32, &DirectoryEntry)| {

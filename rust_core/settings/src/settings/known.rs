@@ -21,6 +21,8 @@ pub(super) enum Kind {
     Text,
     /// Text of at most this many bytes.
     Short(usize),
+    /// Text that is cut to the length of an identifier.
+    Name,
     /// A result of `phantom_session_token()`.
     Token,
     /// Names of schemas.
@@ -246,7 +248,7 @@ const ISOLATIONS: &[&str] =
 
 #[rustfmt::skip] // A line a setting, in the order of SHOW ALL.
 pub(super) static SETTINGS: &[Setting] = &[
-    reported("application_name", Kind::Text, ""),
+    reported("application_name", Kind::Name, ""),
     setting("backend_flush_after", Kind::Integer(0, 256, Unit::Pages), "0"),
     setting("backslash_quote", Kind::Word(&["safe_encoding", "on"]), "safe_encoding"),
     setting("bytea_output", Kind::Word(&["hex", "escape"]), "hex"),

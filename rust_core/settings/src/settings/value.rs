@@ -7,6 +7,9 @@ use super::known::{Kind, Setting, Unit};
 use super::networks::Networks;
 use super::path::path_names;
 
+/// The longest identifier, as in PostgreSQL.
+const NAME_BYTES_MAX: usize = 63;
+
 /// Parses and validates a setting's value. `format` has the session's current formats.
 ///
 /// # Errors
@@ -26,6 +29,7 @@ pub(super) fn read(known: &Setting, value: &str, format: &SessionFormat) -> Resu
             Err(invalid(known, value).with_detail(detail))
         }
         Kind::Text | Kind::Short(_) => Ok(value.to_owned()),
+        Kind::Name => Ok(value.split_at(value.floor_char_boundary(NAME_BYTES_MAX)).0.to_owned()),
         Kind::TextConfig => {
             let name = value.trim().to_ascii_lowercase().replace('"', "");
             match phantom_types::TextConfig::named(

@@ -440,9 +440,10 @@ impl PgSession {
             return self.run_nested(Arc::clone(&declare.query), parameters, usize::MAX);
         }
 
-        let is_lock = matches!(statement.body, Body::Lock(_));
+        // LOCK TABLE needs no transaction block inside a routine.
+        let applies = |error: &Error| error.sqlstate != sqlstate::NO_ACTIVE_SQL_TRANSACTION;
         if let Some(error) =
-            self.refusal(&statement).filter(|_| !is_lock).or_else(|| statement.plan_error.clone())
+            self.refusal(&statement).filter(applies).or_else(|| statement.plan_error.clone())
         {
             return Err(error);
         }

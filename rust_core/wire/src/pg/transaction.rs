@@ -317,9 +317,6 @@ impl PgSession {
                     .with_hint("End the pipeline after the call."),
             );
         }
-        if matches!(statement.body, Body::Lock(_)) && self.transaction.block == Block::None {
-            return Some(outside_block("LOCK TABLE"));
-        }
         if let Body::Query(_) = statement.body
             && let Err(error) = self.notifications.check_size()
         {
@@ -337,6 +334,9 @@ impl PgSession {
             let message = format!("cannot execute {name} during recovery");
             let error = Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message);
             return Some(error.with_hint(phantom_sql::settings::READ_LISTENER_HINT));
+        }
+        if matches!(statement.body, Body::Lock(_)) && self.transaction.block == Block::None {
+            return Some(outside_block("LOCK TABLE"));
         }
         let name = lone_command(statement).filter(|_| self.transaction.block != Block::None)?;
         let message = format!("{name} cannot run inside a transaction block");

@@ -43,6 +43,27 @@ fn quoted(bytes: &[u8], has_escapes: bool) -> usize {
     bytes.len()
 }
 
+/// The length of a string, with the parts that continue it on later lines under the same rules.
+fn string(bytes: &[u8], has_escapes: bool) -> usize {
+    let mut end = quoted(bytes, has_escapes);
+    loop {
+        let mut at = end;
+        while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
+            at += match rest {
+                [b'-', b'-', ..] => run(rest, |byte| byte != b'\n' && byte != b'\r'),
+                [first, ..] if first.is_ascii_whitespace() => 1,
+                _ => break,
+            };
+        }
+        let (gap, next) =
+            (bytes.get(end..at).unwrap_or_default(), bytes.get(at..).unwrap_or_default());
+        if !(next.starts_with(b"'") && gap.iter().any(|byte| matches!(byte, b'\n' | b'\r'))) {
+            return end;
+        }
+        end = at + quoted(next, has_escapes);
+    }
+}
+
 fn comment(bytes: &[u8]) -> usize {
     let (mut depth, mut at) = (1, 2);
     while depth > 0 && at < bytes.len() {
@@ -80,12 +101,12 @@ fn token(text: &str) -> (Kind, usize) {
     match text.as_bytes() {
         bytes @ [b'-', b'-', ..] => (Kind::Blank, run(bytes, |byte| byte != b'\n')),
         bytes @ [b'/', b'*', ..] => (Kind::Blank, comment(bytes)),
-        bytes @ [b'\'', ..] => (Kind::Text, quoted(bytes, false)),
+        bytes @ [b'\'', ..] => (Kind::Text, string(bytes, false)),
         bytes @ [b'"', ..] => (Kind::Other, quoted(bytes, false)),
         [prefix @ (b'e' | b'E' | b'b' | b'B' | b'x' | b'X' | b'n' | b'N'), rest @ ..]
             if rest.starts_with(b"'") =>
         {
-            (Kind::Text, 1 + quoted(rest, prefix.eq_ignore_ascii_case(&b'e')))
+            (Kind::Text, 1 + string(rest, prefix.eq_ignore_ascii_case(&b'e')))
         }
         [b'$', ..] => dollar(text),
         bytes @ ([b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..]) => (Kind::Number, number(bytes)),

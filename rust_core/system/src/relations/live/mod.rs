@@ -88,8 +88,8 @@ pub fn locks(locks: &[ShownLock]) -> Result<EncodedRows> {
 pub struct Activity<'a> {
     /// Its pid.
     pub pid: u32,
-    /// The database that it is in.
-    pub database: &'a str,
+    /// The OID of the database that it is in.
+    pub database: u32,
     /// The OID of the role that it has logged in as.
     pub role: u32,
     /// The client's `application_name`.
@@ -134,8 +134,11 @@ pub fn activity<'a>(
     let mut rows = Rows::of(relation(ACTIVITY).expect("the relation is listed"));
     for session in sessions {
         rows.add(&[
-            ("datid", catalog.database_named(session.database).map(|it| it.oid).into()),
-            ("datname", session.database.into()),
+            ("datid", session.database.into()),
+            (
+                "datname",
+                catalog.database_by_oid(session.database).map(|it| it.name.as_str()).into(),
+            ),
             ("pid", i32::try_from(session.pid).unwrap_or_default().into()),
             ("usesysid", session.role.into()),
             ("usename", catalog.role_by_oid(session.role).map(|it| it.name.as_str()).into()),
