@@ -135,6 +135,12 @@ def _types(
     is_flag=True,
     help="Read missing fields at the end of a row as empty.",
 )
+@click.option(
+    "--keep-empty-rows",
+    "keeps_empty_rows",
+    is_flag=True,
+    help="Import rows whose cells are all empty, as rows of NULLs.",
+)
 @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 def import_(
     file: Path, table: str, dsn: str, *, create: bool, as_json: bool, **options: object
@@ -228,6 +234,7 @@ def _report(plan: Plan, table: str, output: TerminalOutput, *, is_new: bool, as_
             "delimiter": source.delimiter if has_cells else None,
             "header_line": header,
             "title_lines": titles,
+            "empty_rows": plan.empty_row_count,
         }
         columns = {column.name: column.type_name for column in plan.columns}
         click.echo(
@@ -254,3 +261,6 @@ def _report(plan: Plan, table: str, output: TerminalOutput, *, is_new: bool, as_
     if titles:
         lines = ", ".join(map(str, titles))
         output.say(f"Left out as titles: line{'s' * (len(titles) > 1)} {lines}.")
+    if count := plan.empty_row_count:
+        rows = f"{count:,} empty row{'s' * (count > 1)}"
+        output.say(f"Left out {rows}. --keep-empty-rows imports such rows as NULLs.")

@@ -5,13 +5,14 @@ from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from itertools import islice
+from itertools import dropwhile, islice
 from pathlib import Path
 
 from phantomdb.tools.importing.options import BadFile, Options
 from phantomdb.tools.importing.source import (
     COPY_END,
     COPY_NULL,
+    R_NULL,
     SAMPLE_ROWS,
     SEPARATOR_LINE,
     Row,
@@ -28,10 +29,13 @@ _OTHER_FORMATS = {
 _JSON = re.compile(r'\s*(?:\[\s*)?\{\s*(?:"|\}|$)|\s*\[\s*$')
 #: A field whose backslashes all begin escapes that PostgreSQL or MySQL writes.
 _ESCAPED = re.compile(r"(?:[^\\]+|\\[\\bfnrtv]|\\$)*+")
+#: The same without escapes such as `\t`, which paths and logins of Windows have by chance.
+_DOUBLED = re.compile(r"(?:[^\\]+|\\\\|\\$)*+")
 _QUOTED = r'"(?:[^"]|"")*"'
 #: A line of `write.table`'s names, or the start of one of its rows.
 _SPACED = re.compile(r'"[^"]*" ["\w-]')
-_R_NULL = "NA"
+#: A word that R would have put in quotes.
+_BARE_WORD = re.compile(r"\b(?!(?:NA|NaN|Inf|TRUE|FALSE)\b)[^\W\d_]")
 
 #: A line and a value in it.
 type Place = tuple[int, str]
@@ -116,9 +120,7 @@ def _with_habits_of_r(source: Source, start: list[str]) -> Source:
     header = next((line for line in start if source.delimiter in line), start[0])
     if not (all_quoted.fullmatch(start[0]) or all_quoted.fullmatch(header)):
         return source
-    source = replace(
-        source, bare_nulls=frozenset([_R_NULL]), has_escaped_quotes=source.delimiter == " "
-    )
+    source = replace(source, has_escaped_quotes=source.delimiter == " ")
 
     # Each row has its name in one more cell than the header has. One name alone may be a title.
     table = replace(source, has_escaped_quotes=True)
@@ -126,11 +128,25 @@ def _with_habits_of_r(source: Source, start: list[str]) -> Source:
     has_row_names = (
         len(rows) > 0
         and start[1].startswith('"')
+        and len({len(row.cells) for row in source.sample()}) > 1
         and all(len(row.cells) == len(names.cells) + 1 for row in rows)
         and len({row.cells[0] for row in rows}) == len(rows)
         and (names.filled > 1 or rows[0].cells[0] == "1")
     )
-    return replace(table, has_short_header=True) if has_row_names else source
+    if has_row_names:
+        source = replace(table, has_short_header=True)
+    return source if _has_bare_word(source) else replace(source, bare_nulls=frozenset([R_NULL]))
+
+
+def _has_bare_word(source: Source) -> bool:
+    """Whether a text below the titles has no quotes, so that R has not written the file."""
+    is_inside = False
+    for line in dropwhile(lambda it: not it.startswith('"'), source.lines()):
+        parts = (line.replace('\\"', "") if source.has_escaped_quotes else line).split('"')
+        if _BARE_WORD.search(" ".join(parts[is_inside::2])):
+            return True
+        is_inside ^= len(parts) % 2 == 0
+    return False
 
 
 @dataclass(slots=True)
@@ -141,6 +157,10 @@ class _Backslashes:
     #: A field with backslashes, and one whose backslashes cannot be COPY's.
     escape: Place | None = None
     literal: Place | None = None
+    #: A field with a backslash that is not doubled, and so may be part of its value.
+    single: Place | None = None
+    #: Whether a backslash inside a field is doubled. At its start, that may name a file server.
+    has_doubled: bool = False
 
     def take(self, line: int, field: str) -> None:
         if field in (COPY_NULL, COPY_END):
@@ -149,6 +169,9 @@ class _Backslashes:
             self.escape = self.escape or (line, field)
             if not (self.literal or _ESCAPED.fullmatch(field)):
                 self.literal = line, field
+            if not (self.single or _DOUBLED.fullmatch(field)):
+                self.single = line, field
+            self.has_doubled |= "\\\\" in field.lstrip('"\\')
 
 
 def _with_habits_of_copy(source: Source) -> Source:
@@ -162,7 +185,7 @@ def _with_habits_of_copy(source: Source) -> Source:
     if found.null is None:
         doubt = found.escape if has_tabs and not found.literal else None
     elif has_tabs:
-        doubt = found.literal or _first_quoted(source)
+        doubt = (found.literal if found.has_doubled else found.single) or _first_quoted(source)
         source = replace(source, format="text")
     else:
         doubt = found.escape

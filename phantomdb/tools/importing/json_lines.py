@@ -10,7 +10,13 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
-from phantomdb.tools.importing.layout import Column, check_distinct, check_typed, column_for
+from phantomdb.tools.importing.layout import (
+    Column,
+    check_distinct,
+    check_typed,
+    column_for,
+    ignored_names,
+)
 from phantomdb.tools.importing.new_types import Moments
 from phantomdb.tools.importing.options import BadFile, Options
 from phantomdb.tools.importing.plan import Convert, Plan, converter
@@ -181,13 +187,15 @@ def make_plan(
     if options.columns or options.header_line or options.skip_last:
         raise BadFile("--columns, --header-line and --skip-last do not apply to JSON Lines")
     by_key: dict[str, _Field | None] = {}
+    keys = (key for _, members in _objects(source) for key in members)
+    ignored = ignored_names(set(keys), options) if options.ignored_columns else set()
     count = 0
     for line, members in _objects(source):
         count += 1
         on_row()
         for key, value in members.items():
             if key not in by_key:
-                column = column_for(key, table, options, line)
+                column = None if key in ignored else column_for(key, table, options, line)
                 by_key[key] = _Field(column, options) if column else None
                 check_distinct([it.column for it in by_key.values() if it], line)
             if field := by_key[key]:

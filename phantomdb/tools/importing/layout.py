@@ -3,12 +3,12 @@
 import re
 import unicodedata
 from collections import Counter, deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from difflib import get_close_matches
 
 from phantomdb.tools.importing.options import BadFile, Options
-from phantomdb.tools.importing.source import NULL, Row, Source
+from phantomdb.tools.importing.source import EMPTY, NULL, R_NULL, Row, Source
 from phantomdb.tools.importing.values import KINDS, is_value
 
 #: PostgreSQL's bound of a name, in bytes.
@@ -18,6 +18,8 @@ _TOTAL = re.compile(r"\s*(grand total|totals?|sum|summe|gesamt)\s*:?\s*", re.IGN
 _NO_VALUE = re.compile(r"\s*([-?.]*|#?n/?a|nan|null|none|unknown|\\N|\0)\s*", re.IGNORECASE)
 #: The name of a first column that has none, in which pandas and R write their labels of rows.
 _ROW_NAME = "row_name"
+#: No table can have columns with these names.
+_SYSTEM_COLUMNS = ("tableoid", "xmin", "cmin", "xmax", "cmax", "ctid")
 _HEADER_HINT = (
     "Name the header's line with --header-line, which is 0 if there is no header. "
     "--columns gives the file's columns other names."
@@ -35,7 +37,12 @@ class Column:
 
 def plain_name(text: str) -> str:
     """Return a name in lower case, with one underscore for whatever stands between its words."""
-    return "_".join(re.findall(r"[^\W_]+", unicodedata.normalize("NFKC", text).lower()))
+    kept = ""
+    # The lower case of a Turkish capital I has a second dot.
+    for character in unicodedata.normalize("NFKC", text).lower().replace("i\u0307", "i"):
+        is_mark = unicodedata.category(character).startswith("M") and kept[-1:].strip()
+        kept += character if character.isalnum() or is_mark else " "
+    return "_".join(kept.split())
 
 
 def _key(name: str) -> str:
@@ -61,34 +68,50 @@ class Layout:
     unnamed: tuple[int, ...]
     #: The lines of the rows above the header and the data, which are not imported.
     title_lines: tuple[int, ...] = ()
-    #: Whether the first column has the labels of rows, and whether the table has none for them.
-    has_row_names: bool = False
+    #: Whether the first column has the labels of rows, and the table has none for them.
     drops_row_names: bool = False
+    #: The decimal mark of the program that wrote the file, if that is COPY, pandas or R.
+    usual_mark: str | None = None
 
-    @property
-    def usual_mark(self) -> str | None:
-        """The decimal mark of the program that wrote the file, if that is COPY, pandas or R."""
-        if self.source.format == "csv" and not self.has_row_names:
-            return None
-        return "," if self.source.delimiter == ";" else "."
+    def rows(self, on_empty: Callable[[], None] = lambda: None) -> Iterator[Row]:
+        """Yield the rows of data, each with a cell for every column. Raises `BadFile`.
 
-    def rows(self) -> Iterator[Row]:
-        """Yield the rows of data, each with a cell for every column. Raises `BadFile`."""
-        return _only_numbered(self._rows()) if self.drops_row_names else self._rows()
+        `on_empty` is called for each row that is left out because all its cells are empty.
+        """
+        rows = self._rows(on_empty)
+        return _only_numbered(rows) if self.drops_row_names else rows
 
-    def _rows(self) -> Iterator[Row]:
+    def _below_header(self) -> Iterator[Row]:
+        rows = self.source.rows()
+        return (it for it in rows if it.line >= self.first_line and not self._repeats_header(it))
+
+    def _without_layout(self, on_empty: Callable[[], None]) -> Iterator[Row]:
+        """Leave out blank rows, unless a `""` shows that the file's writer tells it from NULL."""
+        keeps_empty = self.options.keeps_empty_rows or None
+        for row in self._below_header():
+            if not self.source.is_blank(row):
+                yield row
+            elif len(row.cells) == len(self.columns):
+                if keeps_empty is None:
+                    cells = (cell for it in self._below_header() for cell in it.cells)
+                    keeps_empty = any(cell is EMPTY for cell in cells)
+                if keeps_empty:
+                    yield row
+                else:
+                    on_empty()
+
+    def _rows(self, on_empty: Callable[[], None]) -> Iterator[Row]:
         held: deque[Row] = deque()
         # COPY writes no sums.
         skipped = (
             self.options.skip_last or 0 if self.source.format == "text" else self.options.skip_last
         )
-        for row in self.source.rows():
-            if row.line >= self.first_line and not self._repeats_header(row):
-                held.append(row)
+        for row in self._without_layout(on_empty):
+            held.append(row)
             if len(held) > (1 if skipped is None else skipped):
                 yield self._checked(held.popleft())
         if held and skipped is None:
-            label = next(cell for cell in held[0].cells if cell.strip())
+            label = next((cell for cell in held[0].cells if cell.strip()), "")
             if _TOTAL.fullmatch(label):
                 raise BadFile(
                     f"line {held[0].line} begins with {label!r}, and may be a sum instead of data",
@@ -167,7 +190,7 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
         header = header and first
 
     names = _names(header, first, table, options)
-    ignored = {_key(name) for name in options.ignored_columns}
+    ignored = ignored_names([*names, _ROW_NAME], options)
     unnamed = {at for at, name in enumerate(names) if not name and "" not in ignored}
 
     # The labels of rows get a column, unless the table has none for them.
@@ -175,13 +198,16 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
     drops_row_names = False
     if has_row_names and 0 in unnamed:
         unnamed.remove(0)
-        if table is None or _is_in(_ROW_NAME, table) or _key(_ROW_NAME) in ignored:
+        if table is None or _is_in(_ROW_NAME, table) or _ROW_NAME in ignored:
             names[0] = _ROW_NAME
         else:
             drops_row_names = True
 
     # Match each name to a different column.
-    columns = tuple(column_for(it, table, options, first.line) if it else None for it in names)
+    columns = tuple(
+        column_for(it, table, options, first.line) if it and it not in ignored else None
+        for it in names
+    )
     used = [column for column in columns if column]
     check_distinct(used, first.line)
     if not used:
@@ -199,9 +225,27 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
         columns,
         tuple(sorted(unnamed)),
         titles,
-        has_row_names=has_row_names,
         drops_row_names=drops_row_names,
+        usual_mark=_usual_mark(source, sample, first_line, has_row_names=has_row_names),
     )
+
+
+def _usual_mark(
+    source: Source, sample: Sequence[Row], first_line: int, *, has_row_names: bool
+) -> str | None:
+    """Return the decimal mark of the program that wrote a file, or `None` if a person may have.
+
+    Spreadsheets have empty corners too. But R quotes its names, only pandas counts from 0, and
+    commas separate cells only where they are no decimal marks.
+    """
+    if source.format == "text":
+        return "."
+    if not has_row_names:
+        return None
+    if R_NULL in source.bare_nulls:
+        return "," if source.delimiter == ";" else "."
+    label = next(row.cells[0] for row in sample if row.line >= first_line)
+    return "." if source.delimiter == "," or (source.delimiter, label) == ("\t", "0") else None
 
 
 def _names(
@@ -223,12 +267,14 @@ def _has_row_names(header: Row, sample: Sequence[Row]) -> bool:
     return not header.cells[0].strip() and bool(below) and all(it.cells[0].strip() for it in below)
 
 
-def column_for(
-    name: str, table: Sequence[Column] | None, options: Options, line: int
-) -> Column | None:
-    """Return the column for a name in a file, or `None` if it is ignored. Raises `BadFile`."""
-    if _key(name) in map(_key, options.ignored_columns):
-        return None
+def ignored_names(names: Collection[str], options: Options) -> set[str]:
+    """Return the names that `--ignore-column` means: an exact one, or else all similar ones."""
+    loose = {_key(it) for it in options.ignored_columns if it not in names}
+    return {it for it in names if it in options.ignored_columns or _key(it) in loose}
+
+
+def column_for(name: str, table: Sequence[Column] | None, options: Options, line: int) -> Column:
+    """Return the column for a name in a file. Raises `BadFile`."""
     column = _column(name, table, line)
     types = {_key(typed): type_name for typed, type_name in options.types if table is None}
     return replace(column, type_name=types.get(_key(column.name), column.type_name))
@@ -240,7 +286,8 @@ def check_distinct(columns: Sequence[Column], line: int) -> None:
         if count > 1:
             raise BadFile(
                 f'line {line} has {count} fields for column "{name}"',
-                hint="Rename one in the file. For CSV, --columns gives the fields other names.",
+                hint="Rename one in the file, or pass its exact name to --ignore-column. "
+                "For CSV, --columns gives the fields other names.",
             )
 
 
@@ -255,8 +302,8 @@ def check_typed(columns: Sequence[Column], options: Options) -> None:
 
 def _column(name: str, table: Sequence[Column] | None, line: int) -> Column:
     if table is None:
-        cut = (plain_name(name) or name).encode()[:_NAME_BYTES_MAX]
-        return Column(cut.decode(errors="ignore"))
+        cut = (plain_name(name) or name).encode()[:_NAME_BYTES_MAX].decode(errors="ignore")
+        return Column(f"{cut}_" if cut in _SYSTEM_COLUMNS else cut)
     found = [it for it in table if it.name == name] or [
         it for it in table if _key(it.name) == _key(name)
     ]

@@ -20,6 +20,7 @@ _OCTET = r"(?:25[0-5]|2[0-4]\d|1?\d?\d)"
 _NO_NUMBER = re.compile(
     rf"""[-+(\u2212]?0\d.*        # a code with leading zeros
     | -0
+    | \+\d+                       # a telephone number
     | .*[.,]                      # an ordinal
     | -?\d+[eE]\d+                # a hexadecimal code; programs give exponents a sign
     | .*[eE][-+]?\d{{4,}}
@@ -29,11 +30,13 @@ _NO_NUMBER = re.compile(
 )
 _DECIMAL = re.compile(r"-?(?:0|[1-9]\d*)\.\d+", re.ASCII)
 #: Groups of digits, and an accountant's signs. Lists, references and footnotes have them too.
-_DRESSED = {".": re.compile(r"[, (]|-$"), ",": re.compile(r"[. (]|-$")}
+_DRESSED = {".": re.compile(r"[,\s(]|-$"), ",": re.compile(r"[.\s(]|-$")}
 _VERSION = re.compile(r"(\d{1,4})\.(\d|[1-9]\d{1,2})", re.ASCII)
 #: Releases such as 1.2.10 and 2024.1.2. Dates with points have two digits or end in a full year.
 _RELEASE = re.compile(r"(?!\d\d\.\d\d\.\d\d$|\d{4}\.\d\d\.\d\d$)\d+\.\d+\.\d\d?")
-_SHORT_YEAR = re.compile(r"\d\d?[-/.]\d\d?[-/.]\d\d(?!\d)")
+#: Dates without a century, and those that may be versions. `--date-order` vouches for them.
+_UNSURE = re.compile(r"\d\d?[-/.]\d\d?[-/.]\d\d(?!\d)|\d{4}\.\d\d\.\d\d$")
+_MONTH_AND_SHORT_YEAR = re.compile(r"\d\d?\D*[a-z]{3}\D*\d\d(?!\d)", re.IGNORECASE)
 #: The times and zones that a timestamp keeps as they are.
 _EXACT_TIME = re.compile(
     r"(?:(?:[01]?\d|2[0-3])(?!.*M)|(?:0?[1-9]|1[0-2])):[0-5]\d(?::[0-5]\d(?:\.\d{1,6}0*)?)?(?:[AP]M)?"
@@ -81,6 +84,7 @@ class Numbers(Guess):
         super().__init__(column, options)
         #: Where commas separate no cells, they usually are decimal marks, and otherwise lists.
         self._expects_comma = self.is_decided or delimiter == ";"
+        self._has_commas_between_cells = delimiter == ","
         self._has_digits = self._has_plus = self._has_minus = False
         #: The conventions in which some value is no `bigint`.
         self._wide: set[str] = set()
@@ -119,6 +123,12 @@ class Numbers(Guess):
                 self._wide.add(mark)
             self._take_dress(line, text, mark)
         return bool(readings)
+
+    @override
+    def _is_peer(self, other: Survey) -> bool:
+        """Among decimal commas, a column of values such as `2.1` may number sections."""
+        is_proof = self._has_commas_between_cells or other.conventions != ["."]
+        return super()._is_peer(other) and is_proof
 
     def _take_version(self, text: str, short: set[str], tens: set[str]) -> None:
         if not (found := _VERSION.fullmatch(text)):
@@ -167,7 +177,7 @@ class Moments(Guess):
     def __init__(self, column: Column, options: Options) -> None:
         super().__init__(column, options)
         self._types: set[str] = set()
-        self._short_year: tuple[int, str] | None = None
+        self._unsure: tuple[int, str] | None = None
 
     @override
     def accepts(self, line: int, text: str) -> bool:
@@ -180,8 +190,9 @@ class Moments(Guess):
         day, _, time = read.partition(" ")
         if day[-1].isdigit():  # Infinity fits each type.
             self._types.add(("date", "timestamp", "timestamptz")[read.count(" ")])
-        if not (self._short_year or self.is_decided) and _SHORT_YEAR.match(text):
-            self._short_year = None if time else (line, text)
+        is_unsure = not self.is_decided and _UNSURE.match(text)
+        if not self._unsure and (is_unsure or _MONTH_AND_SHORT_YEAR.match(text)):
+            self._unsure = line, text
         return not time or bool(_EXACT_TIME.fullmatch(time))
 
     @property
@@ -193,10 +204,10 @@ class Moments(Guess):
 
     @override
     def doubt(self) -> BadFile | None:
-        """Return the error for three short numbers, which need not be a date."""
-        if self._short_year is None or len(self.conventions) > 1:
-            return None
-        return self._or_text(*self._short_year, "date")
+        """Return the error for a value that need not be a date, or for a mix of forms."""
+        is_mixed = len(self.forms) > 1 and not self.is_decided
+        unsure = self._unsure or (min(self.forms.values()) if is_mixed else None)
+        return self._or_text(*unsure, self.type_name("")) if unsure else None
 
     @override
     def type_name(self, convention: str) -> str:

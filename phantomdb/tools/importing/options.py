@@ -34,3 +34,4 @@ class Options:
     #: The number of trailing rows to skip.
     skip_last: int | None = None
     fills_short_rows: bool = False
+    keeps_empty_rows: bool = False

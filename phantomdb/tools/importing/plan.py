@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from phantomdb.tools.importing.layout import Column, Layout, find_layout
 from phantomdb.tools.importing.new_types import Guess, Moments, Numbers, Truths
 from phantomdb.tools.importing.options import Options
-from phantomdb.tools.importing.source import NULL, Row, Source
+from phantomdb.tools.importing.source import EMPTY, NULL, Row, Source
 from phantomdb.tools.importing.surveys import Survey
 from phantomdb.tools.importing.values import INTEGERS, KINDS, MISSING, TEXTS
 
@@ -27,6 +27,8 @@ class Plan:
     header_line: int = 0
     #: The lines of the rows above the header and the data, which are not imported.
     title_lines: tuple[int, ...] = ()
+    #: How many rows of data are not imported because all their cells are empty.
+    empty_row_count: int = 0
 
     @property
     def columns(self) -> list[Column]:
@@ -53,8 +55,14 @@ def make_plan(
         for at, column in columns.items()
     }
 
+    empty_count = 0
+
+    def count_empty() -> None:
+        nonlocal empty_count
+        empty_count += 1
+
     # Narrow each column's candidates by its values.
-    for line, cells in layout.rows():
+    for line, cells in layout.rows(count_empty):
         count += 1
         on_row()
         for at, candidates in surveys.items():
@@ -80,7 +88,15 @@ def make_plan(
         keeps_empty = layout.source.format == "text" or not column.is_nullable
         fields.append((at, typed, converter(typed, convention, nulls, keeps_empty=keeps_empty)))
     header_line = layout.header.line if layout.header else 0
-    return Plan(layout.source, layout.rows, tuple(fields), count, header_line, layout.title_lines)
+    return Plan(
+        layout.source,
+        layout.rows,
+        tuple(fields),
+        count,
+        header_line,
+        layout.title_lines,
+        empty_count,
+    )
 
 
 def _candidates(column: Column, layout: Layout) -> list[Survey]:
@@ -115,7 +131,9 @@ def converter(
     is_integer = column.type_name in INTEGERS
 
     def text(cell: str) -> str | None:
-        return None if cell.strip() in nulls else cell or empty
+        if cell.strip() in nulls:
+            return None
+        return "" if cell is EMPTY else cell or empty
 
     def other(cell: str) -> str | None:
         cell = cell.strip()

@@ -4,7 +4,7 @@ import csv
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import islice
+from itertools import filterfalse, islice
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,9 +20,20 @@ NULL = "\0"
 SEPARATOR_LINE = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)
 #: COPY's NULL, and the line that ends its data.
 COPY_NULL, COPY_END = r"\N", r"\."
+R_NULL = "NA"
 _ESCAPE = re.compile(rb"\\(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2})|(.))", re.DOTALL)
 _CONTROLS = {b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\t", b"v": b"\v"}
 _ENCODING_HINT = "Name the file's encoding with --encoding, such as cp1252, cp1250 or utf-16."
+
+
+class _Empty(str):
+    """An empty text that `is` tells from an empty cell."""
+
+    __slots__ = ()
+
+
+#: The cell for CSV's `""`, which is an empty text and not NULL.
+EMPTY = _Empty()
 
 
 class Row(NamedTuple):
@@ -54,10 +65,10 @@ class Source:
     #: Whether the first row lacks the cell above the names of the rows, for the same reason.
     has_short_header: bool = False
 
-    def lines(self) -> Iterator[str]:
+    def lines(self, newline: str = "") -> Iterator[str]:
         """Yield the lines with their ends. Raises `BadFile` for bytes outside the encoding."""
         number = 0
-        with self.path.open(encoding=self.encoding, newline="") as file:
+        with self.path.open(encoding=self.encoding, newline=newline) as file:
             try:
                 for number, line in enumerate(file, start=1):
                     if "\0" in line:
@@ -72,12 +83,16 @@ class Source:
                 raise BadFile(message, hint=_ENCODING_HINT) from None
 
     def rows(self, *, is_strict: bool = True) -> Iterator[Row]:
-        """Yield the rows that are not blank. Raises `BadFile` for misplaced quotes."""
+        """Yield the rows, with CSV's blank ones. Raises `BadFile` for misplaced quotes."""
         return self._text_rows() if self.format == "text" else self._csv_rows(is_strict=is_strict)
+
+    def is_blank(self, row: Row) -> bool:
+        """Whether a row of CSV has only blank cells, so that it may be layout instead of data."""
+        return self.format == "csv" and not "".join(row.cells).strip()
 
     def sample(self) -> list[Row]:
         """Return the first rows, tolerating misplaced quotes."""
-        rows = islice(self.rows(is_strict=False), SAMPLE_ROWS)
+        rows = islice(filterfalse(self.is_blank, self.rows(is_strict=False)), SAMPLE_ROWS)
         return [row for row in rows if row.line > 1 or not self._is_separator_line(row)]
 
     def _is_separator_line(self, row: Row) -> bool:
@@ -87,23 +102,24 @@ class Source:
         lines, record = self.lines(), list[str]()
         if self.has_escaped_quotes:
             lines = (it.replace('\\"', '""') for it in lines)
-        if self.bare_nulls:
-            lines = _recorded(lines, record)
+        lines = _recorded(lines, record)
         csv.field_size_limit(VALUE_CHARS_MAX)
         reader = csv.reader(
             lines, delimiter=self.delimiter, skipinitialspace=self.is_padded, strict=is_strict
         )
-        line, lacks_cell = 1, self.has_short_header
+        line, lacks_cell, first_end = 1, self.has_short_header, ""
         try:
-            for cells in reader:
-                if record:
-                    self._mark_nulls(cells, "".join(record))
-                    record.clear()
-                if "".join(cells).strip():
-                    if lacks_cell:
-                        cells.insert(0, "")
-                        lacks_cell = False
-                    yield Row(line, [it.strip() for it in cells] if self.is_padded else cells)
+            for read in reader:
+                text = "".join(record)
+                record.clear()
+                first_end = first_end or text[-1:]
+                if is_strict and text[-1:] + first_end in ("\r\n", "\n\r"):
+                    raise _mixed_ends(line, "--format text reads a single CR as part of a value.")
+                cells = self._marked(read or [""], text)
+                if lacks_cell and "".join(cells).strip():
+                    cells.insert(0, "")
+                    lacks_cell = False
+                yield Row(line, cells)
                 line = reader.line_num + 1
         except csv.Error as error:
             raise BadFile(
@@ -112,19 +128,23 @@ class Source:
                 "--format text reads quotes as ordinary characters.",
             ) from None
 
-    def _mark_nulls(self, cells: list[str], record: str) -> None:
-        """Replace the bare NULLs among the cells. Only their record shows which had quotes."""
-        if self.bare_nulls.isdisjoint(map(str.strip, cells)):
-            return
+    def _marked(self, cells: list[str], record: str) -> list[str]:
+        """Return the cells with `NULL` and `EMPTY`. Only their record shows which had quotes."""
+        marked = [it.strip() for it in cells] if self.is_padded else cells
+        has_nulls = self.bare_nulls and not self.bare_nulls.isdisjoint(map(str.strip, cells))
+        if not (has_nulls or '""' in record):
+            return marked
         start = 0
         for at, cell in enumerate(cells):
             while self.is_padded and record.startswith(" ", start):
                 start += 1
             if record.startswith('"', start):
                 start += cell.count('"') + len('""')
+                marked[at] = marked[at] or EMPTY
             elif cell.strip() in self.bare_nulls:
-                cells[at] = NULL
+                marked[at] = NULL
             start += len(cell) + len(self.delimiter)
+        return marked
 
     def _text_rows(self) -> Iterator[Row]:
         separator = re.escape(self.delimiter)
@@ -142,16 +162,24 @@ class Source:
                 yield Row(line, text.split(self.delimiter))
 
     def _text_records(self) -> Iterator[tuple[int, str]]:
-        """Yield each row's first line and its text. A backslash continues it on the next line."""
+        """Yield each row's first line and its text. A backslash continues it on the next line.
+
+        The first row shows how rows end. Any other CR is part of a value, as MySQL writes it.
+        """
+        newline = "\n" if any(it.endswith("\n") for it in self.lines()) else "\r"
         begun: list[str] = []
-        number = 0
-        for number, line in enumerate(self.lines(), start=1):
-            text = line.rstrip("\r\n")
+        number, end = 0, ""
+        for number, line in enumerate(self.lines(newline), start=1):
+            own_end = "\r\n" if end != "\n" and line.endswith("\r\n") else newline
+            text = line.removesuffix(own_end)
             if text.endswith("\\") and (len(text) - len(text.rstrip("\\"))) % 2:
                 begun.append(line)
-            else:
-                yield number - len(begun), "".join([*begun, text]) if begun else text
-                begun.clear()
+                continue
+            end = end or own_end
+            if own_end != end and line.endswith(newline):
+                raise _mixed_ends(number, "Inside a value, write a CR as \\r.")
+            yield number - len(begun), "".join([*begun, text]) if begun else text
+            begun.clear()
         if begun:
             raise BadFile(f"line {number} ends the file with a backslash")
 
@@ -168,6 +196,11 @@ class Source:
                 hint="--format csv reads backslashes as ordinary characters.",
             )
         return text
+
+
+def _mixed_ends(line: int, hint: str) -> BadFile:
+    message = f"line {line} ends differently than the first row, so a CR may be part of a value"
+    return BadFile(message, hint=f"Give all rows the same line end. {hint}")
 
 
 def _recorded(lines: Iterator[str], record: list[str]) -> Iterator[str]:

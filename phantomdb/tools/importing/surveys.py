@@ -4,11 +4,15 @@ A column keeps the conventions in which all of its values can be read. If two of
 differ in some value, the other columns decide; if they cannot, the file is ambiguous.
 """
 
+import re
 from collections.abc import Collection, Sequence
 
 from phantomdb.tools.importing.layout import Column
 from phantomdb.tools.importing.options import BadFile, Options
 from phantomdb.tools.importing.values import INTEGERS, NUMBER, Kind
+
+#: A date whose order is a convention. Its separator and the length of its last part are its form.
+_ORDERED = re.compile(r"\d\d?([-/.])\d\d?[-/.](\d{4}|\d\d)(?!\d)")
 
 
 class Survey:
@@ -21,6 +25,8 @@ class Survey:
         #: Whether an option has named the convention.
         self.is_decided = given in kind.conventions
         self.conventions = [it for it in kind.conventions if it == given or not self.is_decided]
+        #: The first line and value of each form of dates.
+        self.forms: dict[tuple[str, int], tuple[int, str]] = {}
         #: For each pair of conventions, the first line and value that they read differently.
         self._doubts: dict[tuple[str, str], tuple[int, str]] = {}
 
@@ -32,6 +38,8 @@ class Survey:
     def _readings(self, line: int, text: str) -> dict[str, str]:
         """Take a value, and return its reading in each convention that remains."""
         readings = {it: read for it in self.conventions if (read := self.kind.read(text, it))}
+        if readings and self.kind is not NUMBER and (found := _ORDERED.match(text)):
+            self.forms.setdefault((found[1], len(found[2])), (line, text))
         if 0 < len(readings) < len(self.conventions):
             self.conventions = list(readings)
         if len(readings) > 1 and len(set(readings.values())) > 1:
@@ -55,9 +63,9 @@ class Survey:
 
         `usual_mark` is the decimal mark of the program that wrote the file, if that is known.
         """
-        peers = [it.conventions for it in surveys if it.kind.option == self.kind.option]
+        peers = [it.conventions for it in surveys if self._is_peer(it)]
         if usual_mark and self.kind is NUMBER:
-            peers = [[usual_mark]]
+            peers.append([usual_mark])
         agreed = [it for it in self.conventions if all(it in own for own in peers)]
         left = agreed if agreed and not self._would_group(agreed) else self.conventions
         for (one, other), (line, text) in self._doubts.items():
@@ -69,6 +77,10 @@ class Survey:
                 message = f'line {line}: {text!r} in column "{self.column.name}" can be {readings}'
                 raise BadFile(message, hint=hint)
         return left[0]
+
+    def _is_peer(self, other: Survey) -> bool:
+        """Whether another column's convention says something about this one's."""
+        return other.kind.option == self.kind.option and other.forms.keys() == self.forms.keys()
 
     def _would_group(self, marks: Sequence[str]) -> bool:
         """Whether other columns would make 52520 of 52.520.

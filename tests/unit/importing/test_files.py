@@ -32,7 +32,7 @@ SAME = {
     "joined": PLAIN.replace("\n2", "\n\ufeffid,full_name,price,sold\n2").encode(),
     "german": "Sold;Price;Full Name;ID\n01.02.2024;1.234,5;Zoë;1\n13.02.2024;0,25;;2\n".encode(),
     "american": 'ID,Full-Name,Price,Sold\n1,Zoë,"1,234.5",2/1/2024\n2,,.25,2/13/2024'.encode(),
-    "months": PLAIN.replace("2024-02-01", "1-Feb-24")
+    "months": PLAIN.replace("2024-02-01", "1-Feb-2024")
     .replace("2024-02-13", '"Feb 13, 2024"')
     .encode(),
 }

@@ -51,7 +51,8 @@ def test_values_that_a_type_would_change_stay_text(tmp_path, values, given):
 @pytest.mark.parametrize(
     ("values", "type_name"),
     [
-        (["0", "-5", "+5"], "int8"),
+        (["0", "-5", "5"], "int8"),
+        (["+0.5", "-0.5"], "numeric"),
         (["1", "9" * 19, "-" + "9" * 40], "numeric"),
         (["52.520", "13.4050"], "numeric"),
         (["1.10", "2.50"], "numeric"),
