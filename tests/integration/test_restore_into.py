@@ -103,6 +103,8 @@ def restore(site, tmp_path):
         words = site.folder, "--into", site.node.pg, "--at", site.at, "--json", *words
         done = attempt("restore", *words, cwd=tmp_path)
         assert (done.returncode, list(tmp_path.iterdir())) == (code, []), done.stderr
+        # The running cluster keeps its slots and prepared transactions.
+        assert code or "not_restored" not in json.loads(done.stdout)
         return done.stderr if code else json.loads(done.stdout)["warnings"]
 
     return command
@@ -229,6 +231,12 @@ def test_a_database_without_its_grants_is_closed_to_other_roles(site, restore):
     may_connect = "SELECT has_database_privilege('clerk', 'ownerless', 'CONNECT')"
     assert column(site.first, may_connect) == [False]
     assert "CONNECT" in warnings[0]
+
+
+def test_a_copy_of_an_index_counts_the_writes_of_sql(site, restore):
+    assert restore("--table=es.products", "--as=products_before") == []
+    site.first.execute("UPDATE es.products_before SET _source = '{}'")
+    assert send(site.node.search, "GET", "/products_before/_doc/1")[1]["_version"] == 2
 
 
 def test_a_copy_leaves_the_keys_of_redis_to_the_live_table(site, restore):

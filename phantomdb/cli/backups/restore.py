@@ -87,6 +87,8 @@ def restore(
             hint = "In a clone of PhantomDB, run: pip install '.[client]'"
             raise Refused("--into needs psycopg, from the extra phantomdb[client]", hint=hint)
         result = Extraction(**extraction).run(write)
+        # The running cluster keeps its own slots and the like. `warnings` has the object's losses.
+        del result["not_restored"]
     else:
         raise UsageError("give either --data, or --into with --table or --database")
 
@@ -94,7 +96,7 @@ def restore(
         click.echo(json.dumps(result))
         return
     output.say(f"restored {data or result['name']} as of {result['time']}, from {result['backup']}")
-    if omitted := result["not_restored"]:
+    if omitted := result.get("not_restored"):
         output.say("Not restored:")
         output.table(["kind", "name", "consequence"], [[*it.values()] for it in omitted])
     if data:

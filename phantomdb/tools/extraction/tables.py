@@ -3,7 +3,8 @@
 Foreign keys and triggers tie a table to others, which have moved on since the backup. A copy under
 a new name gets none, so that it neither blocks nor changes live tables. Under its old name, a
 table gets each one that still applies. All others are reported with their SQL. In the same way, a
-copy gets its own copy of each sequence that it has shared with other tables.
+copy gets its own copy of each sequence that it has shared with other tables. The copy of a search
+index keeps the trigger that counts its writes.
 """
 
 import re
@@ -28,6 +29,8 @@ from phantomdb.tools.extraction.transfer import (
 )
 
 _PART = r'"(?:[^"]|"")+"|[^\s".]+'
+#: The trigger of a search index. It touches only its own row, so a copy needs it and may have it.
+_COUNTING = re.compile(r"CREATE TRIGGER count_write .* EXECUTE FUNCTION es_meta\.count_write\(\)")
 _CLASSES = "pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace"
 _NAMES = f"""
     SELECT relname::text FROM {_CLASSES} WHERE nspname = $1
@@ -240,7 +243,7 @@ class TableRestore:
 
     def _add_tie(self, create: str) -> str:
         """Create a foreign key, trigger or key prefix if it applies, or else return a warning."""
-        if self.new != self.old:
+        if self.new != self.old and not _COUNTING.match(create):
             return f"left out of the copy: {create}"
         try:
             with self.target.session() as db:
