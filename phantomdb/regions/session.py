@@ -16,6 +16,7 @@ import psycopg
 from psycopg.rows import TupleRow
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.own_schemas import LINK_SETTING
 from phantomdb.base.retries import NO_QUORUM, TRANSIENT_SQL
 from phantomdb.base.world import Address
 from phantomdb.client import view
@@ -160,6 +161,7 @@ class Session:
             with suppress(psycopg.errors.FeatureNotSupported, psycopg.errors.UndefinedObject):
                 connection.execute("SET session_replication_role = replica")
                 connection.execute("SET phantom.applies_changes = on")
+                connection.execute(f"SET {LINK_SETTING} = on")
         except psycopg.Error:
             connection.close()
             raise

@@ -14,6 +14,7 @@ from datetime import UTC, datetime
 from typing import Any, NamedTuple, Self
 
 from phantomdb.base.errors import Conflict, Refused
+from phantomdb.base.own_schemas import FOREIGN_OBJECTS, refuse_foreign
 from phantomdb.feed import timestamp_ms
 from phantomdb.regions.resolution import Encoded
 from phantomdb.regions.session import Session
@@ -147,8 +148,13 @@ class ConflictRecord(NamedTuple):
 _POSITION = ", ".join(it.name for it in fields(Position))
 
 
+def _check_owners(sql: Session) -> None:
+    refuse_foreign("phantom_region", sql.run(FOREIGN_OBJECTS, "phantom_region"))
+
+
 def exists(sql: Session) -> bool:
-    """Whether any link has created the tables."""
+    """Whether any link has created the tables. Raises `Refused` if a user has."""
+    _check_owners(sql)
     [(found,)] = sql.run("SELECT to_regclass('phantom_region.links') IS NOT NULL")
     return bool(found)
 
@@ -157,6 +163,7 @@ def create(sql: Session) -> None:
     """Create the tables, or add the columns that an earlier release's tables lack."""
     if not exists(sql):
         sql.run(_TABLES)
+        _check_owners(sql)
     if not sql.run(
         "SELECT 1 FROM pg_attribute"
         " WHERE attrelid = 'phantom_region.links'::regclass AND attname = 'recopy'"

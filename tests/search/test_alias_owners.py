@@ -12,6 +12,7 @@ from kit.resp import login_role
 from kit.search import new_name, ok, refusal, send
 
 WRITES = {"is_write_index": True}
+READS = {"is_write_index": False}
 
 
 @contextmanager
@@ -123,12 +124,8 @@ def test_sql_takes_neither_another_owners_alias_nor_its_name(search_node, db, an
 def test_an_owner_who_shares_an_alias_adds_indexes_but_takes_no_writes(
     search_node, db, ann, bob, alias
 ):
-    db.execute(f'GRANT SELECT ON es."{bob.index}" TO {ann.role}')
-    rights = "SELECT relowner, relacl::text FROM pg_class WHERE relname = $1"
-    before = db.execute(rights, [bob.index]).fetchall()
-    ok(search_node, "PUT", f"/{bob.index}/_alias/{alias}")
-    assert db.execute(rights, [bob.index]).fetchall() == before
-    assert bob.ask("PUT", f"/{new_name()}", {"aliases": {alias: {}}}) == 200
+    ok(search_node, "PUT", f"/{bob.index}/_alias/{alias}", READS)
+    assert bob.ask("PUT", f"/{new_name()}", {"aliases": {alias: READS}}) == 200
     assert bob.ask("POST", f"/{bob.index}/_doc", {"new": "field"}) == 201
     assert bob.ask("PUT", f"/{bob.index}/_alias/{alias}", WRITES) == 403
 
@@ -138,3 +135,42 @@ def test_an_owner_who_shares_an_alias_adds_indexes_but_takes_no_writes(
 
     db.execute(f"GRANT {ann.role} TO {bob.role}")
     assert bob.ask("POST", f"/{alias}/_rollover") == 200
+
+
+def test_a_member_of_both_owners_joins_an_alias_and_changes_no_grant(
+    search_node, db, ann, bob, alias
+):
+    table = f'es."{bob.index}"'
+    rights = "SELECT relowner, relacl::text FROM pg_class WHERE relname = $1"
+    with owner(search_node, db) as carl:
+        db.execute(f"GRANT SELECT, INSERT ON {table} TO {carl.role} WITH GRANT OPTION")
+        db.execute(f"SET ROLE {carl.role}; GRANT SELECT ON {table} TO {ann.role}; RESET ROLE")
+        db.execute(f"GRANT {bob.role} TO {carl.role}")
+        before = db.execute(rights, [bob.index]).fetchall()
+        assert carl.ask("PUT", f"/{bob.index}/_alias/{alias}") == 403
+        db.execute(f"GRANT {ann.role} TO {carl.role}")
+        assert carl.ask("PUT", f"/{bob.index}/_alias/{alias}") == 200
+        assert db.execute(rights, [bob.index]).fetchall() == before
+
+        # The owner gains nothing by it.
+        assert bob.ask("DELETE", f"/{bob.index}/_alias/{alias}") == 200
+        assert bob.ask("PUT", f"/{bob.index}/_alias/{alias}") == 403
+
+
+@pytest.mark.parametrize("is_renamed", [False, True])
+def test_a_name_that_two_owners_took_at_once_takes_no_writes(search_node, db, ann, bob, is_renamed):
+    name = new_name()
+    text = json.dumps(
+        {"mappings": {}, "settings": {"aliases": {name: WRITES}}, "fields": [], "names": []}
+    )
+    change = f'RENAME TO "{name}"' if is_renamed else f"SET (phantom.search_mapping = '{text}')"
+    db.execute(f'GRANT ALL ON es."{bob.index}" TO {ann.role}')
+    with db.transaction():
+        db.execute(f'SET LOCAL ROLE {bob.role}; ALTER TABLE es."{bob.index}" {change}')
+        assert ann.ask("PUT", f"/{ann.index}/_alias/{name}") == 200
+    ok(search_node, "GET", "/_alias")
+    status, reason = refusal(search_node, "POST", f"/{name}/_doc", {}, ann.headers)
+    assert (status, "different owners" in reason) == (400, True)
+    if not is_renamed:
+        assert ann.ask("PUT", f"/{ann.index}/_alias/{name}", READS) == 200
+        assert ann.ask("POST", f"/{name}/_doc", {}) == 201

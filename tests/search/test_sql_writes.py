@@ -6,10 +6,13 @@ import pytest
 from kit.cluster import running_cluster, session, wait_until
 from kit.search import new_name, ok, refusal, send
 
+from phantomdb.base.own_schemas import LINK_SETTING
+
 REPRICED = """(b._source::jsonb || '{"price": 12}')::json"""
 UPDATE = f"UPDATE TABLE_ b SET _source = {REPRICED} WHERE _id = '1'"
 CHANGES = {
     "update": UPDATE,
+    "replica": f"SET session_replication_role = replica; {UPDATE}",
     "scan": f"UPDATE TABLE_ b SET _source = {REPRICED}",
     "upsert": f"""INSERT INTO TABLE_ AS b VALUES ('1', '{{}}')
         ON CONFLICT (_id) DO UPDATE SET _source = {REPRICED}""",
@@ -69,6 +72,45 @@ def test_a_condition_from_before_a_write_in_sql_fails(search_node, db, index, ch
     [hit] = ok(search_node, "GET", f"/{index}/_search?seq_no_primary_term=true")["hits"]["hits"]
     assert hit["_source"] == {"price": 12, "stock": 5}
     ok(search_node, "DELETE", f"/{index}/_doc/1?{condition(hit)}")
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "DROP TRIGGER count_write ON TABLE_",
+        "ALTER TABLE TABLE_ DISABLE TRIGGER count_write",
+        "ALTER TABLE TABLE_ ENABLE REPLICA TRIGGER count_write",
+    ],
+)
+def test_an_index_without_its_trigger_takes_no_conditions(search_node, db, index, change):
+    path = f"/{index}/_doc/1"
+    stale = f"{path}?{condition(ok(search_node, 'GET', path))}"
+    write(db, index, f"{change}; {UPDATE}")
+    assert refusal(search_node, "DELETE", stale)[0] == 400
+    ok(search_node, "PUT", f"/{index}/_doc/2", {})
+    db.execute(refusal(search_node, "PUT", stale, {})[1].partition("can run: ")[2])
+    assert refusal(search_node, "PUT", stale, {})[0] == 409
+    ok(search_node, "DELETE", f"{path}?{condition(ok(search_node, 'GET', path))}")
+
+
+def test_a_link_keeps_the_numbers_of_the_other_cluster(search_node, db, index):
+    db.execute(f"SET session_replication_role = replica; SET {LINK_SETTING} = on")
+    write(db, index, "UPDATE TABLE_ SET _seq_no = 7")
+    document = ok(search_node, "GET", f"/{index}/_doc/1")
+    assert (document["_seq_no"], document["_version"]) == (7, 1)
+
+
+def test_an_update_keeps_a_write_that_no_trigger_has_counted(search_node, db, index):
+    # Triggers fire in the order of their names, so this one undoes the counting.
+    db.execute("""CREATE OR REPLACE FUNCTION uncount() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN NEW._seq_no := OLD._seq_no; RETURN NEW; END'""")
+    trigger = (
+        "CREATE TRIGGER uncount BEFORE UPDATE ON TABLE_ FOR EACH ROW EXECUTE FUNCTION uncount()"
+    )
+    write(db, index, trigger)
+    test_a_write_that_waits_for_an_update_in_sql_keeps_it(
+        search_node, db, index, "_update/1", {"doc": {"stock": 4}}, (200, 4)
+    )
 
 
 def test_each_write_raises_the_version_once(search_node, db, index):

@@ -5,6 +5,7 @@ become its write index. The search API and SQL both set the option by a schema c
 therefore the place of this rule. Names that no index has yet are free.
 """
 
+import hashlib
 import json
 from collections.abc import Iterable
 from contextlib import suppress
@@ -13,7 +14,10 @@ from dataclasses import dataclass, field
 from phantomdb.base.quoting import quote_literal
 from phantomdb.control.catalog.descriptors import Table
 
-DATABASE, SCHEMA = "postgres", "es"
+DATABASE, SCHEMA, META_SCHEMA = "postgres", "es", "es_meta"
+#: A schema change does not name its role. While the search API runs one for a caller other than the
+#: table's owner, this table has the caller's OID under the `digest` of the change.
+CALLERS = f"{META_SCHEMA}.alias_callers"
 _CHECK = """BEGIN
     IF pg_catalog.current_database() OPERATOR(pg_catalog.=) '{database}' AND NOT ({condition}) THEN
         RAISE USING ERRCODE = 'insufficient_privilege', MESSAGE = {message};
@@ -34,16 +38,17 @@ class Claim:
 
 @dataclass(frozen=True, slots=True)
 class Requirement:
-    """The privileges of one or all of some `owners`, which an index of `claimant` needs."""
+    """The privileges of one or all of some `owners`, which `claimant` needs for its `index`."""
 
+    index: int
     claimant: int
     owners: frozenset[int]
     needs_all: bool
     message: str
 
-    def query(self) -> str:
-        """Return a query that has a row if the claimant has the privileges."""
-        return f"SELECT 1 WHERE {self._condition(f'{self.claimant}::pg_catalog.oid')}"
+    def query(self, role: int) -> str:
+        """Return a query that has a row if a role has the privileges."""
+        return f"SELECT 1 WHERE {self._condition(f'{role}::pg_catalog.oid')}"
 
     def step(self) -> str:
         """Return a statement that fails unless its session's role has the privileges."""
@@ -56,6 +61,11 @@ class Requirement:
             f"pg_catalog.pg_has_role({role}, {it}::pg_catalog.oid, 'USAGE')"
             for it in sorted(self.owners)
         )
+
+
+def digest(index: int, mapping: str) -> str:
+    """Return the key in `CALLERS` for giving an index's table exactly this option."""
+    return hashlib.sha256(f"{index} {mapping}".encode()).hexdigest()
 
 
 def claims_of(table: Table) -> list[Claim]:
@@ -103,4 +113,5 @@ def _requirement(claim: Claim, held: list[Claim]) -> Requirement:
     else:
         needs_all = False
         message = f"must own an index of alias [{claim.name}] to add another"
-    return Requirement(claim.owner, frozenset(it.owner for it in held), needs_all, message)
+    owners = frozenset(it.owner for it in held)
+    return Requirement(claim.index, claim.owner, owners, needs_all, message)

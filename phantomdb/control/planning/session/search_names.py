@@ -1,8 +1,8 @@
 """Applies the rule of `control.catalog.search_names` to a session's schema change.
 
-A change does not name the session's role, so the role that owns the table must meet the rule. A
-more privileged role can own it for the moment, as the search API does. Only a distribution can end
-in a step, which checks the session's role: that lets a superuser restore any dump.
+A change does not name the session's role, so the role that owns the table must meet the rule, or a
+caller that the search API has recorded for this very change. Only a distribution can end in a step,
+which checks the session's role: that lets a superuser restore any dump.
 """
 
 from collections.abc import Iterable
@@ -11,12 +11,26 @@ from dataclasses import replace
 import cbor2
 
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.own_schemas import FOREIGN_OBJECTS
 from phantomdb.control.catalog.decisions import Decision
 from phantomdb.control.catalog.descriptors import Descriptor, Table, decode_any
 from phantomdb.control.catalog.roles.changes import Denied
-from phantomdb.control.catalog.search_names import DATABASE, Claim, claims_of, requirements
+from phantomdb.control.catalog.search_names import (
+    CALLERS,
+    DATABASE,
+    META_SCHEMA,
+    Claim,
+    Requirement,
+    claims_of,
+    digest,
+    requirements,
+)
 from phantomdb.core import Node
 from phantomdb.core.pacing import Pacer
+from phantomdb.core.sql import SqlSession
+
+_HAS_CALLERS = f"SELECT 1 WHERE pg_catalog.to_regclass('{CALLERS}') IS NOT NULL"
+_CALLERS = f"SELECT caller FROM {CALLERS} WHERE digest = $1"  # noqa: S608  # A constant.
 
 
 async def guarded(node: Node, request: bytes, decision: Decision) -> Decision:
@@ -34,9 +48,23 @@ async def guarded(node: Node, request: bytes, decision: Decision) -> Decision:
     if needed := [it for it in needed if it.owners != {it.claimant}]:
         with await node.connect() as session:
             for requirement in needed:
-                if not (await session.execute(requirement.query())).rows:
+                if not await _is_met(session, requirement, decision):
                     raise Denied(requirement.message, hint="This applies to the table's owner.")
     return decision
+
+
+async def _is_met(session: SqlSession, requirement: Requirement, decision: Decision) -> bool:
+    async def has_rows(query: str, *parameters: str) -> bool:
+        return bool((await session.execute(query, *parameters)).rows)
+
+    if await has_rows(requirement.query(requirement.claimant)):
+        return True
+    if not await has_rows(_HAS_CALLERS) or await has_rows(FOREIGN_OBJECTS, META_SCHEMA):
+        return False
+    table = decision.objects[requirement.index]
+    assert isinstance(table, Table), "only tables make claims"
+    callers = await session.execute(_CALLERS, digest(table.oid, table.search_mapping or ""))
+    return any([await has_rows(requirement.query(int(caller))) for [caller] in callers.rows])
 
 
 def _claims(descriptors: Iterable[Descriptor | None]) -> list[Claim]:

@@ -17,6 +17,7 @@ from functools import cache
 import trio
 
 from phantomdb.base.errors import PhantomError, by_sqlstate
+from phantomdb.base.own_schemas import FOREIGN_OBJECTS, OWN_PATH, refuse_foreign
 from phantomdb.base.retries import WRITE_RACE, SqlStates
 from phantomdb.core.resp import kv_id
 from phantomdb.core.sql import Statement
@@ -158,7 +159,11 @@ class Tables:
             raise by_sqlstate("42501", f"permission denied for database {number}: {reason}")
 
     async def _look(self) -> None:
-        self._known = {name for [name] in text_rows(await self._pool.query(_EXISTING))}
+        """Find the tables. Raises `Refused` if the schema or a part of it is a user's."""
+        found = {name for [name] in text_rows(await self._pool.query(_EXISTING))}
+        if not found or found != self._known:
+            refuse_foreign("kv", text_rows(await self._pool.query(FOREIGN_OBJECTS, "kv")))
+        self._known = found
 
     async def _create(self, table: str, texts: Sequence[str]) -> None:
         async with self._creating:
@@ -174,13 +179,15 @@ class Tables:
                         raise
                     await trio.sleep(_PAUSE_S)
                 else:
-                    self._known.add(table)
+                    await self._look()
 
     async def _run_with_roles(self, texts: Sequence[str]) -> None:
         roles = (KEYS_ROLE, SCRIPTS_ROLE)
         found = text_rows(await self._pool.query(_ROLES, *roles))
         missing = [f"CREATE ROLE {role}" for role in roles if [role] not in found]
-        statements: list[Statement] = [(text, ()) for text in ("BEGIN", *missing, *texts, "COMMIT")]
+        statements: list[Statement] = [
+            (text, ()) for text in ("BEGIN", OWN_PATH, *missing, *texts, "COMMIT")
+        ]
         await self._pool.run(statements)
 
 

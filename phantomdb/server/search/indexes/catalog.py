@@ -57,8 +57,11 @@ class Index:
     #: If a request names it only by filtered aliases, their filters. A hit must pass one of them.
     filters: tuple[Json, ...] = ()
     has_row_security: bool = False
-    #: Whether it has the trigger of `versions`, which the indexes of earlier releases lack.
+    #: Whether the trigger of `versions` fires, and whether the index has yet to get it.
     counts_sql_writes: bool = True
+    predates_counting: bool = False
+    #: The OID of the role that owns its table.
+    owner: int = 0
     #: The numbers of the shards that a request's routing selects; empty means all.
     shards: tuple[int, ...] = ()
 
@@ -140,15 +143,19 @@ class Catalog:
         else:
             await self.confirm()
 
+    def applied_version(self) -> int:
+        """Return a number that changes with each schema change that this node applies."""
+        return self._node.stats()["catalog_version"]
+
     async def reload_if_changed(self) -> None:
         """Call `reload`, unless this node has applied no change since the last one."""
-        if self._node.stats()["catalog_version"] != self._version:
+        if self.applied_version() != self._version:
             await self.reload()
 
     async def reload(self) -> None:
         """Include every change that this node has applied."""
         async with self._loading:
-            version, pacer = self._node.stats()["catalog_version"], Pacer()
+            version, pacer = self.applied_version(), Pacer()
             known, found = self._by_descriptor, {}
             for database, encoded in await self._node.distributed_tables():
                 if database == DATABASE:
@@ -188,7 +195,21 @@ class Catalog:
         chosen = [it for it in members.items() if it[1].get("is_write_index", len(members) == 1)]
         if len(chosen) != 1:
             raise illegal(f"no write index is defined for alias [{name}]; set [is_write_index]")
+        self._check_uncontested(name, chosen[0][0])
         return chosen[0]
+
+    def _check_uncontested(self, name: str, target: str) -> None:
+        """Raise a 400 if another owner's index may expect the writes to a name.
+
+        Transactions of two roles can both find a name free, and both commit.
+        """
+        for other, options in self.aliases.get(name, {}).items():
+            is_rival = self.get(other).owner != self.get(target).owner
+            if is_rival and options.get("is_write_index", True):
+                raise illegal(
+                    f"[{name}] names [{target}] and [{other}], which have different owners; to "
+                    f"write to the first, set [is_write_index] to false in the alias of [{other}]"
+                )
 
     async def resolve(
         self,
@@ -234,5 +255,7 @@ def _read(encoded: bytes) -> Index | None:
         definition,
         checker,
         has_row_security=table.security.is_enabled,
-        counts_sql_writes=any(it.name == versions.TRIGGER for it in table.triggers),
+        counts_sql_writes=versions.is_counting(table),
+        predates_counting=versions.predates_counting(table),
+        owner=table.granted.owner,
     )

@@ -37,6 +37,8 @@ class Document:
     seq_no: int
     source: str
     routing: str | None = None
+    #: The `_source` of its row, which may also hold the routing.
+    stored: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,8 +143,8 @@ class Rows:
             await self.catalog.refresh()  # Its first routed document may have just been written.
             index = self.catalog.indexes.get(index.name, index)
         if index.definition.routing_fields:
-            return {it[0]: Document(it[1], it[2], *routing.unpack(it[3])) for it in rows}
-        return {row[0]: Document(*row[1:]) for row in rows}
+            return {it[0]: Document(it[1], it[2], *routing.unpack(it[3]), it[3]) for it in rows}
+        return {row[0]: Document(row[1], row[2], row[3], stored=row[3]) for row in rows}
 
     async def write_batch(self, writes: Sequence[Write]) -> None:
         """Run unconditional writes of one action and distinct keys, and record their outcomes."""
@@ -218,8 +220,11 @@ class Rows:
         now = f"current document has seqNo [{current.seq_no}]" if current else "no document found"
         return write.conflict(f"required seqNo [{write.if_seq_no}], primary term [1]. {now}")
 
-    async def _swap(self, write: Write, seen: int) -> bool:
-        """Replace or delete a row if it still has the `_seq_no` that was `seen`."""
+    async def _swap(self, write: Write, seen: int, stored: str | None = None) -> bool:
+        """Replace or delete a row if it still has the `_seq_no` that was `seen`.
+
+        An update also names the `stored` source that it has merged, and so relies on no trigger.
+        """
         table, where = self.index.table, "WHERE _id = $1 AND _seq_no = $2"
         parameters: list[Any] = [write.key, seen, write.external and write.external.number]
         version = "coalesce($3::int8, _version + 1)"
@@ -227,8 +232,11 @@ class Rows:
             text = f"DELETE FROM {table} {where} RETURNING _id, {version}, _seq_no + 1"
         else:
             changes = f"_source = $4, _version = {version}, _seq_no = $5"
-            text = f"UPDATE {table} SET {changes} {where} {_RETURNING}"
             parameters += [write.stored, max(seen + 1, self.seq_no)]
+            if stored is not None:
+                where += " AND _source::text = $6"
+                parameters.append(stored)
+            text = f"UPDATE {table} SET {changes} {where} {_RETURNING}"
         for row in (await self.sessions.execute(self.role, text, *parameters)).rows:
             _, write.version, write.seq_no = row
             write.result = "deleted" if write.action == "delete" else "updated"
@@ -253,7 +261,9 @@ class Rows:
             await admit()
             if current is None:
                 await self._create(write, 1)
-            if write.result or (current and await self._swap(write, current.seq_no)):
+            if write.result or (
+                current and await self._swap(write, current.seq_no, current.stored)
+            ):
                 return
         raise write.conflict("the document kept changing during the update")
 

@@ -1,35 +1,33 @@
 """Creates, changes and drops the tables of indexes, by SQL."""
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import AsyncExitStack
 
 import trio
 
 from phantomdb.base.errors import Conflict, PhantomError
+from phantomdb.base.own_schemas import OWN_PATH
 from phantomdb.base.quoting import quote_identifier, quote_literal
 from phantomdb.base.retries import CONFLICT
 from phantomdb.base.world import Random
-from phantomdb.control.catalog.search_names import SCHEMA
+from phantomdb.control.catalog.search_names import META_SCHEMA, SCHEMA
 from phantomdb.core.messages import LEVEL_1
 from phantomdb.core.messages.search import ROUTING
 from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search.errors import SearchError, illegal, no_index
-from phantomdb.server.search.indexes import aliases, sharing, versions
+from phantomdb.server.search.indexes import alias_callers, aliases, sharing, versions
 from phantomdb.server.search.indexes.catalog import Catalog, Index, table_name
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.names import bad_name, check_name
+from phantomdb.server.search.indexes.own_schemas import OwnSchemas
 from phantomdb.server.search.indexes.sessions import ATTEMPTS, Sessions
 from phantomdb.server.search.indexes.settings import CREATED, REPLICAS, expanded_replicas
 from phantomdb.server.search.indexes.template_store import TemplateStore
 from phantomdb.server.search.values import Json
 
-_NO_SCHEMA, _DUPLICATE_SCHEMA, _DUPLICATE_TABLE = "3F000", "42P06", "42P07"
+_NO_SCHEMA, _DUPLICATE_TABLE = "3F000", "42P07"
 _NO_TABLE, _DUPLICATE_FUNCTION = "42P01", "42723"
 _RETRY_S = 0.02
-#: Giving a table to a role needs CREATE on the schema, unless a superuser does it.
-_OTHER_OWNER = f"""SELECT pg_get_userbyid(relowner)::text FROM pg_class
-    WHERE oid = $1::oid AND pg_get_userbyid(relowner) <> current_user
-    AND (current_setting('is_superuser')::bool
-        OR has_schema_privilege(relowner, '{SCHEMA}', 'CREATE'))"""
 _COLUMNS = """_id text, _source json NOT NULL,
     _version int8 NOT NULL DEFAULT 1, _seq_no int8 NOT NULL DEFAULT 0"""
 
@@ -51,14 +49,10 @@ def _creating(name: str, definition: Definition, neighbour: Index | None) -> lis
     ]
 
 
-def _changing(index: Index, new: Definition | None, owner: str | None) -> list[str]:
-    """Return the statements for a change. `owner` is set if the caller must stand in for it."""
+def _changing(index: Index, new: Definition | None) -> list[str]:
     if new is None:
         return [f"DROP TABLE {index.table}"]
     texts = [f"ALTER TABLE {index.table} SET (phantom.search_mapping = {quote_literal(new.text)})"]
-    if owner is not None:
-        giving = f"ALTER TABLE {index.table} OWNER TO"
-        texts = [f"{giving} CURRENT_USER", *texts, f"{giving} {quote_identifier(owner)}"]
     if (copies := sharing.copies_of(new)) > sharing.copies_of(index.definition):
         # Other indexes may share its groups, so its rows move to new ones.
         texts += [
@@ -99,7 +93,8 @@ class Lifecycle:
         self._catalog = catalog
         self._sessions = sessions
         self._random = random
-        self.templates = TemplateStore(sessions, random)
+        self._schemas = OwnSchemas(sessions, catalog.applied_version)
+        self.templates = TemplateStore(sessions, self._schemas, random)
         #: Changes of one node would only conflict with each other.
         self._changing = trio.Lock()
 
@@ -140,27 +135,24 @@ class Lifecycle:
         if not self._has_feature(LEVEL_1):
             return []
         for attempt in range(ATTEMPTS + 1):
-            if (await self._sessions.execute(SUPERUSER, versions.HAS_FUNCTION)).rows:
-                break
             try:
-                await self._run(SUPERUSER, versions.CREATE_FUNCTION)
+                await self._schemas.ensure(META_SCHEMA)
+                if not (await self._sessions.execute(SUPERUSER, versions.HAS_FUNCTION)).rows:
+                    await self._sessions.execute_all(SUPERUSER, versions.CREATE_FUNCTION)
+                break
             except PhantomError as error:
-                if error.sqlstate not in (_DUPLICATE_SCHEMA, _DUPLICATE_FUNCTION):
+                if error.sqlstate != _DUPLICATE_FUNCTION:
                     await self._back_off(error, attempt)
         return versions.counting(table_name(name))
-
-    async def _run(self, role: str, texts: Sequence[str]) -> None:
-        async with self._sessions.session(role) as session:
-            await session.execute_many([(text, ()) for text in ("BEGIN", *texts, "COMMIT")])
 
     async def count_sql_writes(self, name: str) -> None:
         """Give an index of an earlier release the trigger that its conditional writes rely on."""
         for attempt in range(ATTEMPTS + 1):
             index = self._catalog.indexes.get(name)
-            if index is None or index.counts_sql_writes or not self._has_feature(LEVEL_1):
+            if index is None or not index.predates_counting or not self._has_feature(LEVEL_1):
                 return
             try:
-                await self._run(SUPERUSER, await self._counting(name))
+                await self._sessions.execute_all(SUPERUSER, await self._counting(name))
             except PhantomError as error:
                 if error.sqlstate != _NO_TABLE:
                     await self._back_off(error, attempt)
@@ -173,6 +165,7 @@ class Lifecycle:
         async with self._changing:
             if not self._catalog.is_current(old):
                 raise changed_meanwhile(old)
+            await self._schemas.ensure(SCHEMA)
             before = self._definitions()
             aliases.check(before | {old.name: retired, name: new}, before)
             creating = _creating(name, new, self._neighbour_for(new)) + await self._counting(name)
@@ -196,27 +189,17 @@ class Lifecycle:
                 neighbour = self._neighbour_for(definition)
                 texts = _creating(name, definition, neighbour) + await self._counting(name)
                 try:
-                    await self._run(role, texts)
+                    await self._schemas.ensure(SCHEMA)
+                    await self._sessions.execute_all(role, texts)
                     break
                 except PhantomError as error:
                     if error.sqlstate == _DUPLICATE_TABLE:
                         raise already_exists(name) from None
-                    if error.sqlstate == _NO_SCHEMA and attempt < ATTEMPTS:
-                        await self._create_schema(attempt)
-                    elif error.sqlstate == _NO_TABLE and attempt < ATTEMPTS:
-                        await self._catalog.confirm()  # The neighbour has been deleted.
+                    if error.sqlstate in (_NO_SCHEMA, _NO_TABLE) and attempt < ATTEMPTS:
+                        await self._catalog.confirm()  # The neighbour or the schema was dropped.
                     else:
                         await self._back_off(error, attempt)
         await self._catalog.refresh()
-
-    async def _create_schema(self, attempt: int) -> None:
-        texts = [f"CREATE SCHEMA {SCHEMA}", f"GRANT USAGE ON SCHEMA {SCHEMA} TO PUBLIC"]
-        try:
-            async with self._sessions.session(SUPERUSER) as session:
-                await session.execute_many([(text, ()) for text in texts])
-        except PhantomError as error:
-            if error.sqlstate != _DUPLICATE_SCHEMA:
-                await self._back_off(error, attempt)
 
     async def _back_off(self, error: PhantomError, attempt: int) -> None:
         if error.sqlstate not in CONFLICT or attempt == ATTEMPTS:
@@ -278,19 +261,9 @@ class Lifecycle:
                     await self._back_off(error, attempt)
         await self._catalog.refresh()
 
-    async def _owner_to_replace(
-        self, role: str, index: Index, new: Definition | None
-    ) -> str | None:
-        """Return the owner of an index that joins an alias, unless that is the caller.
-
-        The catalog checks the owner's right to the alias, and the caller may have more.
-        """
+    def _joins_alias(self, index: Index, new: Definition) -> bool:
         old, taken = index.definition.aliases, self._catalog.aliases
-        wanted = new.aliases if new else {}
-        if not any(name in taken and old.get(name) != it for name, it in wanted.items()):
-            return None
-        rows = (await self._sessions.execute(role, _OTHER_OWNER, index.oid)).rows
-        return str(rows[0][0]) if rows else None
+        return any(name in taken and old.get(name) != it for name, it in new.aliases.items())
 
     async def _replace(
         self, role: str, changes: Mapping[Index, Definition | None], further: Sequence[str] = ()
@@ -298,11 +271,15 @@ class Lifecycle:
         """Compare and set. The commit conflicts with any change that the statements missed."""
         for definition in changes.values():
             self.check_readable(definition)
-        texts = []
-        for index, new in changes.items():
-            texts += _changing(index, new, await self._owner_to_replace(role, index, new))
-        async with self._sessions.session(role) as session:
-            await session.execute_many([(text, ()) for text in ("BEGIN", *texts, *further)])
+        texts = [text for index, new in changes.items() for text in _changing(index, new)]
+        async with AsyncExitStack() as stack:
+            for index, new in changes.items():
+                if new and self._joins_alias(index, new):
+                    await stack.enter_async_context(
+                        alias_callers.recorded(self._sessions, self._schemas, role, index, new)
+                    )
+            session = await stack.enter_async_context(self._sessions.session(role))
+            await session.execute_many([(it, ()) for it in ("BEGIN", OWN_PATH, *texts, *further)])
             await self._catalog.reload()
             for index in changes:
                 if not self._catalog.is_current(index):

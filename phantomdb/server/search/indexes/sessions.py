@@ -1,10 +1,12 @@
 """The search service's SQL sessions: a pool for each role, under one limit."""
 
+from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager
 
 import trio
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.own_schemas import OWN_PATH
 from phantomdb.base.retries import CONFLICT, backoff
 from phantomdb.base.world import Random
 from phantomdb.core import Node
@@ -55,6 +57,11 @@ class Sessions:
                         raise
                 await trio.sleep(next(pauses))
             return await session.execute(text, *parameters)
+
+    async def execute_all(self, role: str, texts: Sequence[str]) -> None:
+        """Run schema changes in one transaction, which is not repeated. Raises `PhantomError`."""
+        async with self.session(role) as session:
+            await session.execute_many([(it, ()) for it in ("BEGIN", OWN_PATH, *texts, "COMMIT")])
 
     def close_old(self) -> None:
         """Close the idle sessions that are too old. Call it regularly."""

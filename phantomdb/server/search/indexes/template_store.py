@@ -11,10 +11,12 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.retries import CONFLICT, backoff
 from phantomdb.base.world import Random
+from phantomdb.control.catalog.search_names import META_SCHEMA
 from phantomdb.core.sql import Statement
 from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.indexes.own_schemas import OwnSchemas
 from phantomdb.server.search.indexes.sessions import ATTEMPTS, Sessions
 from phantomdb.server.search.indexes.templates import Templates
 from phantomdb.server.search.values import Json
@@ -22,14 +24,9 @@ from phantomdb.server.search.values import Json
 #: Limits on all templates together, which are read whenever an index is created.
 TEMPLATES_MAX = 1_000
 TEMPLATES_BYTES_MAX = 4_000_000
-_SCHEMA = "es_meta"
-_TABLE = f"{_SCHEMA}.templates"
-_CREATE = (
-    f"CREATE SCHEMA IF NOT EXISTS {_SCHEMA}",
-    f"GRANT USAGE ON SCHEMA {_SCHEMA} TO PUBLIC",
-    f"""CREATE TABLE IF NOT EXISTS {_TABLE} (
-        kind text, name text, body text NOT NULL, PRIMARY KEY (kind, name))""",
-)
+_TABLE = f"{META_SCHEMA}.templates"
+_CREATE = f"""CREATE TABLE IF NOT EXISTS {_TABLE} (
+    kind text, name text, body text NOT NULL, PRIMARY KEY (kind, name))"""
 _SELECT = f"SELECT kind, name, body FROM {_TABLE}"
 _PUT = f"""INSERT INTO {_TABLE} VALUES ($1, $2, $3)
     ON CONFLICT (kind, name) DO UPDATE SET body = excluded.body"""
@@ -41,7 +38,8 @@ _ABSENT = ("3F000", "42P01")
 class TemplateStore:
     """Reads and changes the templates."""
 
-    def __init__(self, sessions: Sessions, random: Random) -> None:
+    def __init__(self, sessions: Sessions, schemas: OwnSchemas, random: Random) -> None:
+        self._schemas = schemas
         self._sessions = sessions
         self._random = random
 
@@ -57,6 +55,8 @@ class TemplateStore:
         return found.of[kind].get(name)
 
     async def _read(self, query: str, *arguments: str) -> Templates:
+        if not await self._schemas.exists(META_SCHEMA):
+            return Templates()
         try:
             return _decode((await self._sessions.execute(SUPERUSER, query, *arguments)).rows)
         except PhantomError as error:
@@ -66,13 +66,13 @@ class TemplateStore:
 
     async def change(self, role: str, edit: Callable[[Templates], Templates]) -> None:
         """Apply `edit` to the newest templates, in a serializable transaction."""
-        pauses, is_absent = backoff(self._random), False
+        pauses, is_absent = backoff(self._random), not await self._schemas.exists(META_SCHEMA)
         for attempt in range(ATTEMPTS + 1):
             try:
                 if is_absent:
                     edit(Templates())  # A request that fails must create nothing.
-                    async with self._sessions.session(SUPERUSER) as session:
-                        await session.execute_many([(text, ()) for text in _CREATE])
+                    await self._schemas.ensure(META_SCHEMA)
+                    await self._sessions.execute_all(SUPERUSER, [_CREATE])
                 return await self._change(role, edit)
             except PhantomError as error:
                 is_absent = error.sqlstate in _ABSENT

@@ -4,20 +4,29 @@ Conditional writes compare `_seq_no`, so they would miss an UPDATE that kept it.
 assigns and branches: the binder inlines it, and statements by key keep their point plans.
 """
 
-_SCHEMA = "es_meta"
-_FUNCTION = f"{_SCHEMA}.count_write()"
+from phantomdb.base.own_schemas import LINK_SETTING
+from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.catalog.search_names import META_SCHEMA
+from phantomdb.server.search.errors import SearchError, illegal
+
+_FUNCTION = f"{META_SCHEMA}.count_write()"
+#: `tgtype` of a trigger BEFORE UPDATE FOR EACH ROW.
+_BEFORE_EACH_UPDATE = 19
 TRIGGER = "count_write"
 #: Microseconds, as this API writes them. So a row that is deleted and inserted again has another.
 FIRST_SEQ_NO = "phantom.clock() * 1000"
 HAS_FUNCTION = f"SELECT 1 WHERE pg_catalog.to_regprocedure('{_FUNCTION}') IS NOT NULL"
 #: A write that raises `_seq_no` itself also chooses its `_version`, which may be an external one.
+#: A link's rows keep their numbers, since both clusters must end with equal rows. The clock keeps
+#: two clusters from giving one number to different writes.
 CREATE_FUNCTION = (
-    f"CREATE SCHEMA IF NOT EXISTS {_SCHEMA}",
-    f"GRANT USAGE ON SCHEMA {_SCHEMA} TO PUBLIC",
     f"""CREATE OR REPLACE FUNCTION {_FUNCTION} RETURNS trigger LANGUAGE plpgsql AS $$
     BEGIN
-        IF NEW._seq_no OPERATOR(pg_catalog.<=) OLD._seq_no THEN
-            NEW._seq_no := OLD._seq_no OPERATOR(pg_catalog.+) 1;
+        IF NEW._seq_no OPERATOR(pg_catalog.<=) OLD._seq_no
+            AND (pg_catalog.current_setting('{LINK_SETTING}', true) OPERATOR(pg_catalog.=) 'on')
+                IS NOT TRUE THEN
+            NEW._seq_no := greatest(OLD._seq_no OPERATOR(pg_catalog.+) 1,
+                phantom.clock() OPERATOR(pg_catalog.*) 1000);
             IF NEW._version OPERATOR(pg_catalog.=) OLD._version THEN
                 NEW._version := OLD._version OPERATOR(pg_catalog.+) 1;
             END IF;
@@ -34,4 +43,32 @@ def counting(table: str) -> list[str]:
         f"ALTER TABLE {table} ALTER _seq_no SET DEFAULT {FIRST_SEQ_NO}",
         f"""CREATE OR REPLACE TRIGGER {TRIGGER} BEFORE UPDATE ON {table}
             FOR EACH ROW EXECUTE FUNCTION {_FUNCTION}""",
+        f"ALTER TABLE {table} ENABLE ALWAYS TRIGGER {TRIGGER}",
     ]
+
+
+def predates_counting(table: Table) -> bool:
+    """Whether an earlier release made a table, so that `counting` has not changed its default."""
+    return not any(it.name == "_seq_no" and "clock" in str(it.default) for it in table.columns)
+
+
+def uncounted(name: str, table: str) -> SearchError:
+    """Return the error for a condition on an index whose trigger was dropped or disabled.
+
+    Only new numbers for all rows end the conditions that clients have read meanwhile. That UPDATE
+    is left to the owner: it may be long, and it fires the owner's other triggers.
+    """
+    repair = "; ".join([*counting(table)[1:], f"UPDATE {table} SET _seq_no = _seq_no"])
+    return illegal(
+        f"[{name}] takes no conditional writes while its trigger [{TRIGGER}] is missing or "
+        f"disabled; its owner can run: {' '.join(repair.split())}"
+    )
+
+
+def is_counting(table: Table) -> bool:
+    """Whether a table has the trigger, and that fires for every UPDATE of every session."""
+    return any(
+        (it.name, it.type_bits, it.firing) == (TRIGGER, _BEFORE_EACH_UPDATE, "A")
+        and not (it.columns or it.when)
+        for it in table.triggers
+    )

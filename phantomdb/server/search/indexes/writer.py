@@ -26,7 +26,7 @@ from phantomdb.server.search.errors import (
     translated,
     unsupported,
 )
-from phantomdb.server.search.indexes import routing
+from phantomdb.server.search.indexes import routing, versions
 from phantomdb.server.search.indexes.catalog import Catalog, Index
 from phantomdb.server.search.indexes.documents import Rows, Update, Write, batches
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
@@ -78,10 +78,7 @@ class Writer:
                 if name not in known and any(it.action != "delete" for it in own):
                     await self.lifecycle.get_or_create(self.role, name)
                 _check_allowed(self.catalog.get(name), own)
-                if not self.catalog.get(name).counts_sql_writes and any(
-                    it.is_conditional for it in own
-                ):
-                    await self.lifecycle.count_sql_writes(name)
+                await self._admit_conditions(name, own)
                 await self._admit_routing(name, own)
                 rest = await self._run_extending_updates(name, own, pacer)
                 await self._plan(name, rest, waves, pacer)
@@ -102,6 +99,23 @@ class Writer:
             write.error = SearchError(404, "index_not_found_exception", reason, index=name)
         write.index = name
         return write.error is None
+
+    async def _admit_conditions(self, name: str, writes: list[Write]) -> None:
+        """Give an old index its trigger, and fail the conditions that may have missed a write."""
+        before = self.catalog.get(name)
+        if before.counts_sql_writes or not any(it.is_conditional for it in writes):
+            return
+        await self.lifecycle.count_sql_writes(name)
+        index = self.catalog.get(name)
+        if index.predates_counting:
+            return  # Some node still runs an earlier release.
+        for write in writes:
+            if write.if_seq_no is None:
+                continue
+            if index.counts_sql_writes:
+                write.error = write.conflict("SQL may have changed the document; read it again")
+            else:
+                write.error = versions.uncounted(name, index.table)
 
     async def _admit_routing(self, name: str, writes: list[Write]) -> None:
         """Give an index the fields of `routing` before its first routed document."""

@@ -155,7 +155,7 @@ class SearchService:
                 await catalog.refresh()
                 for name in list(catalog.indexes):
                     await lifecycle.count_sql_writes(name)
-                if all(it.counts_sql_writes for it in catalog.indexes.values()):
+                if not any(it.predates_counting for it in catalog.indexes.values()):
                     return
             except (SearchError, PhantomError) as error:
                 logger.info("cannot upgrade the search indexes yet: %s", error)
