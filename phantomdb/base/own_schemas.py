@@ -5,7 +5,6 @@ triggers would then run with the rights of the superuser that uses the schema.
 """
 
 from collections.abc import Sequence
-from typing import Any
 
 from phantomdb.base.errors import Refused
 
@@ -31,7 +30,7 @@ FOREIGN_SCHEMA = """
     WHERE nspname = $1::name AND NOT rolsuper"""
 
 
-def refuse_foreign(schema: str, rows: Sequence[Sequence[Any]]) -> None:
+def refuse_foreign(schema: str, rows: Sequence[Sequence[object]]) -> None:
     """Raise `Refused` if one of the queries above has returned a row."""
     for kind, name, owner in rows:
         subject = f"{schema}.{name}" if name else schema

@@ -3,6 +3,8 @@
 import pytest
 from kit.regions import linked, run_sql, wait_equal
 
+from phantomdb.server.search.indexes import versions
+
 pytestmark = pytest.mark.slow
 
 SCHEMA = """
@@ -32,3 +34,16 @@ def test_neither_the_first_copy_nor_later_changes_fire_triggers(pair, tmp_path):
         assert wait_equal(link, pair, pages) == [(1, "c", 2)]
         logged = [(1, "INSERT"), (1, "UPDATE"), (2, "DELETE"), (2, "INSERT")]
         assert wait_equal(link, pair, edits) == logged
+
+
+def test_the_trigger_of_a_search_index_leaves_a_links_rows_equal(pair, tmp_path):
+    eu, _ = pair
+    table = "CREATE TABLE docs (_id text PRIMARY KEY, _version int8, _seq_no int8)"
+    setup = ["CREATE SCHEMA es_meta", *versions.CREATE_FUNCTION, table, *versions.counting("docs")]
+    run_sql(pair, "; ".join(setup))
+    run_sql([eu], "INSERT INTO docs VALUES ('a', 5, 50)")
+    with linked("docs", pair, "docs", tmp_path) as link:
+        link.start()
+        assert wait_equal(link, pair, "SELECT * FROM docs") == [("a", 5, 50)]
+        run_sql([eu], "DELETE FROM docs; INSERT INTO docs VALUES ('a', 1, 10)")
+        assert wait_equal(link, pair, "SELECT * FROM docs") == [("a", 1, 10)]

@@ -87,7 +87,7 @@ class Layout:
 
     def _without_layout(self, on_empty: Callable[[], None]) -> Iterator[Row]:
         """Leave out blank rows, unless a `""` shows that the file's writer tells it from NULL."""
-        keeps_empty = self.options.keeps_empty_rows or None
+        keeps_empty: bool | None = self.options.keeps_empty_rows or None
         for row in self._below_header():
             if not self.source.is_blank(row):
                 yield row
