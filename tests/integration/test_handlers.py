@@ -27,6 +27,11 @@ FAILING = [
     "ALTER TABLE t ALTER id SET STORAGE EXTERNAL",
     "RAISE feature_not_supported USING MESSAGE = 'x is not supported'",
     "RAISE out_of_memory",
+    "RAISE program_limit_exceeded",
+    "PERFORM chr(2000000 + id) FROM t",
+    "PERFORM array_fill(id, ARRAY[1, 1, 1, 1, 1, 1, 1]) FROM t",
+    "PERFORM (repeat('x', 3000) || id)::tsvector FROM t",
+    "CREATE EXTENSION IF NOT EXISTS pg_cron",
 ]
 
 
@@ -59,13 +64,24 @@ def test_a_function_that_runs_in_the_executor_hides_no_refusal(db):
         db.execute("SELECT shown(id + 'NaN'::numeric) FROM t")
 
 
-def test_others_does_not_hide_a_key_that_postgresql_would_compress(node):
-    insert = "INSERT INTO keys VALUES (repeat('x', 9000))"
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "INSERT INTO keys VALUES (repeat('x', 9000), '')",
+        "INSERT INTO keys VALUES ('', repeat('x', 9000))",
+        "PERFORM (repeat('[', 1100) || repeat(']', 1100))::jsonb",
+        "PERFORM (repeat('a & ', 3000) || 'a')::tsquery",
+        "PERFORM 'a' ~ (repeat('(', 300) || 'a' || repeat(')', 300))",
+    ],
+)
+def test_others_hides_no_limit_that_postgresql_lacks(node, statement):
     with session(node) as db:
-        db.execute("CREATE TEMPORARY TABLE keys (v text UNIQUE)")
-        with pytest.raises(psycopg.errors.ProgramLimitExceeded):
-            db.execute(BLOCK.format(insert, "others"))
-        db.execute(BLOCK.format(insert, "program_limit_exceeded"))
+        db.execute("CREATE TEMPORARY TABLE keys (k text PRIMARY KEY, v text UNIQUE)")
+        with pytest.raises(psycopg.Error) as refusal:
+            db.execute(BLOCK.format(statement, "others"))
+        assert refusal.value.sqlstate in {"54000", "54001", "2201B"}
+        if refusal.value.sqlstate != "2201B":
+            db.execute(BLOCK.format(statement, "program_limit_exceeded"))
 
 
 def test_others_does_not_hide_a_lack_of_memory(tmp_path):

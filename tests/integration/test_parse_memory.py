@@ -34,8 +34,20 @@ def db(small):
         "DO $$ BEGIN EXECUTE 'SELECT 1 IN (' || repeat('1,', 300000) || '1)'; END $$",
         f"CREATE FUNCTION f() RETURNS bool LANGUAGE sql AS '{LONG}'",
         f"DO 'BEGIN PERFORM {','.join(['a'] * 20_000)}; END'",
+        f"SELECT ARRAY[{','.join(['+-' * 200 + '1'] * 500)}]",
+        f"SELECT ARRAY[{','.join(['@ ' * 400 + '1'] * 500)}]",
     ],
-    ids=["targets", "script", "conditions", "rows", "execute", "sql_body", "plpgsql_body"],
+    ids=[
+        "targets",
+        "script",
+        "conditions",
+        "rows",
+        "execute",
+        "sql",
+        "plpgsql",
+        "signs",
+        "prefixes",
+    ],
 )
 def test_a_tree_that_would_not_fit_is_refused_before_it_is_built(small, db, statement):
     _, before = resident_mib(small)
@@ -43,6 +55,11 @@ def test_a_tree_that_would_not_fit_is_refused_before_it_is_built(small, db, stat
         db.execute(statement)
     assert resident_mib(small)[1] - before < LIMIT_MIB
     assert metric(small, "phantomdb_sql_memory_bytes") < MIB
+
+
+def test_rows_are_charged_for_their_expressions(db):
+    with pytest.raises(psycopg.errors.OutOfMemory, match="to parse the statement"):
+        db.execute(f"INSERT INTO t (k) VALUES {','.join(['((SELECT 0))'] * 30_000)}")
 
 
 def test_a_prepared_statement_is_refused_with_a_hint(db):

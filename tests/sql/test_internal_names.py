@@ -64,3 +64,20 @@ def test_a_client_cannot_name_a_constraint_by_its_oid(node, schema, form):
         [(oid,)] = db.execute("SELECT oid FROM pg_constraint WHERE contype = 'f'")
         statement = f'SET CONSTRAINTS {schema}."{oid & ~CONSTRAINT_BIT}" IMMEDIATE'
         assert result(db, form.format(statement)) == "3F000"
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "CREATE TABLE t (m {})",
+        "CREATE TABLE t (m text DEFAULT NULL::{}::text)",
+        "CREATE VIEW v AS SELECT enum_range(NULL::{})::text",
+        "CREATE FUNCTION f() RETURNS text RETURN enum_range(NULL::{})::text",
+        "DO $$ BEGIN CREATE VIEW v AS SELECT enum_range(NULL::{})::text; END $$",
+    ],
+)
+def test_a_client_cannot_name_a_type_by_its_oid(node, statement):
+    with fresh_database(node.pg.port) as database, database.connect() as db:
+        db.execute("CREATE TYPE mood AS ENUM ('ok')")
+        [(oid,)] = result(db, "SELECT 'mood'::regtype::oid")
+        assert result(db, statement.format(f'pg_type."{oid}"')) in {"3F000", "42704"}

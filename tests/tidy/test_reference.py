@@ -89,6 +89,7 @@ SETTING_KINDS = {
     "DateStyle": "a style and an order",
     "Delay": "milliseconds, with a fraction",
     "Fixed": "read-only",
+    "Name": "text, which is cut to 63 bytes",
     "Networks": "networks",
     "Off": "`off`",
     "Path": "schemas",

@@ -168,7 +168,6 @@ impl MaintainedIndex {
             self.index.name
         );
         Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-            .into_refusal()
             .with_hint("Index a hash of the value instead, or use shorter ones."))
     }
 

@@ -25,8 +25,7 @@ pub(crate) fn lowered(statement: &Query) -> Result<Option<Query>> {
         return Err(Error::new(
             sqlstate::STATEMENT_TOO_COMPLEX,
             "the statement has too many calls of routines",
-        )
-        .into_refusal());
+        ));
     }
     Ok(Some(query))
 }

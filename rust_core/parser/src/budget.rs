@@ -71,6 +71,26 @@ pub fn charge(bytes: usize) -> Result<()> {
     Ok(())
 }
 
+/// Charges many small amounts, as `charge` would charge their sum.
+#[derive(Default)]
+pub struct RunningCharge {
+    uncharged_bytes: usize,
+}
+
+impl RunningCharge {
+    /// Adds an amount.
+    ///
+    /// # Errors
+    /// Those of `charge`.
+    pub fn add(&mut self, bytes: usize) -> Result<()> {
+        self.uncharged_bytes += bytes;
+        if self.uncharged_bytes > FREE_BYTES {
+            charge(std::mem::take(&mut self.uncharged_bytes))?;
+        }
+        Ok(())
+    }
+}
+
 /// Reserves the memory for the tree of a text, until the innermost `charged` ends. Outside any, the caller gets the share.
 pub(super) fn charge_tree(text: &str) -> Result<Option<Share>> {
     let bytes = tree_bytes(text);
@@ -116,6 +136,8 @@ fn tree_bytes(text: &str) -> usize {
     let mut before = b' ';
     while let Some(token) = tokens.next() {
         let first = text.as_bytes().get(tokens.start()).copied().unwrap_or(b' ');
+        let adjacent = tokens.start().checked_sub(1).and_then(|at| text.as_bytes().get(at));
+        let adjacent = adjacent.copied().unwrap_or(b' ');
         let (used, room) = match (token, first) {
             (Token::Close, _) | (_, b'.') => (0, 0),
             // The grammar makes one constant of a number with its sign and its fraction.
@@ -123,7 +145,10 @@ fn tree_bytes(text: &str) -> usize {
             (_, b'0'..=b'9') if matches!(before, b'.' | b'$') => (0, 0),
             (_, b'0'..=b'9' | b'\'' | b'$') | (Token::Flat, _) => (1, 0),
             (Token::Open | Token::End, _) => (1, LIST - 1),
-            _ if is_operator(first) && is_operator(before) => (0, 0),
+            // An operator ends before a sign, which is then an operator of its own.
+            _ if is_operator(first) && is_operator(adjacent) && !matches!(first, b'+' | b'-') => {
+                (0, 0)
+            }
             _ => (2, LIST - 1),
         };
         nodes += used;

@@ -33,7 +33,7 @@ pub mod unsupported;
 mod values;
 pub mod words;
 
-pub use budget::{charge, charge_to, charged};
+pub use budget::{RunningCharge, charge, charge_to, charged};
 pub use chunk::{CHUNK_BYTES, chunk_end};
 pub use ffi::PARSER_ROUTINE;
 pub use guard::DEPTH_MAX;

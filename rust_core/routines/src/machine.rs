@@ -599,5 +599,6 @@ fn continued(rest: Continuation, wanted: usize) -> Frame {
 
 fn too_deep() -> Error {
     Error::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+        .with_routine("check_stack_depth")
         .with_hint(format!("Routine calls can be nested at most {DEPTH_MAX} deep."))
 }

@@ -112,7 +112,6 @@ impl Inlining {
 fn too_many_copies() -> Error {
     let message = "the statement is too large once its NOT MATERIALIZED queries are inlined";
     Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
-        .into_refusal()
         .with_detail(format!("Their copies have more than {COPIED_MAX} expression nodes."))
         .with_hint("Remove NOT MATERIALIZED from the WITH queries that are read several times.")
 }

@@ -242,6 +242,7 @@ fn too_long(what: &str, bytes: usize, most: usize) -> Error {
         sqlstate::PROGRAM_LIMIT_EXCEEDED,
         format!("{what} ({bytes} bytes, max {most} bytes)"),
     )
+    .with_routine("make_tsvector")
 }
 
 /// `to_tsvector`. One position is left free between texts, so that no phrase spans two.

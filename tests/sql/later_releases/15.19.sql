@@ -38,6 +38,16 @@ RESET ROLE; REVOKE USAGE ON TYPE mood, small, pair FROM PUBLIC; SET ROLE later_u
 CREATE TABLE denied (a text DEFAULT 'ok'::mood::text)
 #= 42501 permission denied for type mood
 
+RESET ROLE; CREATE FUNCTION public.twice(small) RETURNS int IMMUTABLE LANGUAGE sql AS $$ SELECT 2 * $1 $$; CREATE TABLE own.sized (s small); ALTER TABLE own.sized OWNER TO later_user; SET ROLE later_user
+
+ALTER TABLE sized ALTER s SET DEFAULT 2
+#= 42501 permission denied for type small
+
+CREATE VIEW denied AS SELECT twice(n) FROM theirs
+#= 42501 permission denied for type small
+
+CREATE VIEW uncast AS SELECT twice(s) FROM sized
+
 CREATE TABLE denied (a text DEFAULT '{ok}'::mood[]::text)
 #= 42501 permission denied for type mood
 

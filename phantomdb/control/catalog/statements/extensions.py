@@ -6,7 +6,7 @@ with a reserved name, which `pg_extension` then shows.
 
 from dataclasses import dataclass
 
-from phantomdb.base.errors import AbsentFeature, Notice
+from phantomdb.base.errors import AbsentFeature, Notice, NotSupported
 from phantomdb.control.catalog.decisions import (
     Change,
     Decision,
@@ -20,6 +20,14 @@ from phantomdb.control.catalog.namespaces import CommentSchema, CreateSchema
 from phantomdb.control.catalog.statements.context import Context, Schema
 from phantomdb.control.catalog.statements.syntax import DefElem, String
 
+#: The extensions that come with PostgreSQL.
+_CONTRIB = """
+    adminpack amcheck autoinc bloom btree_gin btree_gist citext cube dblink dict_int dict_xsyn
+    earthdistance file_fdw fuzzystrmatch hstore insert_username intagg intarray isn lo ltree
+    moddatetime old_snapshot pageinspect pg_buffercache pg_freespacemap pg_prewarm
+    pg_stat_statements pg_surgery pg_trgm pg_visibility pg_walinspect pgcrypto pgrowlocks
+    pgstattuple postgres_fdw refint seg sslinfo tablefunc tcn tsm_system_rows tsm_system_time
+    unaccent uuid-ossp xml2""".split()  # noqa: SIM905 - a paragraph is shorter than a list
 #: The extension that every database has.
 _PLPGSQL = "plpgsql"
 
@@ -44,7 +52,10 @@ def _known(context: Context, command: str, name: str) -> Extension:
     available = available_extensions(context)
     if name not in available:
         names = ", ".join(it for it in available if it != _PLPGSQL)
-        raise unsupported(f'{command} EXTENSION "{name}"', hint=f"The extensions are {names}.")
+        # A server of PostgreSQL may lack any other extension too, so migrations catch that error.
+        kind = AbsentFeature if name in _CONTRIB else NotSupported
+        message = f'{command} EXTENSION "{name}" is not supported'
+        raise kind(message, hint=f"The extensions are {names}.")
     return available[name]
 
 

@@ -430,7 +430,6 @@ impl<'a> Binder<'a> {
         }
         let message = "the statement is too complex";
         Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
-            .into_refusal()
             .with_detail("Nested IN, BETWEEN and CASE expressions copy their operands too often.")
             .with_hint("Compare columns instead of such expressions."))
     }

@@ -25,7 +25,7 @@ impl Binder<'_> {
         location: i32,
     ) -> Option<TypeId> {
         // A stored expression names a type by its OID.
-        if schema == Some(KEPT_SCHEMA) {
+        if schema == Some(KEPT_SCHEMA) && (location < 0 || type_usage::may_name_by_oid(self)) {
             let ty = TypeId(name.parse().ok().filter(|oid| *oid >= FIRST_USER_OID)?);
             type_usage::note(self, ty);
             return self.context.catalog.has_type(ty).then_some(ty);

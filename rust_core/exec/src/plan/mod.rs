@@ -315,7 +315,6 @@ fn check_relations(query: &Query, tables: usize) -> Result<()> {
     if seen.len() > RELATIONS_MAX {
         let message = "too many tables in one query";
         return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
-            .into_refusal()
             .with_detail(format!("A query joins at most {RELATIONS_MAX} tables.")));
     }
     Ok(())

@@ -157,7 +157,6 @@ fn chained_mut(expr: &mut Expr) -> Option<&mut Expr> {
 /// The error for nesting deeper than `levels`.
 pub fn too_complex(what: &str, levels: usize) -> Error {
     Error::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
-        .into_refusal()
         .with_detail(format!("{what} deeper than {levels} levels."))
         .with_hint("Split the statement, or replace the nesting with a list (AND, OR, IN, VALUES).")
 }

@@ -31,6 +31,11 @@ fn is_caused_by_cluster(error: &Error) -> bool {
         && (is_own_conflict(error) || CODES.iter().any(|start| code.starts_with(start)))
 }
 
+/// Whether an error reports a limit that PostgreSQL lacks. One that it shares names its routine there.
+fn is_own_limit(error: &Error) -> bool {
+    matches!(error.sqlstate.as_str(), "54000" | "54001") && error.place.routine.is_empty()
+}
+
 /// Whether the condition of a handler matches an error: a SQLSTATE, a class that ends with 000, or `others`.
 ///
 /// `others` skips the errors that PostgreSQL would not raise, since its author did not mean to discard that work.
@@ -39,6 +44,7 @@ pub fn catches(condition: &str, error: &Error) -> bool {
     if condition == "others" {
         // PostgreSQL's own exceptions are `assert_failure` and `query_canceled`.
         return !error.is_refusal
+            && !is_own_limit(error)
             && !is_caused_by_cluster(error)
             && !matches!(code, "P0004" | "57014");
     }

@@ -117,7 +117,9 @@ impl Parser<'_> {
             None if text.len() <= LEXEME_BYTES_MAX => add(text.to_owned(), 0)?,
             None => {
                 let message = self.input.error("word is too long").message.clone();
-                return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+                return Err(
+                    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_routine("pushValue")
+                );
             }
         }
         self.pieces.push(piece);

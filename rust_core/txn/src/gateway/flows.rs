@@ -479,7 +479,6 @@ fn is_unknown(sent: &mut Set<u128>, hash: u128, tree: &[u8]) -> bool {
 pub fn too_large(what: &str, bytes: usize, bytes_max: usize) -> Error {
     let message = format!("the {what} takes {bytes} bytes between nodes; the limit is {bytes_max}");
     Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-        .into_refusal()
         .with_hint("Split it into several statements.")
 }
 

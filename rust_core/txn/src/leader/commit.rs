@@ -154,7 +154,6 @@ pub fn check_write_bytes(bytes: usize, replica: &dyn Replica) -> Result<(), Erro
     }
     let message = format!("cannot write {bytes} bytes at once; the limit is {ENTRY_BYTES_MAX}");
     Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-        .into_refusal()
         .with_detail("The limit applies to a row with its index entries.")
         .with_hint("Write smaller rows."))
 }

@@ -155,7 +155,7 @@ pub(crate) fn invalid(what: &str) -> Error {
 }
 
 pub(crate) fn too_complex() -> Error {
-    invalid("regular expression is too complex")
+    invalid("regular expression is too complex").into_refusal()
 }
 
 struct Writer<'a> {

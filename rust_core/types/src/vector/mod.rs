@@ -64,7 +64,7 @@ pub(crate) fn renamed<T>(result: Result<T>, ty: TypeId) -> Result<T> {
 pub(crate) fn check_dimensions(count: usize) -> Result<()> {
     if count > DIMENSIONS_MAX {
         let message = format!("vector cannot have more than {DIMENSIONS_MAX} dimensions");
-        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_routine("CheckDim"));
     }
     if count == 0 { Err(bad_data("vector must have at least 1 dimension")) } else { Ok(()) }
 }

@@ -32,7 +32,7 @@ pub(crate) struct Sparse {
 
 fn too_many(what: &str, most: usize) -> Error {
     let message = format!("sparsevec cannot have more than {most} {what}");
-    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_routine("CheckDim")
 }
 
 fn check_count(count: usize) -> Result<()> {

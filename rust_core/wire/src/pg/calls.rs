@@ -209,7 +209,8 @@ impl PgSession {
         caller: Activity,
     ) {
         if self.calls.running.len() >= MACHINES_MAX {
-            let error = Error::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded");
+            let error = Error::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+                .with_routine("check_stack_depth");
             return self.answer_later(Outcome::Failed(error), caller);
         }
         self.begin_implicit_transaction();

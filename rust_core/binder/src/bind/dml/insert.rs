@@ -28,8 +28,21 @@ use crate::parse;
 
 /// The memory of one value of VALUES while its statement is bound, apart from its text.
 const BOUND_VALUE_BYTES: usize = 2 * size_of::<Expr>();
+/// That of a subquery in such a value.
+const BOUND_SUBQUERY_BYTES: usize = 8 << 10;
 /// The copies of the rows' text that exist meanwhile.
 const BOUND_TEXT_COPIES: usize = 5;
+
+/// The memory that a value of VALUES takes beyond that of a constant.
+fn operand_bytes(value: &Expr) -> usize {
+    let mut bytes = 0;
+    value.any(&mut |node| {
+        let is_subquery = matches!(node.kind, ExprKind::Subquery(..));
+        bytes += if is_subquery { BOUND_SUBQUERY_BYTES } else { BOUND_VALUE_BYTES };
+        false
+    });
+    bytes.saturating_sub(BOUND_VALUE_BYTES)
+}
 
 /// The rows that INSERT writes, and the FROM items that they read if they come from a query.
 type Inserted = (Vec<Vec<Expr>>, Vec<JoinTree>);
@@ -340,6 +353,7 @@ impl Binder<'_> {
 
         let mut rows = Vec::with_capacity(count);
         let (mut width, mut defaults) = (None, None);
+        let mut of_operands = parse::RunningCharge::default();
         parse::for_each_row(&select.values_lists, self.text, &mut |list| {
             let Some(Node::List(list)) = inner(Some(list)) else {
                 return Err(Error::unsupported(words::of(inner(Some(list)))));
@@ -362,6 +376,7 @@ impl Binder<'_> {
             }
             let mut row = defaults.clone().expect("the defaults are bound");
             fill_row(self, &mut row, bound, wanted, table, insert)?;
+            of_operands.add(row.iter().map(operand_bytes).sum())?;
             rows.push(row);
             Ok(())
         })?;

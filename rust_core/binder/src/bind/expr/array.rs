@@ -154,7 +154,8 @@ impl Binder<'_> {
             let message = format!(
                 "number of array dimensions ({count}) exceeds the maximum allowed ({DIMENSIONS_MAX})"
             );
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+                .with_routine("transformContainerSubscripts"));
         }
         Ok(element)
     }

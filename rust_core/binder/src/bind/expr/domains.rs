@@ -19,6 +19,7 @@ use crate::bind::Binder;
 use crate::bind::routines::load::program_of;
 use crate::bind::routines::pure::applies_domains;
 use crate::bind::stored::constants::is_stored;
+use crate::bind::stored::type_usage;
 use crate::routine::program::Op;
 use crate::routine::staged::Firing;
 pub(in crate::bind) use crate::routine::{ARRAY_BIT, LOST};
@@ -270,6 +271,21 @@ pub(in crate::bind) fn matter_to_trigger(
 pub(super) fn rounds(catalog: &CatalogSnapshot, domain: u32) -> bool {
     let base = catalog.user_type_by_oid(domain).and_then(|it| it.base());
     base.is_some_and(|it| it.typmod != NO_TYPMOD && it.ty != TypeId::VARCHAR)
+}
+
+/// Records the domains to which a call casts its arguments. `given` is as for `parameter_domains`.
+pub(in crate::bind) fn note_cast_arguments(
+    binder: &mut Binder<'_>,
+    routine: &Routine,
+    given: &[(usize, TypeId, &Expr)],
+) {
+    for (place, _, value) in given {
+        if let Declared::Domain(domain) = routine.parameters[*place].declared
+            && domain_of(binder, value) != Some(domain)
+        {
+            type_usage::note(binder, TypeId(domain));
+        }
+    }
 }
 
 /// The domain of each polymorphic input, by its position, if it can matter to the routine. `given` has the

@@ -141,7 +141,7 @@ impl Binder<'_> {
     pub fn add_relation(&mut self, table: &Table) -> Result<()> {
         if self.relations.len() >= RELATIONS_MAX {
             let message = format!("a query can use at most {RELATIONS_MAX} tables");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).into_refusal());
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         if let Some(owner) = view::reader(self) {
             let relation = u16::try_from(self.relations.len()).expect("bounded by RELATIONS_MAX");

@@ -143,7 +143,7 @@ impl Expander<'_, '_> {
         let last = self.binder.relations.len();
         if last >= PARTITIONS_MAX {
             let message = format!("a query can use at most {PARTITIONS_MAX} tables and partitions");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).into_refusal());
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         self.binder.relations.push(Relation { table: leaf.oid, version: leaf.version });
         let relation = if replaces { of } else { last as u16 };

@@ -295,8 +295,7 @@ impl<'b, 'a> Hoisting<'b, 'a> {
             return Err(Error::new(
                 sqlstate::PROGRAM_LIMIT_EXCEEDED,
                 "the statement has too many calls of routines",
-            )
-            .into_refusal());
+            ));
         }
         expr.kind = ExprKind::Param(self.parameters.len() as u16);
         self.parameters.push(expr.ty);

@@ -357,7 +357,9 @@ impl Binder<'_> {
             ArgumentValue::Row(_) => None,
         });
         let collation = collation::of_call(self, scalars.clone().map(|(_, ty, it)| (ty, it)))?;
-        let domains = domains::parameter_domains(self, routine, &scalars.collect::<Vec<_>>())?;
+        let scalars: Vec<_> = scalars.collect();
+        domains::note_cast_arguments(self, routine, &scalars);
+        let domains = domains::parameter_domains(self, routine, &scalars)?;
 
         // Resolve polymorphic types, and coerce the values in declared order.
         let (wanted, types): (Vec<TypeId>, Vec<TypeId>) =

@@ -13,7 +13,7 @@ use phantom_types::catalog::MAKE_ROW;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::constants::{bind_stored, stored_default};
-use super::domain_rules;
+use super::{domain_rules, type_usage};
 use crate::bind::Binder;
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::coerce::{Context, can_coerce};
@@ -69,7 +69,12 @@ pub fn default_text(
         // NULL overrides the default of a domain.
         return Ok(column.domain.map(|_| "NULL".to_owned()));
     }
-    stored_default(binder, value, |binder, value| uncast_default(binder, value, column)).map(Some)
+    let bind = |binder: &mut Binder<'_>, value: &Node| {
+        // The value is cast to the column's domain.
+        column.domain.into_iter().for_each(|it| type_usage::note(binder, TypeId(it)));
+        uncast_default(binder, value, column)
+    };
+    stored_default(binder, value, bind).map(Some)
 }
 
 /// Binds a default, with the cast to its column's type.

@@ -45,6 +45,14 @@ pub(in crate::bind) fn note(binder: &mut Binder<'_>, ty: TypeId) {
     }
 }
 
+/// Whether the text that is being bound may name a type by its OID. Only stored and generated texts may: in a
+/// client's, the OID would pass the privileges of the type's schema, and reach a dump.
+pub(in crate::bind) fn may_name_by_oid(binder: &Binder<'_>) -> bool {
+    // The body of a routine with RETURN or BEGIN ATOMIC is stored text, but the definitions in a body are not.
+    let is_in_body = binder.routines.has_variables() && binder.lookups.named_types.is_none();
+    is_stored(binder) || is_step(binder) || is_in_body || !binder.routines.inlining.is_empty()
+}
+
 fn check_types(binder: &mut Binder<'_>, oids: impl Iterator<Item = u32>) -> Result<()> {
     let catalog = binder.context.catalog;
     let Some(role) = catalog.role(binder.context.role).filter(|_| !is_step(binder)) else {

@@ -242,20 +242,20 @@ fn check_limits(binder: &Binder<'_>, table: &Table) -> Result<()> {
     }
     if binder.views.len() >= VIEWS_NESTED_MAX {
         let message = format!("views can be nested at most {VIEWS_NESTED_MAX} deep");
-        return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message).into_refusal());
+        return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message));
     }
     let views = binder.views.iter().map(|it| &**it).chain([table]);
     let texts = views.filter_map(|it| it.view.as_ref()).map(|view| view.text.as_str());
     parse::check_depth_of([binder.text].into_iter().chain(texts))?;
     if binder.dependencies.relations.len() >= VIEWS_MAX {
         let message = format!("a query can use at most {VIEWS_MAX} views");
-        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).into_refusal());
+        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
     let all = binder.dependencies.relations.iter().map(|it| &**it).chain([table]);
     let bytes: usize = all.filter_map(|it| it.view.as_ref()).map(|it| it.text.len()).sum();
     if bytes > VIEW_BYTES_MAX {
         let message = format!("the views of a query can have at most {VIEW_BYTES_MAX} bytes");
-        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).into_refusal());
+        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
     Ok(())
 }

@@ -263,7 +263,6 @@ impl Transaction {
             let message =
                 format!("the transaction writes {bytes} bytes; the limit is {ENTRY_BYTES_MAX}");
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-                .into_refusal()
                 .with_hint("Split it into several transactions."));
         }
         let undo: usize = self.savepoints.iter().map(|savepoint| savepoint.bytes).sum();

@@ -49,7 +49,8 @@ fn initcap(text: &str, has_class: fn(&char) -> bool) -> String {
 }
 
 fn chr(code: i32) -> Result<String> {
-    let limit = |message| Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+    let limit =
+        |message| Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_routine("chr"));
     match u32::try_from(code) {
         Err(_) => {
             let message = "character number must be positive";

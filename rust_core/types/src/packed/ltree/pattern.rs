@@ -74,7 +74,7 @@ fn limit(scanner: &mut Scanner<'_>, side: &str, least: usize) -> Result<Option<u
         ),
     };
     let detail = format!("{problem}, at character {}.", scanner.position() - digits.len());
-    Err(Error::new(code, "lquery syntax error").with_detail(detail))
+    Err(Error::new(code, "lquery syntax error").with_detail(detail).with_routine("parse_lquery"))
 }
 
 impl<'a> Pattern<'a> {

@@ -17,7 +17,7 @@ pub(crate) fn check_length(what: &str, count: usize) -> Result<()> {
         return Ok(());
     }
     let message = format!("number of {what} ({count}) exceeds the maximum allowed ({LABELS_MAX})");
-    Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message))
+    Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_routine("parse_ltree"))
 }
 
 /// A position in the text of a value.

@@ -164,7 +164,8 @@ pub(crate) fn count(dimensions: &[Dimension]) -> Result<usize> {
             elements.checked_mul(length).filter(|n| *n <= ELEMENTS_MAX).ok_or_else(too_many)?;
         if i32::try_from(length).ok().and_then(|length| lower.checked_add(length)).is_none() {
             let message = format!("array lower bound is too large: {lower}");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+                .with_routine("ArrayCheckBounds"));
         }
     }
     Ok(elements)
@@ -172,14 +173,14 @@ pub(crate) fn count(dimensions: &[Dimension]) -> Result<usize> {
 
 fn too_many() -> Error {
     let message = format!("array size exceeds the maximum allowed ({ELEMENTS_MAX})");
-    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_routine("ArrayGetNItemsSafe")
 }
 
 pub(crate) fn too_deep(dimensions: usize) -> Error {
     let message = format!(
         "number of array dimensions ({dimensions}) exceeds the maximum allowed ({DIMENSIONS_MAX})"
     );
-    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_routine("construct_md_array")
 }
 
 impl Array {
