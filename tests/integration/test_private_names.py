@@ -9,13 +9,15 @@ import pytest
 from kit.applications import eventually
 from kit.availability import settled
 from kit.certified import certified_cluster, made_certificates
+from kit.runbooks import quoted_in
 
 from phantomdb.client.admin import Admin
 
-SETUP = """
-    CREATE ROLE phantom_monitor;
+MONITOR = quoted_in("Prometheus is not logged in", "phantom_")
+SETUP = f"""
+    CREATE ROLE {MONITOR};
     CREATE ROLE guest LOGIN PASSWORD 'pencil';
-    CREATE ROLE prometheus LOGIN PASSWORD 'pencil' IN ROLE phantom_monitor;
+    CREATE ROLE prometheus LOGIN PASSWORD 'pencil' IN ROLE {MONITOR};
     CREATE ROLE secret_operator SUPERUSER LOGIN
 """
 

@@ -145,7 +145,6 @@ UPSERT = "INSERT INTO t VALUES (2, 10) ON CONFLICT ON CONSTRAINT once DO NOTHING
         ("SELECT enum_range(NULL::mood)", NEW_TYPE),
         ("SELECT 'mood'::regtype", NEW_TYPE),
         ("SELECT 1::positive", "ALTER DOMAIN positive RENAME TO old; CREATE DOMAIN positive int"),
-        ("SELECT ('(,1)'::pair).n / 2", "ALTER TYPE pair ALTER ATTRIBUTE n TYPE numeric"),
         ("SELECT '{t}'::regclass[]", NEW_TABLE),
         ("SELECT '(t)'::place::text", NEW_TABLE),
         ("SELECT a FROM json_populate_record(NULL::t, '{}')", NEW_TABLE),

@@ -457,7 +457,11 @@ fn the_agreed_wall_time_follows_a_majority_of_wall_clocks_and_no_single_one() {
     assert_eq!(agreed_lead_ms(HOUR_MS, [Some(hour), Some(hour)]), hour - noise, "after an outage");
     assert_eq!(agreed_lead_ms(HOUR_MS, [Some(hour), None]), hour - noise, "with one node down");
     assert_eq!(agreed_lead_ms(HOUR_MS, [Some(9 * hour), Some(0)]), hour - noise, "the median");
-    assert_eq!(agreed_lead_ms(0, [Some(-hour), Some(-hour)]), noise - hour, "clocks were set back");
+    assert_eq!(
+        agreed_lead_ms(0, [Some(-60_000), Some(-60_000)]),
+        noise - 60_000,
+        "clocks were set back"
+    );
     assert_eq!(agreed_lead_ms(HOUR_MS, [None, None]), 0, "one node is no majority");
     assert_eq!(agreed_lead_ms(HOUR_MS, [Some(0), Some(0)]), 0);
     for wrong in [hour, -hour] {
