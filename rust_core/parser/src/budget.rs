@@ -71,9 +71,10 @@ pub fn charge(bytes: usize) -> Result<()> {
     Ok(())
 }
 
-/// Charges many small amounts, as `charge` would charge their sum.
+/// Charges many small amounts as they arise, independently of any `charged` that begins or ends meanwhile.
 #[derive(Default)]
 pub struct RunningCharge {
+    shares: Vec<Share>,
     uncharged_bytes: usize,
 }
 
@@ -85,9 +86,14 @@ impl RunningCharge {
     pub fn add(&mut self, bytes: usize) -> Result<()> {
         self.uncharged_bytes += bytes;
         if self.uncharged_bytes > FREE_BYTES {
-            charge(std::mem::take(&mut self.uncharged_bytes))?;
+            self.shares.extend(reserve(std::mem::take(&mut self.uncharged_bytes))?);
         }
         Ok(())
+    }
+
+    /// Keeps the sum charged until the innermost `charged` ends.
+    pub fn keep(self) {
+        SCOPES.with_borrow_mut(|scopes| scopes.last_mut().map(|it| it.others.extend(self.shares)));
     }
 }
 

@@ -6,7 +6,8 @@ use pg_query::protobuf::{self, OverridingKind, SetOperation};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{
-    Command, Event, Expr, Insert, JoinTree, Nested, Query, Rows, SetOperation as Operation, Target,
+    Command, Event, Expr, ExprKind, Insert, JoinTree, Nested, Query, Rows,
+    SetOperation as Operation, Target,
 };
 use phantom_query::catalog::{Column, ColumnDefault, Identity, Table};
 use phantom_types::{NO_TYPMOD, TypeId};
@@ -380,6 +381,7 @@ impl Binder<'_> {
             rows.push(row);
             Ok(())
         })?;
+        of_operands.keep();
         Ok(rows)
     }
 
