@@ -156,6 +156,14 @@ def test_a_member_of_both_owners_joins_an_alias_and_changes_no_grant(
         assert bob.ask("DELETE", f"/{bob.index}/_alias/{alias}") == 200
         assert bob.ask("PUT", f"/{bob.index}/_alias/{alias}") == 403
 
+        # Nor by a privilege on the table that records such callers.
+        db.execute(f"GRANT INSERT ON es_meta.alias_callers TO {bob.role}, PUBLIC")
+        db.execute("INSERT INTO es_meta.alias_callers VALUES ('forged', 10)")
+        assert carl.ask("PUT", f"/{bob.index}/_alias/{alias}") == 200
+        may_forge = "SELECT has_table_privilege($1::text, 'es_meta.alias_callers', 'INSERT')"
+        assert db.execute(may_forge, [bob.role]).fetchall() == [(False,)]
+        assert db.execute("TABLE es_meta.alias_callers").fetchall() == []
+
 
 @pytest.mark.parametrize("is_renamed", [False, True])
 def test_a_name_that_two_owners_took_at_once_takes_no_writes(search_node, db, ann, bob, is_renamed):

@@ -81,3 +81,19 @@ def test_a_client_cannot_name_a_type_by_its_oid(node, statement):
         db.execute("CREATE TYPE mood AS ENUM ('ok')")
         [(oid,)] = result(db, "SELECT 'mood'::regtype::oid")
         assert result(db, statement.format(f'pg_type."{oid}"')) in {"3F000", "42704"}
+
+
+def test_definitions_that_are_printed_and_bound_again_keep_their_types(ports):
+    statements = [
+        "CREATE EXTENSION btree_gist; CREATE TYPE mood AS ENUM ('ok', 'bad')",
+        "CREATE TABLE t (m mood, r int4range, s int4range)",
+        "CREATE FUNCTION pass() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'",
+        """CREATE TRIGGER w AFTER UPDATE ON t FOR EACH ROW WHEN (new.m = 'ok')
+            EXECUTE FUNCTION pass()""",
+        "CREATE POLICY own ON t USING (m = 'ok')",
+        "SELECT qual FROM pg_policies",
+        "ALTER TABLE t ADD EXCLUDE USING gist ((CASE WHEN m = 'ok' THEN r END) WITH &&, s WITH &&)",
+        "ALTER TABLE t ADD CONSTRAINT apart EXCLUDE USING gist (r WITH &&) WHERE (m = 'ok')",
+        "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conname = 'apart'",
+    ]
+    assert_same_answers(ports, "fresh", statements)

@@ -18,6 +18,11 @@ DATABASE, SCHEMA, META_SCHEMA = "postgres", "es", "es_meta"
 #: A schema change does not name its role. While the search API runs one for a caller other than the
 #: table's owner, this table has the caller's OID under the `digest` of the change.
 CALLERS = f"{META_SCHEMA}.alias_callers"
+#: The roles with privileges on that table, as GRANT names them. Any of them could forge its rows.
+CALLERS_GRANTEES = f"""
+    SELECT DISTINCT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END
+    FROM pg_catalog.pg_class c, pg_catalog.aclexplode(c.relacl) a
+    WHERE c.oid = pg_catalog.to_regclass('{CALLERS}') AND a.grantee <> c.relowner"""  # noqa: S608
 _CHECK = """BEGIN
     IF pg_catalog.current_database() OPERATOR(pg_catalog.=) '{database}' AND NOT ({condition}) THEN
         RAISE USING ERRCODE = 'insufficient_privilege', MESSAGE = {message};

@@ -17,6 +17,7 @@ from phantomdb.control.catalog.descriptors import Descriptor, Table, decode_any
 from phantomdb.control.catalog.roles.changes import Denied
 from phantomdb.control.catalog.search_names import (
     CALLERS,
+    CALLERS_GRANTEES,
     DATABASE,
     META_SCHEMA,
     Claim,
@@ -60,6 +61,8 @@ async def _is_met(session: SqlSession, requirement: Requirement, decision: Decis
     if await has_rows(requirement.query(requirement.claimant)):
         return True
     if not await has_rows(_HAS_CALLERS) or await has_rows(FOREIGN_OBJECTS, META_SCHEMA):
+        return False
+    if await has_rows(CALLERS_GRANTEES):
         return False
     table = decision.objects[requirement.index]
     assert isinstance(table, Table), "only tables make claims"

@@ -1,7 +1,8 @@
 """Tells the catalog's rule on aliases who asks for a change of another role's index.
 
 The rule sees only the table's owner, and a caller such as a superuser may have more privileges.
-Only superusers can write the table of callers. A row that a crash leaves permits only that change.
+The rule reads the table of callers only while no role has privileges on it. A row that a crash
+leaves permits only that change.
 """
 
 from collections.abc import AsyncIterator
@@ -10,7 +11,7 @@ from contextlib import asynccontextmanager, suppress
 import trio
 
 from phantomdb.base.errors import PhantomError
-from phantomdb.control.catalog.search_names import CALLERS, META_SCHEMA, digest
+from phantomdb.control.catalog.search_names import CALLERS, CALLERS_GRANTEES, META_SCHEMA, digest
 from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.indexes.mapping import Definition
@@ -40,6 +41,11 @@ async def recorded(
     row = digest(index.oid, new.text), rows[0][0]
     await schemas.ensure(META_SCHEMA)
     await sessions.execute(SUPERUSER, _CREATE)
+    # Default privileges, or a grant on all tables, may have reached it.
+    if grantees := (await sessions.execute(SUPERUSER, CALLERS_GRANTEES)).rows:
+        names = ", ".join(name for [name] in grantees)
+        await sessions.execute(SUPERUSER, f"REVOKE ALL ON {CALLERS} FROM {names} CASCADE")
+        await sessions.execute(SUPERUSER, f"DELETE FROM {CALLERS}")
     try:
         await sessions.execute(SUPERUSER, _INSERT, *row)
         yield

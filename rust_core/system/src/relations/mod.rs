@@ -247,7 +247,7 @@ fn constraint_definition(
         return trigger.constraint.as_ref().map(|it| format!("TRIGGER{}", it.deferral.clause()));
     }
     let index = index(catalog, of).or_else(|| index(catalog, numbers::index_of(of)));
-    index.map(|(table, index)| index.constraint_definition(table, brief))
+    index.map(|(table, index)| names.named(&index.constraint_definition(table, brief)))
 }
 
 /// An object's SQL definition.

@@ -5,7 +5,7 @@
 
 use phantom_base::{Result, Set};
 use phantom_query::catalog::types_in;
-use phantom_types::TypeId;
+use phantom_types::{KEPT_SCHEMA, TypeId};
 
 use super::constants::is_stored;
 use crate::bind::Binder;
@@ -50,7 +50,12 @@ pub(in crate::bind) fn note(binder: &mut Binder<'_>, ty: TypeId) {
 pub(in crate::bind) fn may_name_by_oid(binder: &Binder<'_>) -> bool {
     // The body of a routine with RETURN or BEGIN ATOMIC is stored text, but the definitions in a body are not.
     let is_in_body = binder.routines.has_variables() && binder.lookups.named_types.is_none();
-    is_stored(binder) || is_step(binder) || is_in_body || !binder.routines.inlining.is_empty()
+    if is_stored(binder) || is_step(binder) || is_in_body || !binder.routines.inlining.is_empty() {
+        return true;
+    }
+    // A statement may bind the printed forms of its own parts. The name is from one if the statement cannot spell it.
+    let text = binder.text.to_ascii_lowercase();
+    !text.contains(KEPT_SCHEMA) && !text.contains("u&\"")
 }
 
 fn check_types(binder: &mut Binder<'_>, oids: impl Iterator<Item = u32>) -> Result<()> {
