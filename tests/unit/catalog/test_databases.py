@@ -73,9 +73,9 @@ def test_altering_a_database_changes_only_the_given_field() -> None:
 
 
 def test_dropping_a_database_drops_its_objects() -> None:
-    dropped = decided({"DropdbStmt": {"dbname": "shop", "missing_ok": False}}, SHOP)
+    dropped = decided({"DropdbStmt": {"dbname": "shop", "missing_ok": False, "options": []}}, SHOP)
     assert dropped.objects == {7: None, 8: None, 20_002: None}
     with pytest.raises(UndefinedDatabase):
-        decided({"DropdbStmt": {"dbname": "shop", "missing_ok": False}})
-    skipped = decided({"DropdbStmt": {"dbname": "shop", "missing_ok": True}})
+        decided({"DropdbStmt": {"dbname": "shop", "missing_ok": False, "options": []}})
+    skipped = decided({"DropdbStmt": {"dbname": "shop", "missing_ok": True, "options": []}})
     assert (skipped.objects, len(skipped.notices)) == ({}, 1)
