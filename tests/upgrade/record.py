@@ -16,7 +16,7 @@ HERE = Path(__file__).parent
 sys.path.append(str(HERE.parent))
 
 from kit.cluster import running_cluster, wait_caught_up  # noqa: E402
-from upgrade import interface, stored_logic, surfaces, workload  # noqa: E402
+from upgrade import stored_logic, stored_services, surfaces, workload  # noqa: E402
 
 from phantomdb.tools.processes import Cluster, NodeProcess  # noqa: E402
 
@@ -50,7 +50,9 @@ def write(cluster: Cluster) -> dict[str, list[str]]:
     psql(second, workload.FILLER)
     write_round(third, "logged")
     psql(first, workload.CHANGES)
-    queries = workload.ALL_QUERIES + stored_logic.QUERIES
+    psql(second, stored_services.OBJECTS)
+    stored_services.write_listeners(second)
+    queries = workload.ALL_QUERIES + stored_logic.QUERIES + stored_services.QUERIES
     return {query: psql(first, query).splitlines() for query in queries}
 
 
@@ -121,12 +123,6 @@ def main(python: str, name: str) -> None:
             archive(cluster, folder / f"{kind}.tar.xz")
         save(folder / f"{kind}.json", answers)
     record_backup(python, options, folder / "backup")
-    with (
-        TemporaryDirectory() as top,
-        running_cluster(Path(top), **options) as cluster,
-    ):
-        served = interface.served(python, cluster)
-    save(folder / "interface.json", {"flags": interface.flags(python), **served})
 
 
 if __name__ == "__main__":

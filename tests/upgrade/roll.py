@@ -1,10 +1,10 @@
 """Upgrades a release's cluster under load: `python tests/upgrade/roll.py PYTHON`; see README.md.
 
-PYTHON is the interpreter of release 50ec0068 or a later one. Its three nodes are restarted one
-by one with the installed package, while transfers cross shards. Each mixed state must keep all
-data, and must either take a backup that can be restored or refuse it clearly. The same holds for
-newer SQL. In the end, that release's routines, policies, views and partitions must govern new
-writes, both in the cluster and in a restored backup that the release itself has taken.
+PYTHON is the interpreter of the previous release. Its three nodes are restarted one by one with
+the installed package, while transfers cross shards. Each mixed state must keep all data, change
+schemas, see the sessions of both releases, and take a backup that can be restored. In the end, that
+release's routines, policies, views and partitions must govern new writes, both in the cluster and
+in a restored backup that the release itself has taken. Its slot and prepared transaction go on.
 """
 
 import subprocess
@@ -14,10 +14,12 @@ from tempfile import TemporaryDirectory
 
 sys.path.append(str(Path(__file__).parent.parent))
 
-from kit.backups import attempt, restored
+import psycopg
+import pytest
+from kit.backups import back_up, restored
 from kit.bank import Books, Tellers, audit, open_bank
 from kit.cluster import running_cluster, session, wait_caught_up
-from upgrade import newer_sql, stored_logic, workload
+from upgrade import stored_logic, stored_services, workload
 from upgrade.record import psql
 from upgrade.test_clusters import check_answers, check_rules
 
@@ -26,23 +28,31 @@ START = 'exec "$(cat "$0")" -P -m phantomdb start "$@"'
 
 
 def check_backup(node, folder, expected):
-    """Return whether a backup was taken, after restoring it."""
-    done = attempt("backup", "create", folder / "backups", "--address", node.admin)
-    if done.returncode:
-        assert "need a newer release" in done.stderr, done.stderr
-        return False
+    back_up(node, folder / "backups")
     with restored(folder / "backups", folder / "restored") as copy:
         check_answers(copy.nodes[0], expected)
-    return True
 
 
-def check_newer_sql(node, *, is_upgraded):
-    with session(node) as db:
-        refused = newer_sql.refusals(db)
-        allowed = () if is_upgraded else ("55000", "0A000")
-        assert not (unclear := [it for it in refused.items() if it[1] not in allowed]), unclear
-        db.execute(newer_sql.OLDER_HINTS)
-    return len(refused)
+def check_sessions(upgraded, other):
+    """An upgraded node must see a session of any release in a database, and be able to end it."""
+    with session(upgraded) as db:
+        db.execute("CREATE DATABASE visited")
+        db.execute("CREATE ROLE visitor LOGIN CONNECTION LIMIT 1")
+        with psycopg.connect(f"postgresql://visitor@{other.pg}/visited") as visitor:
+            with pytest.raises(psycopg.errors.ObjectInUse):
+                db.execute("DROP DATABASE visited")
+            db.execute("DROP DATABASE visited WITH (FORCE)")
+            with pytest.raises(psycopg.OperationalError):
+                visitor.execute("SELECT 1")
+        psycopg.connect(f"postgresql://visitor@{upgraded.pg}/postgres").close()
+        db.execute("DROP ROLE visitor")
+
+
+def check_schema_change(writer, reader):
+    """The reader must understand the descriptors that the writer stores."""
+    psql(writer, "CREATE TABLE shared (k int PRIMARY KEY, v text UNIQUE) WITH (fillfactor = 50)")
+    psql(writer, "INSERT INTO shared VALUES (1, 'a'); ALTER TABLE shared ADD n int DEFAULT 2")
+    assert psql(reader, "TABLE shared; DROP TABLE shared") == "1|a|2\n"
 
 
 def write_workload(node):
@@ -52,7 +62,10 @@ def write_workload(node):
         psql(node, stored_logic.OBJECTS.format(s=schema))
         stored_logic.write_stream(node, schema)
     psql(node, workload.FILLER)
-    return {it: psql(node, it).splitlines() for it in workload.ALL_QUERIES + stored_logic.QUERIES}
+    psql(node, stored_services.OBJECTS)
+    stored_services.write_listeners(node)
+    queries = workload.ALL_QUERIES + stored_logic.QUERIES + stored_services.QUERIES
+    return {it: psql(node, it).splitlines() for it in queries}
 
 
 def check_backup_of_release(python, node, folder, expected):
@@ -68,13 +81,11 @@ def main(python, top):
     interpreter, books = top / "interpreter", Books()
     interpreter.write_text(python)
     command = ("sh", "-c", START, str(interpreter))
-    with running_cluster(top, command=command, serves_resp=True) as cluster:
+    with running_cluster(top, command=command, serves_resp=True, serves_search=True) as cluster:
         nodes = cluster.nodes
         expected = write_workload(nodes[0])
         check_backup_of_release(python, nodes[0], top / "before", expected)
         open_bank(cluster)
-        with session(nodes[0]) as db:
-            newer_sql.set_up(db)
         interpreter.write_text(sys.executable)
         for node in nodes:
             with Tellers(cluster, books):
@@ -87,14 +98,13 @@ def main(python, top):
             audit(nodes, books)
             for asked in nodes:
                 check_answers(asked, expected)
-            refused = check_newer_sql(node, is_upgraded=node is nodes[-1])
-            # The last node is the last to be upgraded, and must read a descriptor with hints.
-            psql(nodes[-1], "ALTER TABLE tuned ADD v int; TABLE tuned; DROP TABLE tuned")
-            is_taken = check_backup(node, top / f"after-{node.name}", expected)
-            assert is_taken or node is not nodes[-1], "an upgraded cluster refuses a backup"
-            backup = "restored" if is_taken else "refused"
-            done = f"{len(books.acknowledged)} transfers, {refused} statements refused"
-            print(f"{node.name}: {done}, backup {backup}")  # noqa: T201
+            # The last node is the last to be upgraded.
+            check_sessions(node, nodes[-1])
+            check_schema_change(node, nodes[-1])
+            check_schema_change(nodes[-1], node)
+            check_backup(node, top / f"after-{node.name}", expected)
+            print(f"{node.name}: {len(books.acknowledged)} transfers")  # noqa: T201
+        stored_services.check(nodes[0])
         check_rules(nodes[0], "logged")
         for node, schema in zip(nodes, workload.SCHEMAS, strict=False):
             stored_logic.check(node, schema)

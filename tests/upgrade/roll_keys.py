@@ -1,7 +1,7 @@
 """Upgrades a release's Redis keys node by node: `python tests/upgrade/roll_keys.py PYTHON`.
 
-PYTHON is the interpreter of a release that has keys. In each mixed state, every node must read what
-any other has written. If that release has no streams, they must be refused until the last restart.
+PYTHON is the interpreter of the previous release. In each mixed state, every node must read what
+any other has written.
 """
 
 import sys
@@ -11,9 +11,8 @@ from tempfile import TemporaryDirectory
 sys.path.append(str(Path(__file__).parent.parent))
 
 from kit.cluster import running_cluster, session, wait_caught_up, wait_until
-from kit.resp import Raw, client
+from kit.resp import client
 from upgrade.roll import START
-from upgrade.test_mixed_keys import NEW
 
 #: Each node adds this many elements to each collection in each state, too many for a key's row.
 STEP = 300
@@ -28,6 +27,7 @@ def add(node, numbers):
         cache.zadd("z", {it: it for it in numbers})
         cache.hset("h", mapping={it: it for it in numbers})
         cache.rpush("l", *numbers)
+        cache.xadd("x", {"last": numbers[-1]})
         pipeline = cache.pipeline(transaction=False)
         for number in numbers:
             pipeline.set(f"s:{number}", number, ex=3_600)
@@ -40,6 +40,8 @@ def check(node, count):
         assert cache.zrange("z", 0, -1) == cache.lrange("l", 0, -1) == expected
         assert cache.hgetall("h") == {it: it for it in expected}
         assert cache.mget(f"s:{it}" for it in range(count)) == expected
+        assert 3_000 < cache.ttl("s:0") <= 3_600
+        assert cache.xrevrange("x", count=1)[0][1] == {b"last": expected[-1]}
         assert cache.zrank("z", count - 7) == count - 7
         assert cache.zrange("z", count - 7, count - 7) == [expected[-7]]
 
@@ -69,22 +71,12 @@ def main(python, top):
         with session(nodes[0]) as db:
             db.execute(PAGES)
             [shards] = db.execute(SHARDS)
-        with Raw(nodes[0].resp.port) as raw:
-            has_streams = raw("XLEN", "x") == ":0"
         interpreter.write_text(sys.executable)
         for node in nodes:
             node.stop()
             node.start()
             node.wait_ready()
             wait_caught_up(cluster, node)
-            with Raw(nodes[0].resp.port) as raw:
-                if node is nodes[-1]:
-                    wait_until(node, "streams are allowed", lambda: raw(*NEW[0]) == b"1-1")
-                    assert raw.pipeline(NEW[1:]) == ["+OK", ":1", "+OK"]
-                elif has_streams:
-                    assert raw("XADD", node.name, "1-1", "f", 1) == b"1-1"
-                else:
-                    assert all("need a newer release" in it for it in raw.pipeline(NEW))
             for writer in nodes:
                 add(writer, range(count, count := count + STEP))
             for reader in nodes:

@@ -1,8 +1,7 @@
 """Upgrades a release's search nodes one by one: `python tests/upgrade/roll_search.py PYTHON`.
 
-PYTHON is the interpreter of release 487e69d7 or a later one. In each mixed state, every node must
-answer that release's requests over all shards. Mappings that it lacks must be refused until the
-last restart.
+PYTHON is the interpreter of the previous release. In each mixed state, every node must answer
+requests over all shards, update documents and create indexes.
 """
 
 import sys
@@ -11,16 +10,16 @@ from tempfile import TemporaryDirectory
 
 sys.path.append(str(Path(__file__).parent.parent))
 
-from kit.cluster import running_cluster, wait_caught_up, wait_until
+from kit.cluster import running_cluster, wait_caught_up
 from kit.search import MAPPINGS, ids, ok, send, wait_green
 from upgrade.roll import START
 
 FIELDS = MAPPINGS["properties"] | {"title": {"type": "text", "analyzer": "english"}}
-NEWER = {"mappings": {"properties": {"reviews": {"type": "nested"}}}}
 QUERIES = [
     {"match": {"title": "running"}},
     {"match": {"title": {"query": "runs", "analyzer": "english"}}},
     {"match_phrase": {"title": {"query": "owl run", "slop": 1}}},
+    {"match": {"title": {"query": "owk", "fuzziness": 1}}},
     {"multi_match": {"query": "owl", "fields": ["title", "category"]}},
     {"bool": {"filter": [{"prefix": {"category": "c"}}, {"range": {"n": {"gte": 0}}}]}},
 ]
@@ -41,16 +40,14 @@ def check(node, count):
         assert ids(reply) == [str(n) for n in range(10)], query
 
 
-def check_newer_query(node, count):
-    """A shard of the older release may refuse a newer query, but must not misread it."""
-    query = {"match": {"title": {"query": "owk", "fuzziness": 1}}}
-    status, reply = send(node.search, "POST", "/old/_count", {"query": query})
-    assert status == 400 or reply["count"] == count, reply
-    return status == 200
-
-
-def takes_newer(node, index):
-    return send(node.search, "PUT", f"/{index}", NEWER)[0] == 200
+def update(node, index):
+    """Create an index, and change a document of the old one only if it is as it was read."""
+    ok(node, "PUT", f"/{index}/_doc/1", {"n": 1})
+    read = ok(node, "GET", "/old/_doc/0")
+    condition = f"if_seq_no={read['_seq_no']}&if_primary_term={read['_primary_term']}"
+    ok(node, "POST", f"/old/_update/0?{condition}", {"doc": {"category": f"c{index}"}})
+    ok(node, "POST", "/old/_update/0", {"doc": {"category": "c"}})
+    assert send(node.search, "PUT", f"/old/_doc/0?{condition}", {"n": 0})[0] == 409
 
 
 def main(python, top):
@@ -61,7 +58,6 @@ def main(python, top):
         nodes, settings = cluster.nodes, {"number_of_shards": 6, "number_of_replicas": 0}
         ok(nodes[0], "PUT", "/old", {"settings": settings, "mappings": {"properties": FIELDS}})
         add(nodes[0], range(count := 30))
-        has_newer = takes_newer(nodes[0], "before")
         interpreter.write_text(sys.executable)
         for node in nodes:
             node.stop()
@@ -71,17 +67,9 @@ def main(python, top):
             for writer in nodes:
                 wait_green(writer, "old")
                 add(writer, range(count, count := count + 10))
+                update(writer, f"{node.name}-{writer.name}")
             for reader in nodes:
                 check(reader, count)
-
-            if node is nodes[-1]:
-                wait_until(
-                    node, "newer mappings are allowed", lambda: takes_newer(nodes[0], "last")
-                )
-                assert check_newer_query(nodes[0], count)
-            else:
-                assert takes_newer(nodes[0], node.name) == has_newer
-                check_newer_query(nodes[0], count)
             print(f"{node.name}: all nodes find {count} documents")  # noqa: T201
 
 
