@@ -5,6 +5,7 @@ from typing import Self, final
 __all__ = [
     "FEATURES",
     "POSTGRES_VERSION",
+    "REQUIRED_FEATURES",
     "VERSION",
     "CoreError",
     "NodeCore",
@@ -30,8 +31,11 @@ __all__ = [
 #: The version of the wheel.
 VERSION: str
 
-#: Feature bits: the formats added since the first release.
+#: The feature word that this release announces.
 FEATURES: int
+
+#: The feature word of the previous release. Every peer must have all of its bits.
+REQUIRED_FEATURES: int
 
 #: The PostgreSQL version that nodes emulate.
 POSTGRES_VERSION: str

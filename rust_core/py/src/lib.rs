@@ -29,6 +29,7 @@ fn initialize(module: &Bound<'_, PyModule>) -> PyResult<()> {
     phantom_base::panics::enable();
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
     module.add("FEATURES", phantom_replication::features::FEATURES)?;
+    module.add("REQUIRED_FEATURES", phantom_replication::features::REQUIRED_FEATURES)?;
     module.add("CoreError", module.py().get_type::<CoreError>())?;
     module.add("POSTGRES_VERSION", POSTGRES_VERSION)?;
     module.add_function(wrap_pyfunction!(is_password, module)?)?;
