@@ -8,22 +8,19 @@ import pytest
 from kit.cluster import running_cluster, session
 from kit.marks import slow_except
 from kit.members import wait_members
-from upgrade import stored_logic, surfaces, workload
+from upgrade import stored_logic, stored_services, surfaces, workload
 from upgrade.archives import unpack
 from upgrade.record import psql
 
 from phantomdb.tools.processes import NodeProcess
 
+HERE = Path(__file__).parent
 ARCHIVES = sorted(
-    file
-    for file in Path(__file__).parent.glob("*/*.tar.xz")
-    if (file.parent / "interface.json").exists()
+    file for file in HERE.glob("*/*.tar.xz") if (file.parent / "killed.json").exists()
 )
-SURFACES = sorted(Path(__file__).parent.glob("*/*-surfaces.json"))
+SURFACES = sorted(HERE.glob("*/*-surfaces.json"))
 #: The default lane opens only the killed nodes of the previous release.
-QUICK = {
-    Path(__file__).parent / "50ec0068" / name for name in ("killed.tar.xz", "killed-surfaces.json")
-}
+QUICK = {HERE / "cb9e43a2" / name for name in ("killed.tar.xz", "killed-surfaces.json")}
 
 
 def extract(archive: Path, folder: Path) -> dict[str, list[str]]:
@@ -92,7 +89,7 @@ def test_a_cluster_of_a_release_opens_whole(archive: Path, tmp_path: Path) -> No
 @pytest.mark.slow
 @pytest.mark.parametrize("release", sorted({file.parent.name for file in ARCHIVES}))
 def test_a_cluster_of_a_release_is_upgraded_and_then_grows(release: str, tmp_path: Path) -> None:
-    expected = extract(Path(__file__).parent / release / "killed.tar.xz", tmp_path)
+    expected = extract(HERE / release / "killed.tar.xz", tmp_path)
     with running_cluster(tmp_path) as cluster:
         wait_members(cluster.nodes)
         joiner = cluster.add()
@@ -115,6 +112,8 @@ def test_keys_documents_vectors_and_sagas_of_a_release_go_on(answers: Path, tmp_
             surfaces.check_writes(node, name)
             if stored_logic.is_recorded(expected):
                 stored_logic.check(node, name)
+        if stored_services.is_recorded(expected):
+            stored_services.check(cluster.nodes[0])
 
 
 def test_both_kinds_of_a_release_are_recorded() -> None:
