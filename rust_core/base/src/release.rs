@@ -3,7 +3,7 @@
 //! A node announces its level in the feature word of the handshake, which earlier releases already store and relay. The
 //! level is written in unary, so the AND of two words has the lower level, and their OR has the higher one.
 
-/// The positions in the feature word of level 1, level 2, and so on. Single features have all other bits.
+/// The positions in the feature word of level 1, level 2, and so on. Every peer sets all other bits.
 const POSITIONS: [u8; 16] = [60, 61, 62, 63, 22, 23, 25, 29, 30, 31, 33, 34, 35, 36, 40, 43];
 
 /// The number of a release, counted from 50ec0068, which has level 0.

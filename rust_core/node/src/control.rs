@@ -36,6 +36,10 @@ pub struct NodeSettings {
     pub pieces_from_bytes: usize,
     /// The longest delay of messages and log records for which nobody waits.
     pub lazy_ns: Nanos,
+    /// A larger part of a request or reply takes the bulk stream.
+    pub small_part_bytes_max: usize,
+    /// Whether undisturbed commits across groups skip the coordinator. Simulations turn it off to pause a commit at each step.
+    pub announces_commits: bool,
     /// The log size in bytes beyond which entries are not kept for absent members.
     pub log_bytes_max: u64,
     /// How many statements `pg_stat_statements` tracks on this node; 0 disables that.
@@ -77,6 +81,8 @@ pub fn decode_settings(bytes: &[u8]) -> Result<NodeSettings, Error> {
             intents_from_bytes: INTENTS_FROM_BYTES,
             pieces_from_bytes: PIECES_FROM_BYTES,
             lazy_ns: phantom_replication::LAZY_NS,
+            small_part_bytes_max: phantom_replication::link::SMALL_PART_BYTES_MAX,
+            announces_commits: true,
             log_bytes_max: input.u64()?,
             tracked_statements: input.decode()?,
             session_threads: input.u8()?,

@@ -105,11 +105,6 @@ impl Leaders {
         &self.shared.horizon
     }
 
-    /// Sets whether leaders report the rows that statements have scanned.
-    pub fn report_rows_read(&mut self, reports: bool) {
-        self.shared.reports_rows_read = reports;
-    }
-
     /// Whether a request has waited long for locks since this was last asked.
     pub fn take_long_wait(&mut self) -> bool {
         std::mem::take(&mut self.shared.has_long_wait)

@@ -16,14 +16,12 @@
 use std::sync::Arc;
 
 use phantom_base::bytes::{Reader, Truncated};
-use phantom_base::release::ReleaseLevel;
 use phantom_base::{GroupId, Timestamp};
 use phantom_lsm::{Batch, Ops};
 use phantom_mvcc::Fate;
 use phantom_mvcc::run::{self, Run};
 use phantom_raft::{MEMBERS_KIND, MalformedMembers, Members};
 
-use crate::features::{INTENTS, RUNS, SHARDS};
 use crate::pieces::{Piece, ValueId, referenced};
 use crate::shared_buffer::SharedBuffer;
 
@@ -62,19 +60,6 @@ pub enum EntryKind {
     Piece,
     /// The large values that later entries may still refer to.
     ValuesInUse,
-}
-
-impl EntryKind {
-    /// The feature bits that a release needs to read this kind; 0 if every release can.
-    pub fn needs(self) -> u64 {
-        match self {
-            Self::Noop | Self::Batch => 0,
-            Self::Intents => INTENTS,
-            Self::Vote => SHARDS,
-            Self::Run => RUNS,
-            Self::Piece | Self::ValuesInUse => ReleaseLevel(1).bits(),
-        }
-    }
 }
 
 /// The id of a transaction; all zero where there is none.
@@ -169,8 +154,6 @@ pub enum MalformedEntry {
 /// operations were packed locally, so they need no check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewEntry {
-    /// The entry's kind.
-    pub kind: EntryKind,
     /// The encoded entry, header included.
     pub bytes: Arc<[u8]>,
     /// Whether it adds no rows, so that a full disk may accept it into its reserve.
@@ -202,7 +185,7 @@ impl NewEntry {
     fn with_body(kind: EntryKind, write: impl FnOnce(&mut Vec<u8>)) -> Self {
         let mut bytes = header(kind, 0);
         write(&mut bytes);
-        Self { kind, bytes: bytes.into(), is_removal: false, is_lazy: false }
+        Self { bytes: bytes.into(), is_removal: false, is_lazy: false }
     }
 
     /// Declares that some of its rows, or its run, are a `pieces::reference`.
@@ -255,7 +238,7 @@ impl NewEntry {
         }
         let mut ops = Batch::behind(head);
         write(&mut ops);
-        Self { kind, bytes: ops.into_bytes().into(), is_removal: false, is_lazy: false }
+        Self { bytes: ops.into_bytes().into(), is_removal: false, is_lazy: false }
     }
 
     /// Inserts parts at ascending offsets; see `Batch::put_head_at`.

@@ -5,8 +5,8 @@
 
 use phantom_base::release::ReleaseLevel;
 
-/// The feature word of this release, which is sent in every handshake. An entry is proposed only after all members have
-/// announced the level that it needs.
+/// The feature word of this release, which is sent in every handshake. An addition is used only after all members have
+/// announced its level.
 pub const FEATURES: u64 = CAPABILITIES | ReleaseLevel::CURRENT.bits();
 
 /// The feature word of the previous release. The control plane refuses a peer that lacks any of its bits.

@@ -63,8 +63,6 @@ pub struct Machine {
     /// The rows that the client has requested, if it may fetch the others later.
     wanted: Option<usize>,
     pending_end: Option<PendingEnd>,
-    /// Whether all locking cursors lock their rows when they start.
-    pub locks_at_start: bool,
     text_settings: TextSettings,
 }
 
@@ -97,7 +95,6 @@ impl Machine {
             below: Vec::new(),
             wanted: None,
             pending_end: None,
-            locks_at_start: false,
             text_settings: TextSettings::default(),
         }
     }
@@ -120,9 +117,7 @@ impl Machine {
         let (statement, parameters) = &self.statement;
         if let Some(rest) = rest {
             self.frames[0] = continued(rest, wanted);
-        } else if !self.locks_at_start
-            && let Some(cursor) = CursorFrame::new(statement, parameters, wanted)
-        {
+        } else if let Some(cursor) = CursorFrame::new(statement, parameters, wanted) {
             self.frames[0] = Frame::Cursor(cursor);
         } else {
             frame.fetch(wanted);
@@ -453,9 +448,7 @@ impl Machine {
                 (rows_max == OPEN).then_some(0),
             )
         };
-        if !self.locks_at_start
-            && let Some(cursor) = wanted.and_then(|it| CursorFrame::new(statement, &parameters, it))
-        {
+        if let Some(cursor) = wanted.and_then(|it| CursorFrame::new(statement, &parameters, it)) {
             return self.push(Frame::Cursor(cursor));
         }
         let view = match self.frames.last() {

@@ -40,10 +40,6 @@ impl Replica for Replication {
         Self::has_shards(self)
     }
 
-    fn has_feature(&self, feature: u64) -> bool {
-        self.common_features() & feature != 0
-    }
-
     fn is_transferring(&self, group: GroupId) -> bool {
         Self::is_transferring(self, group)
     }
@@ -184,9 +180,5 @@ impl crate::gateway::Links for Replication {
 
     fn queued_bytes(&self, peer: NodeId) -> usize {
         self.queued_part_bytes(peer)
-    }
-
-    fn features(&self, peer: NodeId) -> u64 {
-        self.announced(peer)
     }
 }

@@ -1,7 +1,7 @@
 //! Forwards query cancellations between nodes, since a client may send one to any node.
 //!
 //! A client's pid identifies its session and that session's node. A cancellation is forwarded there
-//! as a control plane message, which older releases also understand:
+//! as a control plane message:
 //!
 //! ```text
 //! [7, pid, secret]     CBOR; whatever follows in the array is of a newer release

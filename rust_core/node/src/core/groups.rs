@@ -84,12 +84,9 @@ impl NodeCore {
             }
             Command::PrepareInstall(group) => replication.prepare_install(group, token)?.map(later),
             Command::OpenSnapshot(group, request) => {
-                // An older release would take the floor for the newest commit.
-                let has_history =
-                    replication.common_features() & phantom_replication::features::CHANGES != 0;
                 let horizon = self.leaders.horizon();
                 let history = horizon.read_history(group, horizon.history_floor(group), true);
-                let history = history.filter(|_| has_history).map(|(reading, _)| reading);
+                let history = history.map(|(reading, _)| reading);
                 replication.open_snapshot(group, (request, history), token).map(later)
             }
             Command::ReadSnapshot(name) => {

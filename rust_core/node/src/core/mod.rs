@@ -190,6 +190,7 @@ fn replication_settings(
         log_bytes_max: settings.log_bytes_max,
         open_tables_max: settings.open_tables_max,
         lazy_ns: settings.lazy_ns,
+        small_part_bytes_max: settings.small_part_bytes_max,
         limits: phantom_raft::Limits::of(settings.network),
         observer,
         ..phantom_replication::Settings::default()
@@ -235,6 +236,7 @@ impl NodeCore {
         shared.intents_from_bytes = settings.intents_from_bytes;
         shared.pieces_from_bytes = settings.pieces_from_bytes;
         shared.resolve_after_ns = RESOLVE_AFTER_DELAYS * settings.lazy_ns;
+        shared.announces_commits = settings.announces_commits;
         shared.clock = Some(Arc::clone(&clock));
         shared.indexes = written;
         shared.heavy = Some(HeavyQueue::new(&runtime, Arc::clone(&memory), Arc::clone(&clock)));

@@ -6,11 +6,10 @@
 //! [76, target, caller, until, ended]    the reply; `ended` is false if no session has that pid
 //! ```
 //!
-//! A lost message leaves the caller to its timeout. A node below release level 1 gets a plain signal instead.
+//! A lost message leaves the caller to its timeout.
 
 use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
-use phantom_base::release::ReleaseLevel;
 use phantom_txn::cbor::WRITES;
 
 use super::NodeCore;
@@ -21,22 +20,15 @@ const TAG: u8 = 76;
 
 /// Sends a message to the node that it names. A request that no node will answer is answered here.
 pub(super) fn send(core: &mut NodeCore, message: TerminationMessage) {
-    let pid_node = node_part(message.addressee());
-    let (call, outcome) = match (owner_of_pids(core, pid_node), message) {
-        (None, TerminationMessage::Reply(..)) => return,
+    match (owner_of_pids(core, node_part(message.addressee())), message) {
         // Only a complete census, which needs release level 2, makes a `Wait` for a peer.
+        (Some(peer), _) => core.send_control(peer, encode(message)),
         (None, TerminationMessage::Request(call) | TerminationMessage::Wait(call)) => {
-            (call, TerminationOutcome::NoSession)
+            let reply = TerminationMessage::Reply(call, TerminationOutcome::NoSession);
+            core.front.sessions.signals.post_termination(reply);
         }
-        (Some(peer), TerminationMessage::Request(call))
-            if ReleaseLevel::of(core.replication.announced(peer)) < ReleaseLevel(1) =>
-        {
-            core.send_signal(pid_node, call.target, true);
-            (call, TerminationOutcome::Unwatched)
-        }
-        (Some(peer), _) => return core.send_control(peer, encode(message)),
-    };
-    core.front.sessions.signals.post_termination(TerminationMessage::Reply(call, outcome));
+        (None, TerminationMessage::Reply(..)) => {}
+    }
 }
 
 /// Handles a peer's control message if it is one of these, and returns whether it was.

@@ -80,7 +80,7 @@ impl FrontState {
             sessions,
             gateway: Gateway::new(leaders.node(), id, leaders.memory.clone()),
             spans: Spans::new(id, runtime, leaders.intents_from_bytes),
-            commits: Commits::new(id, leaders.records.clone()),
+            commits: Commits::new(id, leaders.records.clone(), leaders.announces_commits),
             resources: Resources::beside(leaders, runtime, clock, remote_reads.fetchers()),
             remote_reads,
             outbox: VecDeque::new(),

@@ -51,9 +51,7 @@ impl Front<'_> {
             }
             Owner::Releases(pid) => on_locks_released(&mut self.state.sessions, pid),
             Owner::Span(job, group) => spans.answered(job, group, event),
-            Owner::Peer(peer, task) => {
-                spans.reply_to_peer(peer, task, event, self.host.cluster().common_features());
-            }
+            Owner::Peer(peer, task) => spans.reply_to_peer(peer, task, event),
             Owner::Commit(number, group) => {
                 let context = gateway::Context { leaders: self.host.cluster(), now };
                 commits.reply((number, group), event, gateway, context);

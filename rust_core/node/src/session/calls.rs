@@ -3,8 +3,6 @@
 //! The session's own interpreter runs a staged statement. Its nested statements arrive here as ordinary ones.
 
 use phantom_base::sync::Arc;
-use phantom_replication::features::ROUTINES;
-use phantom_replication::require_features;
 use phantom_sql::routine::stale;
 use phantom_sql::statement::Prepared;
 use phantom_types::Datum;
@@ -14,14 +12,6 @@ use super::plans::is_current;
 use super::{SessionId, Sessions, TxnServices};
 
 impl Sessions {
-    /// Asks the control plane to compile the body of a DO.
-    pub(super) fn compile(&mut self, services: &TxnServices<'_>, id: SessionId, source: &str) {
-        match require_features(ROUTINES, services.leaders.common_features()) {
-            Ok(()) => self.ask(id, "compile", source.as_bytes().to_vec()),
-            Err(refused) => self.resume(id, Outcome::Failed(refused.to_client_error())),
-        }
-    }
-
     /// Returns a staged statement to its session, which must run it itself.
     pub(super) fn return_staged(
         &mut self,

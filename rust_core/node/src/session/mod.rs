@@ -66,7 +66,6 @@ mod texts;
 mod transaction;
 mod withheld;
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{Clock, Map, Nanos, SecureRandom, SeededRandom, Set};
 use phantom_mvcc::Horizon;
@@ -80,7 +79,7 @@ use phantom_txn::front::FrontId;
 use phantom_txn::gateway::{self, Gateway, Leaders, Owner};
 use phantom_txn::span::Spans;
 use phantom_types::Sizes;
-use phantom_wire::pg::{Identity, Job, Outcome, Progress, Request, set_locks_at_start};
+use phantom_wire::pg::{Identity, Job, Outcome, Progress, Request};
 
 use crate::health::Profile;
 use catalogs::SessionCatalogs;
@@ -341,14 +340,11 @@ impl Sessions {
 
     /// Steps a session until it must wait, or has used up its turn.
     fn advance(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        // Older nodes cannot tell a cursor that a listed key has passed to another row.
-        let has_older_node = ReleaseLevel::of(services.leaders.common_features()) < ReleaseLevel(1);
         for _ in 0..STEPS_A_TURN {
             let Some(session) = self.live.get_mut(id) else { return };
             let catalog_version = self.catalogs.version_of(session);
             session.pg.catalog_is(catalog_version);
             session.pg.set_replica(self.is_standby);
-            set_locks_at_start(&mut session.pg, has_older_node);
             let progress = session.pg.step(services.wall_us);
             self.metrics.tally.follow(&mut session.pg, &mut session.counted);
             session.list_role(&self.directory);
@@ -438,7 +434,7 @@ impl Sessions {
             Request::Bind(binding) => {
                 self.submit(id, plans::PreparePurpose::Nested(binding), false);
             }
-            Request::Compile(source) => self.compile(services, id, &source),
+            Request::Compile(source) => self.ask(id, "compile", source.as_bytes().to_vec()),
             Request::Replicate(messages) => decisions::replication::relay(self, id, messages),
             Request::Commit => self.commit(services, id),
             Request::TwoPhase(verb, name) => two_phase::begin(self, services, id, verb, name),

@@ -4,10 +4,9 @@
 //! The write needs a shared lock on each sequence's schema key, or a move or a restart could leave it behind. The
 //! session's transaction takes those locks first, since it may hold them already, and so that its deadlocks are found.
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::{Error, GroupId, Map, Result, mutant, sqlstate};
 use phantom_mvcc::key::{RelationId, group_of_set};
-use phantom_query::catalog::{CatalogSnapshot, Position, Sequence};
+use phantom_query::catalog::{CatalogSnapshot, Position};
 use phantom_txn::catalog::{number_key, schema_value};
 use phantom_txn::gateway::{FlowEvent, Transaction};
 use phantom_txn::leader::is_stale_schema;
@@ -88,9 +87,7 @@ pub(super) fn on_catalog(sessions: &mut Sessions, services: &mut TxnServices<'_>
 
 fn send(sessions: &mut Sessions, services: &mut TxnServices<'_>, id: SessionId, setting: Setting) {
     let session = &mut sessions.live[id];
-    let level = ReleaseLevel::of(services.leaders.common_features());
-    let needs_locks =
-        level >= ReleaseLevel(1) && !setting.is_locked && !mutant!("setval_passes_a_move");
+    let needs_locks = !setting.is_locked && !mutant!("setval_passes_a_move");
     let transaction = needs_locks.then(|| {
         session.begin_implicit_transaction(services);
         Transaction {
@@ -100,7 +97,7 @@ fn send(sessions: &mut Sessions, services: &mut TxnServices<'_>, id: SessionId, 
         }
     });
 
-    let groups = match puts(&sessions.catalogs.of(session), &setting, level) {
+    let groups = match puts(&sessions.catalogs.of(session), &setting) {
         Ok(groups) => groups,
         Err(error) => return sessions.fail_running(services, id, error),
     };
@@ -130,26 +127,16 @@ struct Puts {
     positions: Vec<RowPut>,
 }
 
-fn puts(
-    catalog: &CatalogSnapshot,
-    setting: &Setting,
-    level: ReleaseLevel,
-) -> Result<Map<GroupId, Puts>> {
+fn puts(catalog: &CatalogSnapshot, setting: &Setting) -> Result<Map<GroupId, Puts>> {
     let mut groups: Map<GroupId, Puts> = Map::new();
     for (&oid, &(value, is_called)) in &setting.sets {
-        let Some((table, sequence)) =
-            catalog.table_by_oid(oid).and_then(|it| Some((it, it.sequence?)))
-        else {
+        let Some(table) = catalog.table_by_oid(oid).filter(|table| table.sequence.is_some()) else {
             return Err(Error::new(
                 sqlstate::UNDEFINED_TABLE,
                 format!("could not open relation with OID {oid}"),
             ));
         };
-        let position = if is_called {
-            Position::After(value)
-        } else {
-            position_before(value, &sequence, level)?
-        };
+        let position = if is_called { Position::After(value) } else { Position::Before(value) };
 
         let set = table.sets().first();
         let Puts { locks, positions } = groups.entry(group_of_set(set)).or_default();
@@ -167,14 +154,4 @@ fn puts(
         ));
     }
     Ok(groups)
-}
-
-/// The position whose next value is given, in a form that all members read.
-fn position_before(value: i64, sequence: &Sequence, level: ReleaseLevel) -> Result<Position> {
-    if level >= ReleaseLevel(1) {
-        return Ok(Position::Before(value));
-    }
-    let last = value.checked_sub(sequence.increment);
-    last.map(Position::After)
-        .ok_or_else(|| Error::unsupported("setval() at the limit of bigint with is_called = false"))
 }

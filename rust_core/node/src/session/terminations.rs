@@ -38,8 +38,6 @@ pub enum TerminationOutcome {
     Ended,
     /// No session has the target's pid.
     NoSession,
-    /// The target was signalled, but its node runs a release that does not report its end.
-    Unwatched,
 }
 
 /// A message between the fronts of a caller and its target.
@@ -259,13 +257,8 @@ fn finish(
         return;
     }
 
-    let pid = call.target.cast_signed();
-    match outcome {
-        TerminationOutcome::Ended => {}
-        TerminationOutcome::NoSession => super::signals::warn_of_no_session(session, call.target),
-        TerminationOutcome::Unwatched => session.warn(format!(
-            "did not wait for the backend with PID {pid}, because its node runs an older release"
-        )),
+    if outcome == TerminationOutcome::NoSession {
+        super::signals::warn_of_no_session(session, call.target);
     }
     sessions.wakes.remove(&(call.until, id));
     let result = Datum::Bool(outcome != TerminationOutcome::NoSession);

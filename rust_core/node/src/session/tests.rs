@@ -68,7 +68,7 @@ impl Connection {
         let front = FrontId::default();
         let (spans, commits) = (
             Spans::new(front, &runtime, 1 << 20),
-            Commits::new(front, Records::new(Arc::default())),
+            Commits::new(front, Records::new(Arc::default()), true),
         );
         let mut sessions = only_front(Arc::new(runtime));
         let id = sessions.open(Protocol::Pg, "local", 7).expect("there is space");

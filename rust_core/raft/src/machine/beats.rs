@@ -11,7 +11,6 @@
 //!   apply and release indexes and promises travel in lines, which repeat until answered.
 //! - A hash collision would keep a former leader trusted for too long. Sums have 64 bits and change
 //!   with each election.
-//! - A peer of an older release does not understand sums, and gets a line for each group.
 
 use phantom_base::{GroupId, Map, Nanos, NodeId, Term};
 
@@ -21,8 +20,6 @@ use crate::{Contradiction, FreeSpace, Heartbeat, HeartbeatAnswer, Line, Parcel};
 /// The heartbeat state for one peer.
 #[derive(Debug, Default)]
 pub(super) struct Pair {
-    /// The peer's release understands sums.
-    reads_sums: bool,
     /// The sum in the last heartbeat to the peer.
     led: u64,
     /// The peer answered with another sum, so every group gets a line.
@@ -41,11 +38,6 @@ fn share(gid: GroupId, term: Term) -> u64 {
 }
 
 impl Machine {
-    /// Sets whether a peer's release understands sums; until then it gets a line for each group.
-    pub fn set_reads_sums(&mut self, peer: NodeId, reads_sums: bool) {
-        self.pairs.entry(peer).or_default().reads_sums = reads_sums;
-    }
-
     /// Sends each peer a heartbeat for the groups that this node leads.
     pub(super) fn beat(&mut self, now: Nanos) {
         let mut beats: Map<NodeId, (u64, Vec<Line>)> = Map::new();
@@ -55,18 +47,15 @@ impl Machine {
             for (peer, line, is_needed) in group.lines(&cx) {
                 let (led, lines) = beats.entry(peer).or_default();
                 *led = led.wrapping_add(share(*gid, group.term()));
-                let is_quiet = pairs.get(&peer).is_some_and(|it| it.reads_sums && !it.differs);
-                if is_needed || !is_quiet {
+                if is_needed || pairs.get(&peer).is_some_and(|pair| pair.differs) {
                     lines.push(line);
                 }
             }
         }
         self.pairs = pairs;
         for (peer, (led, lines)) in beats {
-            let pair = self.pairs.entry(peer).or_default();
-            pair.led = led;
-            let led = pair.reads_sums.then_some(led);
-            let beat = Heartbeat { incarnation: self.identity.incarnation, led, lines };
+            self.pairs.entry(peer).or_default().led = led;
+            let beat = Heartbeat { incarnation: self.identity.incarnation, led: Some(led), lines };
             self.out.messages.push((peer, Parcel::Heartbeat(beat)));
         }
     }

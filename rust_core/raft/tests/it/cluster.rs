@@ -86,8 +86,6 @@ pub struct Cluster {
     pub seen: Seen,
     /// Whether machines are given the time, so that they exchange support.
     pub has_clocks: bool,
-    /// Whether their releases read sums in heartbeats.
-    pub reads_sums: bool,
     /// The directions whose messages are lost, by sender and receiver.
     one_way_cuts: Vec<(u32, u32)>,
     /// The rates of `set_packets`.
@@ -123,7 +121,6 @@ impl Cluster {
             net: Messages::default(),
             seen: Seen::default(),
             has_clocks: false,
-            reads_sums: true,
             one_way_cuts: Vec::new(),
             slow: 0,
             flip: 0,
@@ -436,10 +433,9 @@ impl Simulation for Cluster {
     type Process = Machine;
 
     fn boot(&mut self, index: usize, _: Boot) -> Result<Machine, Error> {
-        let (now, limits, reads_sums) = (self.now(), self.limits, self.reads_sums);
+        let (now, limits) = (self.now(), self.limits);
         let (n, starts) = (id_at(index), self.machines.nodes[index].starts);
         let random = SeededRandom::new(self.seed()).fork(u64::from(n) << 32 | starts);
-        let peers: Vec<_> = self.states.iter().map(|node| node.id).filter(|id| id.0 != n).collect();
         let node = self.node(n);
         let identity = Identity { node: node.id, incarnation: starts as u32 };
         let mut machine =
@@ -455,9 +451,6 @@ impl Simulation for Cluster {
             let (gid, spares_full) = (GROUP, true);
             let restored = Restored { gid, me, members, hard, applied, spares_full, is_installing };
             machine.add_group(now, restored, &node.log);
-        }
-        for peer in peers {
-            machine.set_reads_sums(peer, reads_sums);
         }
         node.to_apply.clear();
         Ok(machine)

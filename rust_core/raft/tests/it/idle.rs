@@ -75,7 +75,7 @@ struct Nodes {
     elections: usize,
 }
 
-fn machine(n: u32, incarnation: u32, disk: &Disk, now: Nanos, reads_sums: bool) -> Machine {
+fn machine(n: u32, incarnation: u32, disk: &Disk, now: Nanos) -> Machine {
     let identity = Identity { node: NodeId(n), incarnation };
     let random = Box::new(SeededRandom::new(u64::from(n)));
     let mut machine = Machine::new(identity, Limits::default(), &disk.support, *b"noop", random);
@@ -95,18 +95,15 @@ fn machine(n: u32, incarnation: u32, disk: &Disk, now: Nanos, reads_sums: bool) 
         };
         machine.add_group(now, restored, disk);
     }
-    let peers = (1..=NODES).filter(|peer| *peer != n);
-    peers.for_each(|peer| machine.set_reads_sums(NodeId(peer), reads_sums));
     machine
 }
 
 impl Nodes {
     /// Creates nodes that each lead a third of the groups and have no updates left to send.
-    fn quiet(reads_sums: bool) -> Self {
+    fn quiet() -> Self {
         let now = 1_000_000_000;
         let disks: Vec<_> = (0..NODES).map(|_| Disk::default()).collect();
-        let machines =
-            (1..=NODES).zip(&disks).map(|(n, disk)| machine(n, 1, disk, now, reads_sums));
+        let machines = (1..=NODES).zip(&disks).map(|(n, disk)| machine(n, 1, disk, now));
         let (machines, asleep, sent) = (machines.collect(), Vec::new(), Sent::default());
         let mut nodes = Self { now, machines, disks, asleep, sent, elections: 0 };
         for gid in 1..=GROUPS {
@@ -186,7 +183,7 @@ impl Nodes {
 
 #[test]
 fn idle_groups_cost_no_byte_and_keep_their_leaders() {
-    let mut nodes = Nodes::quiet(true);
+    let mut nodes = Nodes::quiet();
     let sent = nodes.pass(10_000);
     assert_eq!(sent.lines, 0);
     // A heartbeat of 17 bytes and its answer of 13, each 150 ms, for six ordered pairs.
@@ -197,7 +194,7 @@ fn idle_groups_cost_no_byte_and_keep_their_leaders() {
 
 #[test]
 fn one_group_that_is_busy_is_the_only_one_with_lines() {
-    let mut nodes = Nodes::quiet(true);
+    let mut nodes = Nodes::quiet();
     let leader = (7 % NODES) as usize;
     for token in 0..20 {
         let now = nodes.now;
@@ -215,7 +212,7 @@ fn one_group_that_is_busy_is_the_only_one_with_lines() {
 
 #[test]
 fn followers_elect_a_leader_even_if_the_resignation_was_lost() {
-    let mut nodes = Nodes::quiet(true);
+    let mut nodes = Nodes::quiet();
     nodes.asleep = vec![1, 2];
     let now = nodes.now;
     nodes.machines[0].step_down(now, GroupId(3)).expect("it leads");
@@ -235,8 +232,8 @@ fn followers_elect_a_leader_even_if_the_resignation_was_lost() {
 
 #[test]
 fn a_restarted_follower_learns_its_leaders_again() {
-    let mut nodes = Nodes::quiet(true);
-    nodes.machines[2] = machine(3, 2, &nodes.disks[2], nodes.now, true);
+    let mut nodes = Nodes::quiet();
+    nodes.machines[2] = machine(3, 2, &nodes.disks[2], nodes.now);
     // The groups that the restarted node led hold new elections; until then it checks them together
     // with other groups.
     nodes.pass(5_000);
@@ -247,7 +244,7 @@ fn a_restarted_follower_learns_its_leaders_again() {
 
 #[test]
 fn groups_whose_leader_has_gone_are_led_by_another_and_are_quiet_again() {
-    let mut nodes = Nodes::quiet(true);
+    let mut nodes = Nodes::quiet();
     let now = nodes.now;
     for gid in [3, 6, 9] {
         assert_eq!(nodes.leader(1, gid), NodeId(1));
@@ -266,7 +263,7 @@ fn groups_whose_leader_has_gone_are_led_by_another_and_are_quiet_again() {
 
 #[test]
 fn a_leader_that_was_replaced_during_a_pause_follows_in_each_group() {
-    let mut nodes = Nodes::quiet(true);
+    let mut nodes = Nodes::quiet();
     nodes.asleep = vec![0];
     nodes.pass(10_000);
     nodes.asleep.clear();
@@ -277,13 +274,4 @@ fn a_leader_that_was_replaced_during_a_pause_follows_in_each_group() {
         assert!((1..3).all(|n| nodes.leader(n, gid) == leader), "group {gid}");
     }
     assert_eq!(nodes.pass(3_000).lines, 0);
-}
-
-#[test]
-fn a_peer_that_reads_no_sums_gets_a_line_for_each_group() {
-    let mut nodes = Nodes::quiet(false);
-    let sent = nodes.pass(1_500);
-    // Ten heartbeats to two followers of each group, and the answers.
-    assert!(sent.lines >= 8 * 2 * 2 * GROUPS as usize, "{sent:?}");
-    assert_eq!(nodes.elections, 0);
 }

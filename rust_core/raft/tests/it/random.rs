@@ -42,7 +42,6 @@ impl Chaos {
         };
         let mut cluster = Cluster::new(nodes, limits, seed);
         cluster.has_clocks = random.one_in(2);
-        cluster.reads_sums = !random.one_in(4);
         cluster.start_all();
         Self { cluster, random, token: 0, faults, crash, stormy }
     }

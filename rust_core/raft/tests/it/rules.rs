@@ -272,7 +272,8 @@ fn all_groups_share_one_heartbeat_to_a_peer() {
         for (to, parcel) in ready.messages {
             assert_eq!(to, peer);
             if let Parcel::Heartbeat(beat) = &parcel {
-                assert_eq!(beat.lines.len() as u64, GROUPS, "every group has its line");
+                assert!(beat.led.is_some(), "the sum covers all groups");
+                assert!([0, GROUPS].contains(&(beat.lines.len() as u64)), "the groups are alike");
                 beats += 1;
             }
             machines[1 - n].step(0, NodeId(n as u32 + 1), parcel).expect("it is true");

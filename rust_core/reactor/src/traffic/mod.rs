@@ -130,7 +130,7 @@ pub struct Peer {
     pub node: NodeId,
     /// The count of its starts.
     pub incarnation: u32,
-    /// The feature bits of its release (`phantom_replication::features::FEATURES`).
+    /// The feature word of its release (`phantom_replication::features::FEATURES`).
     pub features: u64,
 }
 

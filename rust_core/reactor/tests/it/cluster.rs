@@ -21,6 +21,7 @@ use phantom_reactor::connections::{Connections, Kind, Limits};
 use phantom_reactor::net::sim::{SimNet, SimSockets, SimTrouble};
 use phantom_reactor::traffic::{Command, Event};
 use phantom_replication::features::FEATURES;
+use phantom_replication::link::SMALL_PART_BYTES_MAX;
 use phantom_replication::{Formation, FormedMember, form};
 use phantom_runtime::Runtime;
 use phantom_sim::{Boot, DIR, MS, Machines, Simulation, cluster_id, fresh_disks};
@@ -87,8 +88,12 @@ pub struct Cluster {
     pub shards: u32,
     /// The number of further shard groups, for the children of splits.
     pub spare_shards: u32,
-    /// The feature bits that the nodes announce to each other.
+    /// The feature word that the nodes announce to each other.
     pub features: u64,
+    /// Whether undisturbed commits across groups skip the coordinator.
+    pub announces_commits: bool,
+    /// A larger part of a request or reply takes the bulk stream.
+    pub small_part_bytes_max: usize,
     /// Whether queries fence on demand, and prefer their gateway's replica to the leader.
     pub spreads_reads: bool,
     /// Whether nodes route silent links through each other.
@@ -178,6 +183,8 @@ impl Cluster {
             shards: 0,
             spare_shards: 0,
             features: FEATURES,
+            announces_commits: true,
+            small_part_bytes_max: SMALL_PART_BYTES_MAX,
             spreads_reads: true,
             lazy_ns: [0, 2, 10, 40][draws.below(4) as usize] * MS / (1 + draws.below(2)),
             has_detours: false,
@@ -413,6 +420,8 @@ impl Simulation for Cluster {
             intents_from_bytes: [100, 2 << 20, 100, 4 << 10][(self.plan.seed % 4) as usize],
             pieces_from_bytes: if self.logs_in_pieces() { 40 } else { 4 << 20 },
             lazy_ns: self.lazy_ns,
+            small_part_bytes_max: self.small_part_bytes_max,
+            announces_commits: self.announces_commits,
             session_threads: self.plan.session_threads,
         };
         let draws = Box::new(random.fork(2));

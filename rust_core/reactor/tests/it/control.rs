@@ -89,7 +89,7 @@ pub struct Control {
     campaigns: Map<GroupId, Nanos>,
     changes: Changes,
     pub transactions: Transactions,
-    /// The feature bits that it takes all peers to have announced.
+    /// The feature word that it takes all peers to have announced.
     pub features: u64,
     /// See `Cluster::spreads_reads`.
     pub spreads_reads: bool,

@@ -87,6 +87,8 @@ fn open(fs: Arc<dyn Vfs>, clock: Arc<dyn Clock>) -> (NodeCore, Arc<Runtime>) {
         intents_from_bytes: 2 << 20,
         pieces_from_bytes: 4 << 20,
         lazy_ns: phantom_replication::LAZY_NS,
+        small_part_bytes_max: phantom_replication::link::SMALL_PART_BYTES_MAX,
+        announces_commits: true,
         session_threads: 2,
     };
     let random = Box::new(SeededRandom::new(1));

@@ -22,8 +22,8 @@ use phantom_raft::Parcel;
 use crate::frame::{Decoder, Route, Section};
 use incoming::Assembly;
 use outgoing::{Heartbeats, OutQueue};
-pub use parts::PART_TRAILER_BYTES;
 use parts::PartOrder;
+pub use parts::{PART_TRAILER_BYTES, SMALL_PART_BYTES_MAX};
 use pieces::Pieces;
 
 /// The number of streams in a link.
@@ -69,11 +69,13 @@ pub struct Link {
     parts: PartOrder,
     /// The size limit of each send queue.
     queue_bytes_max: usize,
+    /// A larger part takes stream 1.
+    small_part_bytes_max: usize,
 }
 
 impl Link {
     /// Creates a disconnected link whose outgoing frames carry `route`.
-    pub fn new(route: Route, queue_bytes_max: usize) -> Self {
+    pub fn new(route: Route, queue_bytes_max: usize, small_part_bytes_max: usize) -> Self {
         Self {
             out_route: route,
             in_route: None,
@@ -86,6 +88,7 @@ impl Link {
             pieces: Pieces::default(),
             parts: PartOrder::default(),
             queue_bytes_max,
+            small_part_bytes_max,
         }
     }
 

@@ -2,8 +2,7 @@
 //!
 //! A small part travels on stream 0, so that a turn writes to one socket for both Raft and
 //! statements. A large one would delay votes there, and takes stream 1. Parts therefore carry
-//! numbers, and the receiver holds back those that have overtaken others. A peer of an earlier
-//! release gets all parts on stream 1, without numbers.
+//! numbers, and the receiver holds back those that have overtaken others.
 //!
 //! ```text
 //! numbered part   bytes | number u64 | kind u8 of the section that it stands for
@@ -16,8 +15,8 @@ use crate::frame::{BadFrame, Section};
 
 /// The size of the number and kind that a link appends to a part. Reserving it saves a copy.
 pub const PART_TRAILER_BYTES: usize = size_of::<u64>() + 1;
-/// A larger part takes stream 1.
-const SMALL_BYTES_MAX: usize = 16 << 10;
+/// The default size limit of a part on stream 0.
+pub const SMALL_PART_BYTES_MAX: usize = 16 << 10;
 /// All parts take stream 1 while this many bytes are queued on stream 0.
 const QUEUED_BYTES_MAX: usize = 64 << 10;
 const KINDS: [Section; 2] = [Section::Requests, Section::Replies];
@@ -25,8 +24,8 @@ const KINDS: [Section; 2] = [Section::Requests, Section::Replies];
 /// The order of one connection's parts, in both directions.
 #[derive(Debug, Default)]
 pub(super) struct PartOrder {
-    /// The number of the next outgoing part; `None` if the peer lacks numbered parts.
-    next_out: Option<u64>,
+    /// The number of the next outgoing part.
+    next_out: u64,
     next_in: u64,
     /// Parts that have arrived before an earlier one, and their size.
     early: Map<u64, (Section, Vec<u8>)>,
@@ -64,16 +63,10 @@ impl PartOrder {
 }
 
 impl Link {
-    /// Enables numbered parts on a new connection.
-    pub fn number_parts(&mut self) {
-        self.parts.next_out = Some(0);
-    }
-
     /// The size of the parts that wait on stream 1.
     pub fn queued_part_bytes(&self) -> usize {
         let [_, bulk] = &self.out;
-        let parts =
-            bulk.waiting.iter().filter(|(it, _)| *it == Section::Part || KINDS.contains(it));
+        let parts = bulk.waiting.iter().filter(|(it, _)| *it == Section::Part);
         parts.map(|(_, bytes)| bytes.len()).sum()
     }
 
@@ -85,19 +78,16 @@ impl Link {
         due_at: Nanos,
     ) -> Result<(), QueueFull> {
         assert!(KINDS.contains(&section), "{section:?} has no parts");
-        let Some(number) = self.parts.next_out else {
-            return self.send_by(STREAM_BULK, section, bytes, due_at);
-        };
         // Behind a part that waits on stream 1, this one would only wait at the receiver.
         let [control, bulk] = &self.out;
         let is_free = control.bytes < QUEUED_BYTES_MAX && bulk.waiting.is_empty();
-        let is_small = bytes.len() <= SMALL_BYTES_MAX;
+        let is_small = bytes.len() <= self.small_part_bytes_max;
         let stream = if is_small && is_free { STREAM_CONTROL } else { STREAM_BULK };
         bytes.reserve_exact(PART_TRAILER_BYTES);
-        bytes.extend_from_slice(&number.to_le_bytes());
+        bytes.extend_from_slice(&self.parts.next_out.to_le_bytes());
         bytes.push(section.code());
         self.send_by(stream, Section::Part, bytes, due_at)?;
-        self.parts.next_out = Some(number + 1);
+        self.parts.next_out += 1;
         Ok(())
     }
 }

@@ -20,10 +20,10 @@ fn append(bytes: usize) -> Parcel {
 }
 
 fn pair() -> (Link, Link) {
-    let mut sender = Link::new(ROUTE, 32 << 20);
+    let mut sender = Link::new(ROUTE, 32 << 20, SMALL_PART_BYTES_MAX);
     sender.connect(9);
     let back = Route { from: NodeId(2), to: NodeId(1), incarnation: 9, ..ROUTE };
-    let mut receiver = Link::new(back, 32 << 20);
+    let mut receiver = Link::new(back, 32 << 20, SMALL_PART_BYTES_MAX);
     receiver.connect(4);
     (sender, receiver)
 }
@@ -111,7 +111,7 @@ fn a_missing_piece_closes_the_link() {
 
 #[test]
 fn a_full_queue_refuses_and_a_new_connection_starts_empty() {
-    let mut link = Link::new(ROUTE, 1000);
+    let mut link = Link::new(ROUTE, 1000, SMALL_PART_BYTES_MAX);
     assert_eq!(link.send(0, Section::Control, vec![1]), Err(QueueFull), "the link is down");
     link.connect(1);
     link.send(0, Section::Control, vec![0; 900]).unwrap();
@@ -163,7 +163,6 @@ fn messages_that_need_no_timestamp_are_sent_while_the_others_stay_queued_in_orde
 #[test]
 fn small_parts_share_the_stream_of_raft_and_overtake_no_large_one() {
     let (mut sender, mut receiver) = pair();
-    sender.number_parts();
     let part = |section, bytes| Inbound::Payload(section, vec![7; bytes]);
     sender.send_part(Section::Requests, vec![7; 10], AT_ONCE).unwrap();
     sender.send_part(Section::Replies, vec![7; 20 << 10], AT_ONCE).unwrap();
@@ -176,15 +175,6 @@ fn small_parts_share_the_stream_of_raft_and_overtake_no_large_one() {
     let frame = receiver.next_frame(STREAM_BULK, 0).unwrap().unwrap();
     let rest = receiver.open_frame(STREAM_BULK, &frame).unwrap();
     assert_eq!(rest, [part(Section::Replies, 20 << 10), part(Section::Replies, 0)]);
-}
-
-#[test]
-fn parts_for_an_earlier_release_take_the_bulk_stream_without_numbers() {
-    let (mut sender, mut receiver) = pair();
-    sender.send_part(Section::Requests, vec![7], AT_ONCE).unwrap();
-    receiver.feed(STREAM_BULK, &taken(&mut sender, STREAM_BULK, 1 << 20)).unwrap();
-    let frame = receiver.next_frame(STREAM_BULK, 0).unwrap().unwrap();
-    assert!(receiver.contents(STREAM_BULK, &frame, Section::Requests).eq([[7]]));
 }
 
 #[test]

@@ -8,7 +8,6 @@ use phantom_raft::{Elections, Network, Token};
 
 use super::error::{Refused, Result};
 use super::formation::node_slot;
-use super::peers::require_features;
 use super::{Barriers, Effects, Formation, Replication};
 use crate::entry::NewEntry;
 
@@ -21,7 +20,6 @@ impl Replication {
         token: Token,
     ) -> std::result::Result<LogIndex, Refused> {
         self.refuse_while_starting()?;
-        require_features(entry.kind.needs(), self.common_features())?;
         let now = self.clock.monotonic_ns();
         // A full leader with a transfer target must drain its proposals.
         let index = if entry.is_removal && !(self.disk().is_short() && self.is_leaving(gid)) {
@@ -281,17 +279,5 @@ impl Drop for Replication {
         self.snapshots.worker.close();
         self.engine_worker.close();
         self.log.close();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_entry_is_refused_if_a_member_lacks_its_feature() {
-        assert_eq!(require_features(0, 0), Ok(()));
-        assert_eq!(require_features(0b10, 0b11), Ok(()));
-        assert_eq!(require_features(0b110, 0b11), Err(Refused::NotNamed { missing: 0b100 }));
     }
 }

@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use phantom_base::{GroupId, LogIndex, Lsn, Nanos, NodeId, Term, mutant};
+use phantom_base::{GroupId, LogIndex, Lsn, Nanos, NodeId, mutant};
 use phantom_log::{Entry, Level, Record, Stream};
 use phantom_lsm::Engine;
-use phantom_raft::{
-    Body, Committed, Event, LogRecord, MEMBERS_KIND, Message, Parcel, Position, Ready,
-};
+use phantom_raft::{Committed, Event, LogRecord, MEMBERS_KIND, Parcel, Position, Ready};
 use phantom_runtime::Pool;
 
 use super::clock::{ClockEvent, encode_support};
@@ -16,7 +14,6 @@ use super::formation::{encode_bound, encode_hard_state, group_slot, mark_members
 use super::log_view::LogView;
 use super::workers::apply::{Mark, Report};
 use super::{Effects, Replication};
-use crate::features::MEMBERS;
 use crate::link::{Link, STREAM_BULK, STREAM_CONTROL};
 
 /// The interval between checks for entries to release.
@@ -217,13 +214,7 @@ impl Replication {
         }
 
         // Send the messages, without waiting for that commit.
-        for (peer, mut parcel) in messages {
-            if let Parcel::Group(Message { body: Body::TooFarBehind { released }, .. }) =
-                &mut parcel
-                && self.announced(peer) & MEMBERS == 0
-            {
-                released.term = Term(0);
-            }
+        for (peer, parcel) in messages {
             let due_at = self.due_at(peer, &parcel, now);
             if let Some(link) = self.links.get_mut(&peer) {
                 self.traffic.raft_messages += u64::from(matches!(parcel, Parcel::Group(_)));

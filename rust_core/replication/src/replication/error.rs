@@ -72,8 +72,8 @@ pub enum Refused {
     /// started.
     #[error("the node is starting")]
     Starting,
-    /// Some member has not announced a feature that the entry needs.
-    #[error("some members have not announced {}", requirement(*.missing))]
+    /// Some member has not announced the release level that a statement needs.
+    #[error("some members have not announced release level {}", ReleaseLevel::of(*.missing).0)]
     NotNamed {
         /// The features that are missing.
         missing: u64,
@@ -127,13 +127,5 @@ impl Refused {
             | Self::TableInUse(_)
             | Self::NoMember => sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
         }
-    }
-}
-
-/// Describes the missing part of a feature word.
-fn requirement(missing: u64) -> String {
-    match ReleaseLevel::of(missing) {
-        ReleaseLevel(0) => format!("the required features ({missing:#x})"),
-        ReleaseLevel(level) => format!("release level {level}"),
     }
 }

@@ -20,7 +20,6 @@ use phantom_runtime::{Mailbox, Pool, Runtime};
 use phantom_vfs::{Space, Vfs};
 
 use super::Replication;
-use crate::features::REMOVALS;
 
 /// The interval between measurements.
 const LOOK_EVERY_NS: Nanos = 250_000_000;
@@ -195,22 +194,13 @@ impl Replication {
     /// released.
     pub(super) fn space_changed(&mut self) {
         let report = self.disk();
-        self.report_space();
+        self.machine.set_space(report.free_space);
         self.pending.disk = Some(report);
         if report.is_short() {
             self.flush();
         } else {
             self.watch.leaving.clear();
         }
-    }
-
-    /// Passes the level to the Raft machine. `Short` counts as `Scarce` while some member's release
-    /// cannot distinguish them.
-    pub(super) fn report_space(&mut self) {
-        self.machine.set_space(match self.disk().free_space {
-            FreeSpace::Short if self.common_features() & REMOVALS == 0 => FreeSpace::Scarce,
-            free_space => free_space,
-        });
     }
 
     /// Starts a flush of the memtable, however little it holds.

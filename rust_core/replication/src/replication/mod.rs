@@ -101,7 +101,7 @@ use workers::apply::{Applier, Report};
 use workers::{EngineWorker, LogWorker};
 
 use crate::entry::NewEntry;
-use crate::link::Link;
+use crate::link::{Link, SMALL_PART_BYTES_MAX};
 
 /// The settings with which replication is opened.
 pub struct Settings {
@@ -137,6 +137,8 @@ pub struct Settings {
     pub cores: usize,
     /// The longest delay of output for which nobody waits.
     pub lazy_ns: Nanos,
+    /// A larger part of a request or reply takes the bulk stream.
+    pub small_part_bytes_max: usize,
     /// Receives every applied batch.
     pub observer: Box<dyn Observer>,
 }
@@ -159,6 +161,7 @@ impl Default for Settings {
             chunk_bytes: 512 << 10,
             cores: 2,
             lazy_ns: LAZY_NS,
+            small_part_bytes_max: SMALL_PART_BYTES_MAX,
             observer: Box::new(NoObserver),
         }
     }
@@ -225,6 +228,7 @@ pub struct Replication {
     ceiling: Ceiling,
     frontiers: Frontiers,
     links: Map<NodeId, Link>,
+    small_part_bytes_max: usize,
     lazy: Lazy,
     traffic: Traffic,
     features: Features,
@@ -322,6 +326,7 @@ impl Replication {
             machine,
             stamps,
             links: Map::new(),
+            small_part_bytes_max: settings.small_part_bytes_max,
             lazy: Lazy::new(settings.lazy_ns),
             traffic: Traffic::default(),
             features,

@@ -4,7 +4,6 @@
 //! The pressure travels as one more byte of the clock report, and each change sends a report at once.
 //! A report without that byte means no pressure.
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::{GroupId, Map, Nanos, NodeId};
 use phantom_lsm::WritePressure;
 
@@ -32,10 +31,10 @@ impl Pressures {
         if self.own > WritePressure::Paced { self.looked_at + LOOK_EVERY_NS } else { Nanos::MAX }
     }
 
-    /// Adds this node's pressure to the clock report for a peer with these features.
-    pub fn append_to(&self, report: &mut Vec<u8>, features: u64) {
+    /// Adds this node's pressure to a clock report.
+    pub fn append_to(&self, report: &mut Vec<u8>) {
         assert_eq!(report.len(), PRESSURE_AT, "the size of a clock report has changed");
-        if self.own != WritePressure::Free && ReleaseLevel::of(features) >= ReleaseLevel(1) {
+        if self.own != WritePressure::Free {
             report.push(self.own as u8);
         }
     }

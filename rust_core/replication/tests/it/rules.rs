@@ -8,7 +8,7 @@ use phantom_log::{Level, Record};
 use phantom_lsm::{Engine, EngineOptions};
 use phantom_raft::{Body, Entry, Event, Message, Parcel, Position, encode_parcel};
 use phantom_replication::entry::NewEntry;
-use phantom_replication::features::FEATURES;
+use phantom_replication::features::{FEATURES, REQUIRED_FEATURES};
 use phantom_replication::frame::{BadFrame, FrameBuilder, Route, Section};
 use phantom_replication::{
     Effects, Error, Formation, FormedMember, Refused, Replication, Settings, form,
@@ -98,8 +98,8 @@ fn a_feature_is_common_only_if_all_members_announce_it() {
     assert_eq!(up.common_features(), FEATURES, "who is away has named them");
     up.connected(NodeId(2), 2, FEATURES | 1 << 63).unwrap();
     assert_eq!(up.common_features(), FEATURES);
-    up.connected(NodeId(2), 3, 0).unwrap();
-    assert_eq!(up.common_features(), 0);
+    up.connected(NodeId(2), 3, REQUIRED_FEATURES).unwrap();
+    assert_eq!(up.common_features(), REQUIRED_FEATURES);
     let mut alone = World::new(1, 3);
     alone.start(0);
     assert_eq!(alone.nodes[0].up.as_ref().unwrap().replication.common_features(), 0);

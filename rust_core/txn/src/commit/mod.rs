@@ -28,7 +28,6 @@ use std::collections::VecDeque;
 use minicbor::Decoder;
 use phantom_base::{Error, GroupId, Map, Nanos, Set, Timestamp, mark, sqlstate};
 use phantom_replication::entry::TxnId;
-use phantom_replication::features::DECISIONS;
 use phantom_types::Share;
 
 use self::forgets::Forgets;
@@ -124,6 +123,8 @@ pub struct Counts {
 pub struct Commits {
     front: FrontId,
     records: Records,
+    /// Whether undisturbed commits are announced. Otherwise each step waits for the coordinator.
+    announces: bool,
     open: Map<u64, Open>,
     next: u64,
     /// When commits are reported to the coordinator.
@@ -141,9 +142,10 @@ pub struct Commits {
 
 impl Commits {
     /// Creates the state with no open commits.
-    pub fn new(front: FrontId, records: Records) -> Self {
+    pub fn new(front: FrontId, records: Records, announces: bool) -> Self {
         Self {
             front,
+            announces,
             records,
             open: Map::new(),
             next: front.number(1),
@@ -212,7 +214,7 @@ impl Commits {
             is_hold: prepares.iter().filter_map(|it| it.work.as_prepare()).any(|it| it.is_held),
             client: Some(Client::new(client)),
             in_flight: groups.iter().map(|group| (*group, true)).collect(),
-            is_smooth: !is_strict && context.leaders.common_features() & DECISIONS != 0,
+            is_smooth: !is_strict && self.announces,
             memory,
             ..Open::new(txn, ledger, "client", context.now)
         });

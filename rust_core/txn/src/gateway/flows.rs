@@ -4,13 +4,11 @@ use phantom_base::panics::contain;
 use phantom_base::{Error, GroupId, Map, Nanos, NodeId, Result, Set, Term, Timestamp, sqlstate};
 use phantom_mvcc::damage::is_damaged_copy;
 use phantom_replication::entry::TxnId;
-use phantom_replication::features::{INVERTED, TERMS};
 use phantom_replication::frame::Section;
 use phantom_types::{Batch, Share, TypeId};
 
 use super::leaving::check_losses;
-use super::parts::LARGE_BYTES;
-use super::parts::message_bytes_max;
+use super::parts::{LARGE_BYTES, MESSAGE_BYTES_MAX};
 use super::{
     Context, DAMAGED_AGAIN_NS, Effect, FlowEvent, Gateway, Holder, LEADER_WAIT_NS, LOOK_AGAIN_NS,
     Owner, no_leader, wire,
@@ -96,8 +94,7 @@ pub struct Sent {
     pub to: NodeId,
     /// The deadline for a reply, set while the group has no known leader.
     pub gives_up_at: Option<Nanos>,
-    /// The only term in which the leader may run the flow. Set for writes, if all members support the
-    /// feature.
+    /// The only term in which the leader may run the flow. Set for writes.
     pub term: Option<Term>,
 }
 
@@ -272,8 +269,7 @@ impl Gateway {
         let flow = self.live.get_mut(&id).expect("the flow is live");
         // A Prepare whose leader is lost is never sent again: the coordinator asks for its status.
         let is_prepare = matches!(flow.fragment.work, Work::Shard(_));
-        let is_bound =
-            flow.is_write && !is_prepare && context.leaders.common_features() & TERMS != 0;
+        let is_bound = flow.is_write && !is_prepare;
         let term = is_bound.then(|| context.leaders.term(flow.fragment.group));
         flow.sent = Some(Sent { to: leader, gives_up_at: None, term });
         flow.fragment.in_term = term.unwrap_or(ANY_TERM);
@@ -313,13 +309,11 @@ impl Gateway {
         };
         let along = wire::RequestParts {
             tree: has_tree,
-            all_settings: context.leaders.common_features() & INVERTED != 0,
             rows: has != Some(flow.fragment.overlay.revision()),
         };
         let message = wire::encode_work(&flow.fragment, id, along);
-        let bytes_max = message_bytes_max(context.leaders.common_features());
-        if message.len() + wire::envelope::HEAD_BYTES > bytes_max {
-            let error = too_large("statement", message.len(), bytes_max);
+        if message.len() + wire::envelope::HEAD_BYTES > MESSAGE_BYTES_MAX {
+            let error = too_large("statement", message.len());
             self.finish(id, FlowEvent::Failed(error));
             return;
         }
@@ -476,8 +470,9 @@ fn is_unknown(sent: &mut Set<u128>, hash: u128, tree: &[u8]) -> bool {
 }
 
 /// The error for a message that exceeds the size limit between nodes.
-pub fn too_large(what: &str, bytes: usize, bytes_max: usize) -> Error {
-    let message = format!("the {what} takes {bytes} bytes between nodes; the limit is {bytes_max}");
+pub fn too_large(what: &str, bytes: usize) -> Error {
+    let message =
+        format!("the {what} takes {bytes} bytes between nodes; the limit is {MESSAGE_BYTES_MAX}");
     Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
         .with_hint("Split it into several statements.")
 }

@@ -1,6 +1,5 @@
 //! The leaders that may hold locks of this node's transactions, and the messages that release them.
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::{GroupId, NodeId, mutant};
 use phantom_replication::entry::TxnId;
 use phantom_replication::frame::Section;
@@ -64,13 +63,10 @@ impl Gateway {
         self.end(txn, |_| true);
     }
 
-    /// Rolls a transaction back to a savepoint at its leaders. If a member's release lacks
-    /// savepoints, nothing is sent and the locks stay until the transaction ends.
-    pub(super) fn undo(&mut self, context: Context<'_>, txn: TxnId, from: FlowId) {
-        if context.leaders.common_features() & phantom_replication::features::SAVEPOINTS != 0 {
-            for (group, holder) in self.holders(txn).collect::<Vec<_>>() {
-                self.release(holder, group, ToLeader::Undo(group, txn, from));
-            }
+    /// Rolls a transaction back to a savepoint at its leaders.
+    pub(super) fn undo(&mut self, txn: TxnId, from: FlowId) {
+        for (group, holder) in self.holders(txn).collect::<Vec<_>>() {
+            self.release(holder, group, ToLeader::Undo(group, txn, from));
         }
     }
 
@@ -85,12 +81,10 @@ impl Gateway {
         }
     }
 
-    /// Sends one `Confirm` to each peer that was just sent releases. Older nodes do not know that message.
+    /// Sends one `Confirm` to each peer that was just sent releases.
     pub(super) fn ask_for_confirmations(&mut self, context: Context<'_>) {
-        let is_known = ReleaseLevel::of(context.leaders.common_features()) >= ReleaseLevel(1)
-            && !mutant!("release_not_confirmed");
         for (pid, peer) in self.releases.take_unasked() {
-            if is_known && context.leaders.hears(peer, SILENCE_NS) {
+            if context.leaders.hears(peer, SILENCE_NS) && !mutant!("release_not_confirmed") {
                 let id = self.front.take(&mut self.next_flow);
                 self.releases.await_reply(id, pid, peer, context.now);
                 let bytes = wire::encode_to_leader(&ToLeader::Confirm(id), false);

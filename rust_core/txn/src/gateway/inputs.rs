@@ -289,7 +289,7 @@ pub trait Leaders {
     fn hears(&self, peer: NodeId, patience: Nanos) -> bool;
     /// The newest timestamp that this node has issued or seen.
     fn hlc(&self) -> Timestamp;
-    /// The feature bits that all members support (`FEATURES`).
+    /// The feature word that all members have announced.
     fn common_features(&self) -> u64;
     /// The total bytes of the entries applied here, and the newest commit timestamp among them.
     fn position(&self) -> (u64, Timestamp);

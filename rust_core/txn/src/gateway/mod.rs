@@ -50,7 +50,7 @@ pub use self::inputs::{
     Transaction, Written,
 };
 pub use self::leaving::SILENCE_NS;
-pub use self::parts::{LARGE_BYTES, Links, Parts, message_bytes_max};
+pub use self::parts::{LARGE_BYTES, Links, MESSAGE_BYTES_MAX, Parts};
 pub use self::releases::Releases;
 pub(crate) use self::rounds::RoundPart;
 pub use self::rounds::{Loaded, Round};
@@ -214,7 +214,7 @@ impl Gateway {
                     self.release(*holder, group, ToLeader::Leave(group, txn, locks));
                 }
             }
-            Input::Undo(txn, from) => self.undo(context, txn, from),
+            Input::Undo(txn, from) => self.undo(txn, from),
             Input::PeerGone(peer) => self.peer_gone(context, peer),
             Input::Time => self.look(context),
         }
@@ -247,11 +247,6 @@ impl Gateway {
         }) = part
         {
             let visit = match self.receipt(txn, group) {
-                _ if context.leaders.common_features() & phantom_replication::features::SHARDS
-                    == 0 =>
-                {
-                    Visit::Untracked
-                }
                 Some(_) => Visit::Again,
                 None => Visit::First,
             };

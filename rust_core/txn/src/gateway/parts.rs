@@ -15,7 +15,6 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::{Map, NodeId, Set, Timestamp};
 use phantom_replication::frame::Section;
 use phantom_replication::link::PART_TRAILER_BYTES;
@@ -29,9 +28,7 @@ use crate::leader::work::{FlowId, Reply};
 /// The largest payload of a part, in bytes.
 const PART_BYTES: usize = 256 << 10;
 /// The size limit of a message, in bytes. A page of changes may have two versions of the largest row.
-const MESSAGE_BYTES_MAX: usize = 160 << 20;
-/// The limit of the releases below level 1.
-const FORMER_MESSAGE_BYTES_MAX: usize = 64 << 20;
+pub const MESSAGE_BYTES_MAX: usize = 160 << 20;
 
 /// The size from which a message is large.
 pub const LARGE_BYTES: usize = 4 << 20;
@@ -50,17 +47,6 @@ pub trait Links {
     fn send(&mut self, peer: NodeId, section: Section, part: Vec<u8>, is_lazy: bool) -> bool;
     /// The bytes that wait in a link's queue.
     fn queued_bytes(&self, peer: NodeId) -> usize;
-    /// The features that a peer has announced.
-    fn features(&self, peer: NodeId) -> u64;
-}
-
-/// The size limit of a message to a node with these features.
-pub fn message_bytes_max(features: u64) -> usize {
-    if features & ReleaseLevel(1).bits() == 0 {
-        FORMER_MESSAGE_BYTES_MAX
-    } else {
-        MESSAGE_BYTES_MAX
-    }
 }
 
 /// An outgoing message. Its parts are cut as the link drains, so that no turn copies all of it.
@@ -157,20 +143,19 @@ impl Parts {
         self.waiting.entry(peer).or_default().push_back(message);
     }
 
-    /// Queues a leader's reply. A reply over `bytes_max` is replaced by an error (54000).
+    /// Queues a leader's reply. A reply over `MESSAGE_BYTES_MAX` is replaced by an error (54000).
     pub fn push_reply(
         &mut self,
         gateway: NodeId,
         flow: FlowId,
         stamp: Option<Timestamp>,
         reply: &Reply,
-        bytes_max: usize,
     ) {
         let rows = if let Reply::Rows(rows) = reply { rows.size_bytes() } else { 0 };
         let mut message = Vec::with_capacity(REPLY_HEAD_BYTES + rows);
         wire::append_reply(flow, reply, &mut message);
-        if wire::envelope::HEAD_BYTES + message.len() > bytes_max {
-            let error = too_large("answer", message.len(), bytes_max);
+        if wire::envelope::HEAD_BYTES + message.len() > MESSAGE_BYTES_MAX {
+            let error = too_large("answer", message.len());
             message = wire::encode_reply(flow, &Reply::Failed(error));
         }
         self.push(gateway, Section::Replies, stamp, message);
@@ -189,9 +174,7 @@ impl Parts {
         for (peer, queue) in &mut self.waiting {
             while let Some(message) = queue.front_mut() {
                 if message.is_large() && links.queued_bytes(*peer) >= QUEUED_BYTES_MAX {
-                    if ReleaseLevel::of(links.features(*peer)) >= ReleaseLevel(1) {
-                        bytes += overtake(*peer, queue, links);
-                    }
+                    bytes += overtake(*peer, queue, links);
                     break;
                 }
                 let (part, end) = message.next_part();
@@ -285,7 +268,7 @@ mod tests {
     fn sent(sender: &mut Parts) -> Vec<Vec<u8>> {
         let mut parts = Vec::new();
         loop {
-            let mut link = Link(Vec::new(), ReleaseLevel::CURRENT);
+            let mut link = Link(Vec::new());
             let has_more = sender.flush(&mut link);
             parts.extend(link.0);
             if !has_more {
@@ -294,7 +277,7 @@ mod tests {
         }
     }
 
-    struct Link(Vec<Vec<u8>>, ReleaseLevel);
+    struct Link(Vec<Vec<u8>>);
 
     impl Links for Link {
         fn send(&mut self, _: NodeId, _: Section, part: Vec<u8>, _: bool) -> bool {
@@ -304,13 +287,10 @@ mod tests {
         fn queued_bytes(&self, _: NodeId) -> usize {
             self.0.iter().map(Vec::len).sum()
         }
-        fn features(&self, _: NodeId) -> u64 {
-            self.1.bits()
-        }
     }
 
     /// The order in which a large request of flow and transaction 1, and some later ones, arrive.
-    fn arrivals(later: &[ToLeader], level: ReleaseLevel) -> Vec<usize> {
+    fn arrivals(later: &[ToLeader]) -> Vec<usize> {
         let mut messages: Vec<_> =
             [run(1)].iter().chain(later).map(|it| wire::encode_to_leader(it, false)).collect();
         messages[0].resize(LARGE_BYTES, 0);
@@ -320,7 +300,7 @@ mod tests {
         }
         let mut order = Vec::new();
         while order.len() < messages.len() {
-            let mut link = Link(Vec::new(), level);
+            let mut link = Link(Vec::new());
             sender.flush(&mut link);
             assert!((1..QUEUED_BYTES_MAX + PART_BYTES).contains(&link.queued_bytes(NodeId(2))));
             for part in link.0 {
@@ -342,8 +322,7 @@ mod tests {
     fn only_the_requests_of_other_transactions_overtake_a_large_one() {
         let end = |number| ToLeader::End(GroupId::ROWS, [number; 16]);
         let later = [ToLeader::Cancel(1), run(2), end(2), end(1), run(3)];
-        assert_eq!(arrivals(&later, ReleaseLevel(1)), [2, 3, 0, 1, 4, 5]);
-        assert_eq!(arrivals(&later, ReleaseLevel(0)), [0, 1, 2, 3, 4, 5]);
+        assert_eq!(arrivals(&later), [2, 3, 0, 1, 4, 5]);
     }
 
     #[test]
@@ -351,7 +330,7 @@ mod tests {
         let (mut leader, mut gateway) = (Parts::default(), Parts::default());
         for (flow, count) in [(1, LARGE_BYTES), (1, 1), (2, 2)] {
             let rows = Rows::Remote { count: 1, bytes: vec![0; count] };
-            leader.push_reply(NodeId(2), flow, None, &Reply::Rows(rows), usize::MAX);
+            leader.push_reply(NodeId(2), flow, None, &Reply::Rows(rows));
         }
         let parts = sent(&mut leader);
         let whole =
@@ -392,14 +371,8 @@ mod tests {
     #[test]
     fn an_oversized_reply_becomes_an_error_and_keeps_the_link_open() {
         let (mut leader, mut gateway) = (Parts::default(), Parts::default());
-        let bytes = vec![0; FORMER_MESSAGE_BYTES_MAX];
-        leader.push_reply(
-            NodeId(2),
-            7,
-            None,
-            &Reply::Rows(Rows::Remote { count: 1, bytes }),
-            message_bytes_max(0),
-        );
+        let bytes = vec![0; MESSAGE_BYTES_MAX];
+        leader.push_reply(NodeId(2), 7, None, &Reply::Rows(Rows::Remote { count: 1, bytes }));
         let parts = sent(&mut leader);
         let received = parts.iter().map(|part| gateway.receive(NodeId(1), Section::Replies, part));
         let message = received.last().expect("a part").expect("it fits").expect("it is whole");

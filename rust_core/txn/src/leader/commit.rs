@@ -3,7 +3,6 @@
 
 use std::borrow::Cow;
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Timestamp, mutant, sqlstate};
 use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
@@ -12,7 +11,6 @@ use phantom_mvcc::key::{DATA, ROW_FLAGS, RelationId};
 use phantom_mvcc::{COVERED, Fate, Mode, Own, intents};
 use phantom_query::catalog::{FIRST_USER_OID, NO_COLOCATION, Table};
 use phantom_raft::Outcome;
-use phantom_replication::Refused;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
 use phantom_replication::pieces::reference;
 
@@ -24,12 +22,12 @@ use super::storage::whole_key;
 use super::transactions::locks::lost_locks;
 use super::transactions::schema::{is_schema_key, schema_key_in};
 use super::work::{Grant, Level};
-use super::{Context, Effect, GroupLeader, Replica, RequestId};
+use super::{Context, Effect, GroupLeader, RequestId};
 use crate::catalog::bound_table;
 
 /// The size limit of the writes in one entry, in bytes: the largest row, and a full buffer beside it.
 pub const ENTRY_BYTES_MAX: usize = 72 << 20;
-/// Only very large rows make an entry larger than this. Below release level 1 it is the limit.
+/// Only very large rows make an entry larger than this.
 pub const USUAL_ENTRY_BYTES_MAX: usize = 4 << 20;
 
 /// A row to write or delete, with its full key.
@@ -143,12 +141,8 @@ fn changed_schema() -> Error {
 /// Checks the size of writes that must share one entry.
 ///
 /// # Errors
-/// `54000` beyond the largest entry, and `55000` for one that a member's release could not take.
-pub fn check_write_bytes(bytes: usize, replica: &dyn Replica) -> Result<(), Error> {
-    let missing = ReleaseLevel(1).bits();
-    if bytes > USUAL_ENTRY_BYTES_MAX && !replica.has_feature(missing) {
-        return Err(Refused::NotNamed { missing }.to_client_error());
-    }
+/// `54000` beyond the largest entry.
+pub fn check_write_bytes(bytes: usize) -> Result<(), Error> {
     if bytes <= ENTRY_BYTES_MAX {
         return Ok(());
     }
@@ -264,7 +258,7 @@ impl GroupLeader {
         large.insert_into(&mut entry);
         entry.is_removal = puts.iter().all(|put| adds_no_row(&put.key, put.row.is_some()));
         let bytes = entry.body_bytes();
-        let held = check_write_bytes(bytes, context.replica).and_then(|()| active.held.grow(bytes));
+        let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
         if let Err(error) = held {
             self.fail(context, request, error);
             return;

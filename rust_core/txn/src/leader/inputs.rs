@@ -133,8 +133,6 @@ pub trait Replica {
     fn applied(&self, group: GroupId) -> LogIndex;
     /// Whether the cluster has shards.
     fn has_shards(&self) -> bool;
-    /// Whether all members support a feature.
-    fn has_feature(&self, feature: u64) -> bool;
     /// Whether this node is transferring a group's leadership.
     fn is_transferring(&self, group: GroupId) -> bool;
     /// The writes that must wait for the compactions of a group's majority.

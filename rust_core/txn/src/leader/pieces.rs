@@ -4,7 +4,6 @@
 //! of the leader this looks like a slow worker: the last result before the write is held back until all
 //! pieces are committed. One piece is in flight at a time.
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::{GroupId, mark};
 use phantom_exec::RowWrite;
 use phantom_mvcc::key::{ROW_FLAGS, RelationId};
@@ -141,7 +140,6 @@ pub fn are_due(active: &Active, context: &Context<'_>, evaluated: &[RowWrite]) -
     (1..=ENTRY_BYTES_MAX).contains(&bytes)
         && active.pieces.logged.0.is_empty()
         && active.pieces.unused_rounds < UNUSED_ROUNDS_MAX
-        && context.replica.has_feature(ReleaseLevel(1).bits())
 }
 
 /// Logs the pieces that `are_due`, and then delivers `result` again.

@@ -36,7 +36,7 @@ pub fn is_proxy(key: &[u8]) -> bool {
 
 /// The locks that keep a shard from adding children of these rows of a table.
 pub fn locks_of_removal(set: u32, table: u32, rows: &[(&[u8], WaitPolicy)]) -> Vec<RowLock> {
-    // Expecting no row makes these ordinary locks, also for the leaders of older releases.
+    // Expecting no row makes these ordinary locks.
     let lock = |key: &[u8], mode, taken| RowLock {
         key: proxy(set, table, key),
         version: Some(Timestamp::MIN),

@@ -421,10 +421,11 @@ fn unmet(put: &RowPut, found: Option<&StoredRow>, now: Timestamp) -> Option<Erro
             let message = "a system row was changed concurrently";
             Error::new(phantom_base::sqlstate::SERIALIZATION_FAILURE, message)
         }),
-        // An earlier release may have encoded the same descriptor differently.
+        // The stored descriptor, or the one from a gateway of 0.3.0, may be in an earlier format.
         Expected::Row(Some(row)) if relation(put.relation) == RelationId::TABLES => {
-            let stored = found.and_then(|found| Object::decode(&found.bytes).ok());
-            stored.is_none_or(|stored| stored.encode() != *row).then(stale_schema)
+            let in_current_format = |bytes: &[u8]| Some(Object::decode(bytes).ok()?.encode());
+            let stored = found.and_then(|found| in_current_format(&found.bytes));
+            (stored.is_none() || stored != in_current_format(row)).then(stale_schema)
         }
         Expected::Row(row) => (row.as_deref() != found.map(|row| &*row.bytes)).then(stale_schema),
         Expected::Held(row) => {

@@ -45,8 +45,8 @@ pub struct Shared {
     pub records: Records,
     /// Whether a request has waited long enough for the deadlock detector to look.
     pub has_long_wait: bool,
-    /// Whether all gateways can read `Reply::RowsRead`.
-    pub reports_rows_read: bool,
+    /// Whether gateways announce undisturbed commits across groups.
+    pub announces_commits: bool,
     /// How many deadlocks across groups were broken here.
     pub deadlocks: u64,
     /// The applied catalog.
@@ -104,7 +104,7 @@ impl Shared {
             has_long_wait: false,
             key_counts: super::KeyCounts::default(),
             samples: super::HashSamples::default(),
-            reports_rows_read: false,
+            announces_commits: true,
             deadlocks: 0,
             horizon,
             commits: Arc::default(),

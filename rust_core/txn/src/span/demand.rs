@@ -4,7 +4,6 @@
 //! its result. The next one also has those shards, at the same timestamp. A statement that needs too many rounds, or
 //! turns out to be large, fences all its shards.
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Error, GroupId, Result, Set, mark, mutant};
 use phantom_mvcc::key::{group_of_set, set_of_group};
@@ -13,7 +12,7 @@ use phantom_query::catalog::{NO_COLOCATION, Table};
 
 use super::run::Run;
 use super::snapshot::{Fences, groups_of};
-use super::{Context, Flows, Query};
+use super::{Flows, Query};
 use crate::leader::work::Rows;
 use crate::leader::{CREDIT_BYTES, Progress};
 
@@ -53,12 +52,10 @@ impl Misses {
 
 impl Demand {
     /// The groups that a statement certainly needs; `None` if it fences all at once.
-    pub fn of(query: &Query, context: &Context<'_>) -> Option<Self> {
+    pub fn of(query: &Query) -> Option<Self> {
         let first_sets = query.first_sets.as_ref()?;
-        // An older leader notes the whole tables of a serializable statement, as a rollback of locked reads does.
-        if ReleaseLevel::of(context.cluster.common_features()) < ReleaseLevel(1)
-            || query.caller.transaction.as_ref().is_some_and(|it| it.has_locked_reads)
-        {
+        // A rollback of locked reads notes their whole tables.
+        if query.caller.transaction.as_ref().is_some_and(|it| it.has_locked_reads) {
             return None;
         }
 

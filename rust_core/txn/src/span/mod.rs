@@ -39,7 +39,6 @@ use phantom_base::{
 };
 use phantom_mvcc::Overlay;
 use phantom_query::catalog::{CatalogSnapshot, Table};
-use phantom_replication::features::{DETOURS, RECOVERY};
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, SequenceValues};
@@ -355,10 +354,9 @@ impl Flows<'_, '_> {
         }
     }
 
-    /// Reports scanned rows, unless the statement's gateway may run a release that cannot read that.
+    /// Reports scanned rows.
     fn report_rows_read(&mut self, count: Option<u64>) {
-        let features = self.context.cluster.common_features();
-        if let Some(count) = count.filter(|_| features & RECOVERY != 0) {
+        if let Some(count) = count {
             self.notify(FlowEvent::RowsRead(count));
         }
     }
@@ -377,9 +375,7 @@ impl Flows<'_, '_> {
     /// Reports the start or the end of a wait for admission, here or on another node.
     fn report_queued(&mut self, is_queued_elsewhere: bool) {
         let is_queued = is_queued_elsewhere || self.is_queued();
-        if std::mem::replace(&mut self.job.is_reported_queued, is_queued) != is_queued
-            && self.context.cluster.common_features() & DETOURS != 0
-        {
+        if std::mem::replace(&mut self.job.is_reported_queued, is_queued) != is_queued {
             self.notify(FlowEvent::Queued(is_queued));
         }
     }

@@ -8,7 +8,6 @@
 //!    replica here is read from its leader.
 
 use phantom_base::panics::contain;
-use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{
     Error, GroupId, LogIndex, Map, Nanos, Result, Set, Timestamp, mutant, sqlstate,
@@ -19,7 +18,6 @@ use phantom_query::bound::{Command, WaitPolicy};
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_query::scalar::Scope;
 use phantom_replication::entry::BoundTable;
-use phantom_replication::features::{KEY_LISTS, MEMBERS};
 use phantom_types::{EvalContext, Meter};
 
 use super::demand::Misses;
@@ -109,21 +107,14 @@ impl Fences {
             && !(mutant!("demanded_shards_not_read") && self.demanded.is_some());
         let checks_reads = is_serializable
             || query.caller.transaction.as_ref().is_some_and(|it| it.has_locked_reads);
-        let level = ReleaseLevel::of(flows.context.cluster.common_features());
-        let recording = query
-            .caller
-            .transaction
-            .as_ref()
-            .filter(|_| is_serializable && level >= ReleaseLevel(1));
+        let recording = query.caller.transaction.as_ref().filter(|_| is_serializable);
         self.reads =
             recording.map(|it| it.reads.clone()).or_else(|| query.pushdown.as_ref()?.reads());
         for group in groups {
-            let mut fence = fence_of(query, set_of_group(group), self.at, level);
+            let mut fence = fence_of(query, set_of_group(group), self.at);
             fence.records_reads = recording.is_some();
             // A serializable transaction's commit checks that these tables are unchanged.
-            let notes_tables =
-                is_serializable && flows.context.cluster.common_features() & MEMBERS != 0;
-            if notes_tables || self.may_be_remote(group, flows.context) {
+            if is_serializable || self.may_be_remote(group) {
                 fence.tables = committed_tables(query, group, self.demanded.is_some());
             }
             let only_reads = fence.skips.is_empty();
@@ -193,9 +184,8 @@ impl Fences {
 
     /// Whether a group may be read from its leader, which then checks the schemas. A node reads the
     /// catalog's group itself if it can.
-    fn may_be_remote(&self, group: GroupId, context: &Context<'_>) -> bool {
-        (group > GroupId::ROWS || self.lacks_local_tables)
-            && context.cluster.common_features() & MEMBERS != 0
+    fn may_be_remote(&self, group: GroupId) -> bool {
+        group > GroupId::ROWS || self.lacks_local_tables
     }
 
     /// Whether the fences rely on a replica of the local tables that has become unusable since.
@@ -245,7 +235,7 @@ impl Fences {
         let cluster = &*context.cluster;
         self.missing.retain(|group, index| cluster.applied_index(*group) < *index);
         for (group, index) in &self.missing {
-            let may_be_remote = self.may_be_remote(*group, context);
+            let may_be_remote = self.may_be_remote(*group);
             let patience = if may_be_remote { REPLICA_WAIT_NS } else { LEADER_WAIT_NS };
             // A replica without a vote is catching up, or about to be dropped.
             let route = cluster.routes().of(*group);
@@ -341,7 +331,7 @@ impl Fences {
                 sets.insert(set, SetStorage::Local(local.into()));
                 continue;
             }
-            if !self.may_be_remote(group, context) {
+            if !self.may_be_remote(group) {
                 return Err(if is_local { late() } else { behind(group) });
             }
             if needs_check {
@@ -352,8 +342,7 @@ impl Fences {
             if fetcher.is_none() {
                 // Peers keep their versions for the reads that this node has registered.
                 let reading = context.node.horizon.read_elsewhere(at);
-                let has_lists = context.cluster.common_features() & KEY_LISTS != 0;
-                *fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?, has_lists));
+                *fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?));
             }
             let pages =
                 Pages::new(fetcher.clone().expect("the fetcher exists"), group, at, intents);
@@ -387,7 +376,7 @@ pub fn check_schemas(query: &Query, fences: &Fences, context: &Context<'_>) -> R
         let Some(set) = table.read_sets().next() else { continue };
         let (overlay, _) = query.written_in(group_of_set(set));
         let is_own = overlay.get(&schema_key_in(set, table.oid)).is_some();
-        if !is_own && fences.may_be_remote(group_of_set(set), context) {
+        if !is_own && fences.may_be_remote(group_of_set(set)) {
             continue; // The leader has checked it.
         }
         if context.node.catalog.schema_version(set, table.oid, &overlay) != Some(table.version) {
@@ -426,7 +415,7 @@ fn confined_keys(query: &Query) -> Option<KeyRange> {
         .ok()?
 }
 
-fn fence_of(query: &Query, set: u32, at: Timestamp, level: ReleaseLevel) -> Fence {
+fn fence_of(query: &Query, set: u32, at: Timestamp) -> Fence {
     let planned = &query.planned;
     let range = |relation: RelationId| (relation.prefix().to_vec(), relation.end().to_vec());
     let rows_of = |table: &Arc<Table>| {
@@ -451,8 +440,7 @@ fn fence_of(query: &Query, set: u32, at: Timestamp, level: ReleaseLevel) -> Fenc
     if planned.takes_locks() {
         skips.push(range(RelationId::schema(set)));
     }
-    // An older leader lacks `WaitPolicy::Pass`.
-    let conflicts = planned.awaited_conflicts().filter(|_| level >= ReleaseLevel(1)).collect();
+    let conflicts = planned.awaited_conflicts().collect();
     let is_here = |oid| planned.tables.iter().any(|it| it.oid == oid && it.reads_set(set));
     let mut repeated_reads = query.repeated_reads.clone();
     repeated_reads.again.retain(|(oid, _)| is_here(*oid));

@@ -226,7 +226,7 @@ impl Storage for ShardedStorage {
     }
 
     fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
-        let asks_peers = self.fetcher.as_ref().is_some_and(|fetcher| fetcher.reads_many_spans);
+        let asks_peers = self.fetcher.is_some();
         if !asks_peers && !self.has_disk_bound_set() && self.misses.is_none() {
             return Ok(());
         }
@@ -244,7 +244,7 @@ impl Storage for ShardedStorage {
 
         // All are requested before the first is awaited, so that the shards answer side by side.
         let request = |(set, places): (u32, Vec<&Place>)| match self.sets.get(&set)? {
-            SetStorage::Remote(remote) => asks_peers.then(|| remote.request(table, &places))?,
+            SetStorage::Remote(remote) => remote.request(table, &places),
             SetStorage::Local(local) => {
                 if asks_peers || local.is_disk_bound() {
                     local.prefetch_blocks(table, places);

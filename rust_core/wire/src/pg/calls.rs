@@ -49,8 +49,6 @@ pub(super) struct Calls {
     /// The number of cursor names that the session has generated.
     cursor_names: u64,
     random: Option<SeededRandom>,
-    /// See `Machine::locks_at_start`.
-    locks_at_start: bool,
 }
 
 /// Numbers the views at which a session's machines read.
@@ -158,11 +156,6 @@ fn take_interruption(session: &mut PgSession) -> Option<Error> {
     deadline::expiry(session)
 }
 
-/// Sets whether the locking cursors of later statements lock all their rows when they start.
-pub fn set_locks_at_start(session: &mut PgSession, locks_at_start: bool) {
-    session.calls.locks_at_start = locks_at_start;
-}
-
 impl PgSession {
     /// The number of trigger functions that are running.
     pub fn trigger_depth(&self) -> usize {
@@ -240,7 +233,6 @@ impl PgSession {
         let (course, events) = course.unwrap_or((StatementShare::Whole, Vec::new()));
         let view = self.calls.views.view_for(course);
         let mut machine = Machine::new(statement, parameters, (course, events), is_alone, view);
-        machine.locks_at_start = self.calls.locks_at_start;
         if is_outermost {
             let names = types.iter().flat_map(|it| output_settings(*it));
             texts.of_result = names.map(|it| (*it).to_owned()).collect();

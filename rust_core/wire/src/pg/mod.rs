@@ -43,7 +43,7 @@ mod transaction;
 mod two_phase;
 mod utility;
 
-pub use calls::{cursor_step, set_locks_at_start};
+pub use calls::cursor_step;
 pub use codec::{MESSAGE_BYTES_MAX, STARTUP_BYTES_MAX};
 pub use conversion::Job;
 pub use deadline::request_timeout_ms;

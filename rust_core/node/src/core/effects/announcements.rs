@@ -14,7 +14,6 @@ use minicbor::decode::Error as DecodeError;
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, Set, Term, Timestamp};
 use phantom_mvcc::key::set_of_group;
 use phantom_replication::Route;
-use phantom_replication::features::{MEMBERS, RECOVERY};
 use phantom_replication::frame::Section;
 use phantom_runtime::{Mailbox, Pool, Runtime};
 use phantom_txn::catalog::ShardSizes;
@@ -93,16 +92,12 @@ impl NodeCore {
             return;
         }
         self.announcements.next_look = now + LOOK_EVERY_NS;
-        if self.replication.common_features() & MEMBERS != 0 {
-            self.announce_routes();
-            self.announce_old_read();
-            self.measure_shards();
-        }
-        let has_recovery = self.replication.common_features() & RECOVERY != 0;
-        self.leaders.report_rows_read(has_recovery);
+        self.announce_routes();
+        self.announce_old_read();
+        self.measure_shards();
         // Without shards, any prefix of the catalog's group is a consistent cut.
         let needs_frontiers = self.replication.has_shards() && self.replication.nodes().count() > 1;
-        if has_recovery && needs_frontiers && now >= self.announcements.next_frontiers {
+        if needs_frontiers && now >= self.announcements.next_frontiers {
             self.announcements.next_frontiers = now + LOOK_EVERY_NS / 2;
             self.announce_frontiers();
         }

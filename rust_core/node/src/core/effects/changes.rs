@@ -20,7 +20,6 @@ use phantom_base::{Error, GroupId, Timestamp, sqlstate};
 use phantom_mvcc::changes::ChangeRead;
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
 use phantom_query::catalog::{CatalogSnapshot, Object, Table};
-use phantom_replication::features::CHANGES;
 use phantom_runtime::Pool;
 use phantom_system::catalog_view;
 use phantom_txn::catalog::number_key;
@@ -37,15 +36,10 @@ use crate::core::{NodeCore, QUERY_VALUES_BYTES};
 impl NodeCore {
     /// Runs one of the commands; the result arrives in `Effects::rows` or `Effects::pages`.
     pub fn command_changes(&mut self, token: u64, command: &[u8]) {
-        let error = if self.replication.common_features() & CHANGES == 0 {
-            let message = "backups and change feeds need a newer release on some member";
-            Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
-        } else if let Err(error) = self.start_changes(token, &mut Decoder::new(command)) {
-            Error::new(sqlstate::INVALID_PARAMETER_VALUE, error.to_string())
-        } else {
-            return;
-        };
-        self.pending.rows.push((token, encode_failed(&error)));
+        if let Err(error) = self.start_changes(token, &mut Decoder::new(command)) {
+            let error = Error::new(sqlstate::INVALID_PARAMETER_VALUE, error.to_string());
+            self.pending.rows.push((token, encode_failed(&error)));
+        }
     }
 
     fn start_changes(&mut self, token: u64, input: &mut Decoder<'_>) -> Read<()> {

@@ -15,8 +15,8 @@ use phantom_raft::{BarrierOutcome, Done, Event};
 use phantom_replication::frame::Section;
 use phantom_replication::{Received, Refused};
 use phantom_txn::adapters::refusal;
+use phantom_txn::gateway::FlowEvent;
 use phantom_txn::gateway::wire::{self, envelope};
-use phantom_txn::gateway::{FlowEvent, message_bytes_max};
 use phantom_txn::heavy::Waiter;
 use phantom_txn::leader::work::{FlowId, Origin, PartState, Reply, ShardReply, ToLeader};
 use phantom_txn::leader::{self, Input, RequestId};
@@ -102,8 +102,7 @@ impl NodeCore {
         if gateway == self.replication.node() {
             self.reply(now, gateway, flow, reply);
         } else {
-            let bytes_max = message_bytes_max(self.replication.announced(gateway));
-            self.parts.push_reply(gateway, flow, self.envelope_stamp(), &reply, bytes_max);
+            self.parts.push_reply(gateway, flow, self.envelope_stamp(), &reply);
         }
     }
 

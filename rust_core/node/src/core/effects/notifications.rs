@@ -14,7 +14,6 @@ use std::collections::VecDeque;
 
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Map, Nanos, NodeId};
-use phantom_replication::features::APPLICATION_SQL;
 use phantom_replication::frame::Section;
 use phantom_replication::link::STREAM_CONTROL;
 use phantom_txn::cbor::{Read, WRITES, read_notifications, write_notifications};
@@ -74,8 +73,7 @@ impl NodeCore {
     /// Queues a session's notifications for all peers.
     pub(in crate::core) fn queue_notifications(&mut self, now: Nanos, notified: &Notified) {
         let Self { replication, relay, .. } = self;
-        let listens = |peer: &NodeId| replication.announced(*peer) & APPLICATION_SQL != 0;
-        for peer in replication.nodes().filter(|it| *it != replication.node()).filter(listens) {
+        for peer in replication.nodes().filter(|it| *it != replication.node()) {
             let (outbox, from) =
                 (relay.outboxes.entry(peer).or_default(), (&*notified.database, notified.pid));
             for part in notified.notifications.chunks(PER_MESSAGE) {

@@ -2,7 +2,6 @@
 
 use phantom_base::{GroupId, Nanos, NodeId, Timestamp};
 use phantom_replication::entry::TxnId;
-use phantom_replication::features::DECISIONS;
 use phantom_replication::frame::Section;
 use phantom_txn::cbor::WRITES;
 use phantom_txn::gateway::wire::envelope;
@@ -97,8 +96,7 @@ impl NodeCore {
 
     /// Has a group's leader resolve its prepared parts without delay, if the local replica has some.
     pub(in crate::core) fn hurry_prepared_parts(&mut self, group: GroupId) {
-        let has_decisions = self.replication.common_features() & DECISIONS != 0;
-        if has_decisions && self.leaders.horizon().has_prepared(group) {
+        if self.leaders.horizon().has_prepared(group) {
             let now = self.clock.monotonic_ns();
             self.front().send(now, gateway::Input::Hurry(group));
         }

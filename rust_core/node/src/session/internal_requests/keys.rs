@@ -11,8 +11,6 @@
 use phantom_base::sync::Arc;
 use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_query::catalog::NO_COLOCATION;
-use phantom_replication::features::OUTCOMES;
-use phantom_replication::require_features;
 use phantom_sql::statement::Body;
 use phantom_txn::catalog::Catalog;
 use phantom_txn::leader::work::{Expected, RowPut, UncommittedResult, Work};
@@ -78,10 +76,7 @@ impl Sessions {
         let running = Running::new(None, Arc::from([]), true);
         let procedure = Procedure::IdempotencyKey(Box::new(begun));
         self.run_next(services, id, Running { procedure, ..running });
-        match require_features(OUTCOMES, services.leaders.common_features()) {
-            Ok(()) => self.send_work(services, id, group, Work::WriteRows(vec![put])),
-            Err(refused) => self.fail_running(services, id, refused.to_client_error()),
-        }
+        self.send_work(services, id, group, Work::WriteRows(vec![put]));
     }
 
     /// Starts the statement that waited for its transaction's idempotency key.

@@ -4,7 +4,6 @@
 //!   owner holds a lock; only the session counts repeated acquisitions.
 //! - Transaction-level locks are released when the transaction ends, or rolls back to an earlier savepoint.
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::{Error, GroupId, Map};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::{RelationId, set_of_group};
@@ -142,11 +141,8 @@ impl Session {
     }
 
     /// The end of the keys of its advisory locks.
-    pub(in crate::session) fn key_suffix(&self, services: &TxnServices<'_>) -> Vec<u8> {
-        if ReleaseLevel::of(services.leaders.common_features()) < ReleaseLevel(1) {
-            return Vec::new();
-        }
-        self.pg.settings().other_database().unwrap_or(FIRST_DATABASE).to_be_bytes().to_vec()
+    pub(in crate::session) fn key_suffix(&self) -> [u8; 4] {
+        self.pg.settings().other_database().unwrap_or(FIRST_DATABASE).to_be_bytes()
     }
 
     /// Starts an internal request. Returns its result if no leader is needed.
@@ -156,7 +152,7 @@ impl Session {
         catalog: &Catalog,
         internal_request: &InternalRequest,
     ) -> Option<Datum> {
-        let suffix = self.key_suffix(services);
+        let suffix = self.key_suffix();
         let group = catalog.lock_group(self.pg.settings().other_database());
         let key_in_database = |key| [&short_key(group, key)[..], &suffix].concat();
 

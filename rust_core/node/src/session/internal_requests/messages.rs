@@ -11,11 +11,10 @@ use phantom_base::{Error, GroupId, sqlstate};
 use phantom_mvcc::key::{FIRST_SET, RelationId};
 use phantom_query::catalog::FIRST_DATABASE;
 use phantom_replication::entry::TxnId;
-use phantom_replication::require_features;
 use phantom_sql::statement::internal_requests::LogicalMessage;
 use phantom_txn::gateway::Input;
 use phantom_txn::leader::work::{Expected, RowPut, Work};
-use phantom_types::{Addition, Datum, codec};
+use phantom_types::{Datum, codec};
 
 use crate::session::decisions::WRITES;
 use crate::session::state::Stage;
@@ -44,11 +43,6 @@ pub(super) fn emit(
     message: &LogicalMessage,
 ) {
     let LogicalMessage { is_transactional, prefix, content } = message;
-    if let Err(refused) =
-        require_features(Addition::Level(1).bit(), services.leaders.common_features())
-    {
-        return sessions.fail_running(services, id, refused.to_client_error());
-    }
     if prefix.len() + content.len() > BYTES_MAX {
         let text = format!("a logical message can have at most {BYTES_MAX} bytes");
         return sessions.fail_running(

@@ -11,8 +11,6 @@ use phantom_base::{Error, sqlstate};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{NO_COLOCATION, Table};
-use phantom_replication::features::{TABLE_LOCKS, TABLE_QUEUES};
-use phantom_replication::require_features;
 use phantom_sql::statement::{Body, LockTables, TableLockMode};
 use phantom_txn::gateway::SpanResult;
 use phantom_txn::leader::work::{Advisory, AdvisoryAsk, Work};
@@ -71,12 +69,6 @@ impl Sessions {
         lock: &LockTables,
     ) {
         let (first, second) = key_modes(lock.mode);
-        if first == Mode::NoKeyUpdate
-            && let Err(refused) = require_features(TABLE_LOCKS, services.leaders.common_features())
-        {
-            return self.fail_running(services, id, refused.to_client_error());
-        }
-        let may_queue = lock.waits && services.leaders.common_features() & TABLE_QUEUES != 0;
         let mut pending = PendingLocks::new();
         for table in lock.tables.iter().filter(|table| table.colocation != NO_COLOCATION) {
             let take = |set, suffix: &[u8], mode| {
@@ -86,7 +78,7 @@ impl Sessions {
             };
             // Writers of a distributed table lock it only in the shards that they write.
             let needs_shards = table.is_distributed() && first.conflicts(WRITER);
-            if needs_shards && may_queue {
+            if needs_shards && lock.waits {
                 pending.push((Arc::clone(table), PendingLock::Everywhere(first)));
             } else {
                 pending.push(take(table.colocation, &[], first));

@@ -11,7 +11,6 @@
 use phantom_base::{Error, GroupId, Map, sqlstate};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::CatalogSnapshot;
-use phantom_replication::features::PINNED;
 use phantom_sql::statement::Planned;
 use phantom_txn::catalog::Catalog;
 use phantom_txn::gateway::{FlowEvent, Input, Owner, Start};
@@ -115,18 +114,12 @@ fn cache_of(catalog: &CatalogSnapshot, sequence: u32) -> u64 {
 
 impl Session {
     /// Whether a query gets its sequence values before it is routed, and has none yet.
-    pub(super) fn lacks_values(
-        &self,
-        services: &TxnServices<'_>,
-        catalog: &Catalog,
-        query: &Query,
-    ) -> bool {
+    pub(super) fn lacks_values(&self, catalog: &Catalog, query: &Query) -> bool {
         let Call::Local { planned, .. } = &query.call else { return false };
         if planned.sequences.is_empty() || !query.values.is_empty() || !is_distributed(planned) {
             return false;
         }
-        services.leaders.common_features() & PINNED != 0
-            && self.running.as_ref().is_some_and(|running| !running.spans)
+        self.running.as_ref().is_some_and(|running| !running.spans)
             && self.transaction.as_ref().is_none_or(|it| !it.changes_catalog)
             && draws_exactly(planned)
             && self

@@ -6,7 +6,6 @@
 use phantom_base::sync::Arc;
 use phantom_exec::{Chunk, ForeignKeyChecks};
 use phantom_query::bound::{Command, Expr, ExprKind};
-use phantom_replication::features::LOADS;
 use phantom_sql::statement::{Planned, Prepared, is_asked};
 use phantom_txn::gateway::Loaded;
 use phantom_txn::leader::work::Level;
@@ -104,12 +103,12 @@ impl Sessions {
             statement = &whole;
         }
 
-        // Every member must support bulk loads, and the plan must qualify.
+        // Every member must support the statement, and the plan must qualify.
         let features = services.leaders.common_features();
         // A load only locks the parents of its rows, so it cannot tell whether a snapshot has them.
         let has_snapshot = level_of(self.live[id].pg.settings().isolation()) > Level::ReadCommitted;
         let is_supported = |planned: &Arc<Planned>| {
-            (LOADS | planned.additions) & !features == 0
+            planned.additions & !features == 0
                 && is_loadable(planned)
                 && !(has_snapshot && planned.tables.iter().any(|it| !it.foreign_keys.is_empty()))
                 && !planned.query.has_event_checks()

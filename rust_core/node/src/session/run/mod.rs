@@ -26,13 +26,11 @@ mod shard_views;
 mod start;
 mod views;
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId};
 use phantom_exec::point::PointPlan;
 use phantom_query::bound::Command;
 use phantom_query::catalog::{NO_COLOCATION, Table};
-use phantom_replication::features::{ANALYSES, APPLICATION_SQL, KEY_LISTS};
 use phantom_replication::require_features;
 use phantom_sql::statement::{Fact, Planned, Prepared, SessionRequest};
 use phantom_system::is_live;
@@ -80,8 +78,8 @@ impl Sessions {
             return self.take_key(services, id, begun);
         }
         if let Some(group) =
-            super::transaction::close_altered_tables(session, &self.catalogs, services, &begun)
-                .or_else(|| session.transaction.as_mut()?.next_flush(services, &begun))
+            super::transaction::close_altered_tables(session, &self.catalogs, &begun)
+                .or_else(|| session.transaction.as_mut()?.next_flush(&begun))
         {
             return self.flush(services, id, group, AfterFlush::Statement(Box::new(begun)));
         }
@@ -160,11 +158,9 @@ impl Sessions {
         planned: &Arc<Planned>,
         parameters: &[Datum],
     ) {
-        let of_forms = if planned.has_application_sql { APPLICATION_SQL } else { 0 };
-        let of_cursor = self.live[id].listed_at().map_or(0, |_| ReleaseLevel(1).bits());
-        let needed = of_forms | of_cursor | planned.additions;
-        if needed != 0
-            && let Err(refused) = require_features(needed, services.leaders.common_features())
+        if planned.additions != 0
+            && let Err(refused) =
+                require_features(planned.additions, services.leaders.common_features())
         {
             return self.fail_running(services, id, refused.to_client_error());
         }
@@ -186,12 +182,7 @@ impl Sessions {
     ) {
         let is_analysis = matches!(planned.query.command, Command::Analyze(_));
         let reads_nothing = planned.tables.is_empty() && planned.sequences.is_empty();
-        let is_supported = |point: &&PointPlan| {
-            let features = || services.leaders.common_features();
-            (!point.is_key_list || features() & KEY_LISTS != 0)
-                && (point.query.limit.is_none() || ReleaseLevel::of(features()) >= ReleaseLevel(1))
-        };
-        match planned.point.as_ref().filter(is_supported) {
+        match &planned.point {
             // Even a query without tables must take the snapshot that it exports.
             _ if reads_nothing && self.live[id].lacks_exported_snapshot() => {
                 self.start_at_table(services, id, planned, false);
@@ -224,12 +215,7 @@ impl Sessions {
             {
                 self.start_at_table(services, id, planned, false);
             }
-            None if is_analysis => {
-                match require_features(ANALYSES, services.leaders.common_features()) {
-                    Ok(()) => self.start_at_table(services, id, planned, false),
-                    Err(refused) => self.fail_running(services, id, refused.to_client_error()),
-                }
-            }
+            None if is_analysis => self.start_at_table(services, id, planned, false),
             // Sequence values are handed out by leaders. `place` finds the one of a home.
             None if planned.tables.is_empty() && !planned.sequences.is_empty() => {
                 self.start_at_table(services, id, planned, false);
@@ -379,7 +365,7 @@ impl Sessions {
         }
         let call = Call::Local { planned: planned.clone(), parameters: running.parameters.clone() };
         let values = running.values.clone();
-        let repeated_reads = session.repeated_reads(services);
+        let repeated_reads = session.repeated_reads();
         let query = Query::new(call, session.pg.eval(), is_point);
         let query = Query { values, repeated_reads, ..query };
         self.send_work(services, id, group, Work::Query(Box::new(query)));
@@ -406,7 +392,7 @@ impl Sessions {
             return session.submit_job(services, Request::Snapshot { strict_in }, stage);
         }
         let (group, work) = match work {
-            Work::Query(query) if session.lacks_values(services, &self.catalog, &query) => {
+            Work::Query(query) if session.lacks_values(&self.catalog, &query) => {
                 return self.await_values(services, id, query);
             }
             Work::Query(query) => match session.place(services, &self.catalog, group, &query) {
@@ -457,8 +443,7 @@ impl Sessions {
             Answer::Change(decision) => self.write_change(services, id, decision),
             Answer::Lookups(wanted) => match super::decisions::lookups::answer(session, &wanted) {
                 Ok(body) => {
-                    let body =
-                        super::decisions::homes::request(body, session, services, &self.catalogs);
+                    let body = super::decisions::homes::request(body, session, &self.catalogs);
                     self.ask(id, "schema", body);
                 }
                 Err(error) => self.fail_running(services, id, error),

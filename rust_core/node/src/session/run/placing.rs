@@ -5,12 +5,10 @@
 //! serializable reads in other groups, so a statement that needs any of those spans, like all other statements.
 
 use phantom_base::panics::contain;
-use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Set, mutant};
 use phantom_mvcc::key::{group_of_set, set_of_group};
 use phantom_query::catalog::{NO_COLOCATION, Table, only_home};
-use phantom_replication::features::{PINNED, SHARDS};
 use phantom_sql::statement::Planned;
 use phantom_txn::catalog::Catalog;
 use phantom_txn::gateway::LARGE_BYTES;
@@ -72,9 +70,6 @@ impl Session {
         if planned.query.has_event_checks() && is_distributed(planned) {
             return None;
         }
-        if needs_newer_leader(planned, services.leaders.common_features()) {
-            return None;
-        }
         let snapshot = running.view_snapshot().or_else(|| transaction?.snapshot.as_ref());
         let is_old = snapshot.is_some_and(|snapshot| {
             services.leaders.hlc().ms() > snapshot.reading.at().ms() + SNAPSHOT_YOUNG_MS
@@ -123,7 +118,7 @@ impl Session {
         let is_by_key = query.is_point && !pins::has_parents_outside(planned);
         let set = if is_by_key && planned.sequences.is_empty() && !planned.query.draws() {
             pins::set_of_keys(planned, parameters, &query.eval)
-        } else if services.leaders.common_features() & PINNED != 0 {
+        } else {
             pins::set_of_pins(
                 planned,
                 running.plan.as_deref(),
@@ -131,8 +126,6 @@ impl Session {
                 query,
                 sequence_group.map(set_of_group),
             )
-        } else {
-            None
         };
         set.map(group_of_set)
     }
@@ -277,16 +270,6 @@ fn is_costly_to_send(
     query.call.size_bytes() >= LARGE_BYTES
         && services.leaders.leader(group) != services.gateway.node()
         && !planned.point.as_ref().is_some_and(|it| it.is_required)
-        && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1)
-}
-
-/// Whether some member's release could not run a query as its leader.
-fn needs_newer_leader(planned: &Planned, features: u64) -> bool {
-    // An earlier release has other system relations.
-    let reads_system =
-        || features & SHARDS != 0 && planned.tables.iter().any(|it| it.colocation == NO_COLOCATION);
-    ReleaseLevel::of(features) < ReleaseLevel(1)
-        && (planned.query.needs_current_leader() || reads_system())
 }
 
 /// Records a serializable query's reads of tables that its transaction has rewritten. A rollback to a savepoint would
@@ -298,7 +281,6 @@ pub(super) fn note_rewritten_reads(
 ) {
     let is_needed =
         session.transaction.as_ref().is_some_and(|it| it.changes_catalog && it.has_savepoint())
-            && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1)
             && session.isolation(services).0 == Level::Serializable;
     let planned = session.running.as_ref().and_then(|it| it.query()).filter(|_| is_needed);
     let Some((planned, transaction)) = planned.zip(session.transaction.as_ref()) else { return };
@@ -327,10 +309,7 @@ pub(super) fn note_locked_reads(
         .transaction
         .as_ref()
         .is_some_and(|it| it.state().level == Level::Serializable && it.has_savepoint());
-    if may_unlock
-        && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1)
-        && session.isolation(services).0 != Level::Serializable
-    {
+    if may_unlock && session.isolation(services).0 != Level::Serializable {
         let applied = applied.snapshot();
         let tables = planned
             .tables

@@ -10,7 +10,6 @@ use phantom_base::GroupId;
 use phantom_base::sync::Arc;
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{NO_COLOCATION, only_home};
-use phantom_replication::features::FRAGMENTS;
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::Planned;
 use phantom_txn::span::{Plan, encode_facts};
@@ -95,7 +94,6 @@ impl Session {
             && settings.freshness() == Freshness::Newest
             && settings.has_pushdown()
             && settings.has_parallel_scans()
-            && services.leaders.common_features() & FRAGMENTS != 0
     }
 }
 

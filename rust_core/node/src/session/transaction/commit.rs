@@ -1,6 +1,5 @@
 //! COMMIT: finds the groups that must take part, and commits with one entry or across groups.
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Result, Set, Timestamp};
 use phantom_mvcc::key::RelationId;
@@ -66,9 +65,9 @@ impl Transaction {
         Start { part: Some(part), ..session.request(group, work) }
     }
 
-    /// Adds the marks by which overlapping readers notice its exclusive locks. Older releases neither write nor check marks.
-    pub(super) fn add_marks(&mut self, committed: &CatalogSnapshot, features: u64) {
-        if ReleaseLevel::of(features) < ReleaseLevel(1) || !self.has_written() {
+    /// Adds the marks by which overlapping readers notice its exclusive locks.
+    pub(super) fn add_marks(&mut self, committed: &CatalogSnapshot) {
+        if !self.has_written() {
             return;
         }
         super::key_changes::add_marks(self);
@@ -128,9 +127,6 @@ pub(super) fn group_to_check(
         .then(|| sessions.catalogs.of(session));
     let committed = sessions.catalogs.committed(session);
     let Some(transaction) = &mut session.transaction else { return Ok(None) };
-    if ReleaseLevel::of(services.leaders.common_features()) < ReleaseLevel(1) {
-        return Ok(None);
-    }
     let uses = std::mem::take(&mut session.unlocked);
     if !uses.is_empty() && !transaction.has_written_only(RelationId::is_outcome) {
         let participants = transaction.participants(services.gateway, held);
@@ -174,7 +170,7 @@ impl Sessions {
         };
         transaction.leave_unused_keys();
         let committed = self.catalogs.committed(session);
-        transaction.add_marks(&committed, services.leaders.common_features());
+        transaction.add_marks(&committed);
         if transaction.changes_catalog {
             transaction.list_modified_tables(&committed);
         }

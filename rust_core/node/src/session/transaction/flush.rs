@@ -13,7 +13,6 @@ use phantom_base::sync::Arc;
 use phantom_mvcc::Own;
 use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_replication::entry::BoundTable;
-use phantom_replication::features::SHARDS;
 use phantom_sql::statement::TwoPhaseVerb;
 use phantom_txn::gateway::{Input, LARGE_BYTES, Part, Start};
 use phantom_txn::leader::schema_key_in;
@@ -61,21 +60,12 @@ impl Transaction {
     }
 
     /// Takes a group whose buffer must be flushed before a statement.
-    pub(in crate::session) fn next_flush(
-        &mut self,
-        services: &TxnServices<'_>,
-        begun: &PendingStatement,
-    ) -> Option<GroupId> {
+    pub(in crate::session) fn next_flush(&mut self, begun: &PendingStatement) -> Option<GroupId> {
         let is_worthwhile = !self.to_flush.is_empty()
             && self
                 .entries_under_savepoint()
                 .is_none_or(|entries| entries >= ENTRIES_UNDER_SAVEPOINT);
-        self.to_flush.pop_if(|_| {
-            is_worthwhile
-                && begun.is_part
-                && begun.statement.is_write()
-                && services.leaders.common_features() & SHARDS != 0
-        })
+        self.to_flush.pop_if(|_| is_worthwhile && begun.is_part && begun.statement.is_write())
     }
 }
 

@@ -231,7 +231,7 @@ impl Session {
         let Some((mut left, from)) = transaction.roll_back_to(savepoint, group) else { return };
         services.send(Input::Undo(transaction.id(), from));
         if !left.is_empty() {
-            let (txn, suffix) = (transaction.id(), self.key_suffix(services));
+            let (txn, suffix) = (transaction.id(), self.key_suffix());
             for (key, _) in &mut left {
                 key.extend(&suffix);
             }

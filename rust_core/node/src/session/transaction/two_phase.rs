@@ -10,11 +10,9 @@
 //! ```
 
 use minicbor::bytes::ByteArray;
-use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Result, Severity, Timestamp, sqlstate};
 use phantom_replication::entry::TxnId;
-use phantom_replication::require_features;
 use phantom_sql::statement::{Body, TwoPhaseVerb};
 use phantom_txn::cbor::WRITES;
 use phantom_txn::commit::Commit;
@@ -121,8 +119,6 @@ fn describe_transaction(
     services: &mut TxnServices<'_>,
     state: &mut TwoPhase,
 ) -> Result<()> {
-    require_features(ReleaseLevel(1).bits(), services.leaders.common_features())
-        .map_err(|refused| refused.to_client_error())?;
     let held = session.held();
     state.number = session.transaction_number(services, true);
     let transaction = session.transaction(services);
@@ -200,8 +196,7 @@ fn hold(
     let session = &mut sessions.live[id];
     let mut transaction =
         session.take_transaction(&sessions.catalog).expect("a transaction is open");
-    transaction
-        .add_marks(&sessions.catalogs.committed(session), services.leaders.common_features());
+    transaction.add_marks(&sessions.catalogs.committed(session));
     let txn = transaction.id();
     session.end_outside(services, &transaction, participants);
     if participants.is_empty() {

@@ -3,7 +3,6 @@
 //! A transaction must not combine their states from before and after an exclusive change. Descriptors show a change such
 //! as TRUNCATE. Leaders detect the others, at a later read (`RepeatedReads`) and at a writer's commit (`UnlockedReads`).
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp};
 use phantom_mvcc::key::{group_of_set, set_of_group};
@@ -206,14 +205,12 @@ pub(super) fn checks_of(checks: &mut ReadChecks, group: GroupId) -> &mut Unlocke
 pub(in crate::session) fn close_altered_tables(
     session: &mut Session,
     catalogs: &SessionCatalogs,
-    services: &TxnServices<'_>,
     begun: &PendingStatement,
 ) -> Option<GroupId> {
     let is_needed = session.transaction.as_ref()?.changes_catalog
         && begun.is_part
         && begun.resumes.is_none()
-        && begun.statement.step_kind().is_none()
-        && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1);
+        && begun.statement.step_kind().is_none();
     let planned = begun.statement.query().filter(|_| is_needed)?;
     let committed = catalogs.committed(session);
     let transaction = session.transaction.as_mut()?;
@@ -254,13 +251,13 @@ impl Session {
         Ok(())
     }
 
-    /// The relations whose marks the leaders of the running query must check. Older releases have no marks.
-    pub(in crate::session) fn repeated_reads(&self, services: &TxnServices<'_>) -> RepeatedReads {
+    /// The relations whose marks the leaders of the running query must check.
+    pub(in crate::session) fn repeated_reads(&self) -> RepeatedReads {
         let running = self.running.as_ref().expect("a statement is running");
         let mut reads = RepeatedReads::default();
-        let is_needed = !self.unlocked.is_empty()
-            && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1);
-        let Some(planned) = running.query().filter(|_| is_needed) else { return reads };
+        let Some(planned) = running.query().filter(|_| !self.unlocked.is_empty()) else {
+            return reads;
+        };
 
         // A snapshot hides the writes of later holders.
         let is_read_committed = self.pg.settings().isolation().is_read_committed();

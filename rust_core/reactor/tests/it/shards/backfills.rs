@@ -2,7 +2,6 @@
 //! beside an online build.
 
 use phantom_base::marks;
-use phantom_replication::features::TABLE_QUEUES;
 use phantom_sim::Simulation;
 use phantom_vfs::Crash;
 
@@ -120,17 +119,7 @@ pub fn build_beside(bank: &mut Bank, build: &str, write: &str) -> (Client, Clien
 
 #[test]
 fn an_online_build_has_the_writes_that_commit_while_it_waits_for_its_lock() {
-    check_writes_beside_a_build(open());
-}
-
-#[test]
-fn a_build_has_those_writes_too_while_a_member_lacks_queues_for_table_locks() {
-    let mut cluster = Cluster::new(SEED, 3);
-    cluster.features &= !TABLE_QUEUES;
-    check_writes_beside_a_build(Bank::on(cluster));
-}
-
-fn check_writes_beside_a_build(mut bank: Bank) {
+    let mut bank = open();
     bank.session(GATEWAY, &load());
     let write = "UPDATE accounts SET v = 5 WHERE id = 1001; DELETE FROM accounts WHERE id = 1002";
     let (mut builder, mut writer) = build_beside(&mut bank, BUILD, write);

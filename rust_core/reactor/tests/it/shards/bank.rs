@@ -3,7 +3,6 @@
 use phantom_base::{GroupId, NodeId};
 use phantom_query::catalog::{Distribution, Table};
 use phantom_reactor::traffic::Command;
-use phantom_replication::features::DECISIONS;
 use phantom_sim::Simulation;
 use phantom_types::{Datum, TypeId};
 
@@ -30,7 +29,7 @@ impl Bank {
     /// A bank whose commits are not announced, so that each step waits for the coordinator.
     pub fn open(seed: u64) -> Self {
         let mut cluster = Cluster::new(seed, 3);
-        cluster.features &= !DECISIONS;
+        cluster.announces_commits = false;
         Self::on(cluster)
     }
 

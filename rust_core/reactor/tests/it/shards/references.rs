@@ -1,7 +1,6 @@
 //! Statements that run at a shard's leader, and read a reference table from its node's replica.
 
 use phantom_base::{GroupId, marks};
-use phantom_replication::features::NUMBERED_PARTS;
 use phantom_replication::link::STREAM_BULK;
 
 use super::bank::{Bank, GATEWAY, balances, shard_of};
@@ -20,7 +19,7 @@ pub fn open_at_rate(shard: u32, n: usize) -> String {
 /// A bank with a rate of 1. Its replies between nodes can be held back without stopping Raft.
 fn bank() -> Bank {
     let mut cluster = Cluster::new(1, 3);
-    cluster.features &= !NUMBERED_PARTS;
+    cluster.small_part_bytes_max = 0;
     cluster.set_packets_delay(1);
     let mut bank = Bank::on(cluster);
     bank.create_rates();

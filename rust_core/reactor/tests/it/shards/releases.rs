@@ -1,7 +1,6 @@
 //! Once a client has read the end of its transaction, its locks are free on every node.
 
 use phantom_base::NodeId;
-use phantom_base::release::ReleaseLevel;
 use phantom_reactor::traffic::Command;
 use phantom_sim::{MS, Simulation};
 use phantom_txn::gateway::SILENCE_NS;
@@ -85,16 +84,6 @@ fn a_rollback_is_answered_when_its_link_breaks() {
     bank.cluster.part(GATEWAY, LEADER);
     let answer = small_steps(&mut bank.cluster, &mut holder, PROMPT_STEPS);
     assert_eq!(answer.expect("the link is gone").error, None);
-}
-
-#[test]
-fn an_older_node_is_asked_for_no_confirmation() {
-    let mut cluster = Cluster::new(1, 3);
-    cluster.features &= !ReleaseLevel::MAX.bits();
-    let mut bank = Bank::on(cluster);
-    let mut holder = bank.transfer();
-    delay_gateway(&mut bank, true);
-    assert_eq!(promptly(&mut bank, &mut holder, "ROLLBACK").expect("an answer").error, None);
 }
 
 #[test]

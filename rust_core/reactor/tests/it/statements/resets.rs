@@ -3,7 +3,6 @@
 //! released.
 
 use phantom_base::GroupId;
-use phantom_replication::features::NUMBERED_PARTS;
 use phantom_sim::{MS, Simulation};
 use phantom_types::TypeId;
 
@@ -37,7 +36,7 @@ pub fn started() -> Cluster {
 /// without stopping Raft.
 pub fn started_with_parts_apart() -> Cluster {
     let mut cluster = Cluster::new(4, 3);
-    cluster.features &= !NUMBERED_PARTS;
+    cluster.small_part_bytes_max = 0;
     start(cluster)
 }
 

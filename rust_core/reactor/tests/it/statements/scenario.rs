@@ -7,7 +7,7 @@
 
 use phantom_base::{GroupId, Nanos, NodeId, Random, SeededRandom, marks};
 use phantom_reactor::traffic::Command;
-use phantom_replication::features::{DECISIONS, NUMBERED_PARTS, TABLE_QUEUES};
+use phantom_replication::features::REQUIRED_FEATURES;
 use phantom_sim::seeds::{self, sometimes};
 use phantom_sim::trouble::{self, Trouble, strength};
 use phantom_sim::{MS, PATIENCE_NS, Simulation};
@@ -69,9 +69,10 @@ impl Run {
         cluster.shards = shards;
         cluster.spare_shards = if splitter.is_some() { SPARE_SHARDS } else { 0 };
         cluster.has_detours = seed % 5 == 4;
-        if seed % 7 == 6 && splitter.is_none() {
-            // As during an upgrade from a release without them.
-            cluster.features &= !(TABLE_QUEUES | DECISIONS | NUMBERED_PARTS);
+        cluster.announces_commits = seed % 7 != 6 || splitter.is_some();
+        if seed % 7 == 2 {
+            // As during a rolling upgrade from the previous release.
+            cluster.features = REQUIRED_FEATURES;
         }
         let mut workload = Workload::new(NODES as usize);
         (0..NODES as usize).for_each(|n| cluster.start(n));

@@ -18,10 +18,8 @@ use phantom_raft::{HardState, Members, Restored, Step};
 use super::error::{Refused, Result};
 use super::formation::{group_slot, mark_membership, mark_sharded, node_slot};
 use super::log_view::LogView;
-use super::peers::require_features;
 use super::workers::apply::Mark;
 use super::{Replication, Status};
-use crate::features::MEMBERS;
 
 /// The answer to a command that may be refused, inside a result whose error is fatal.
 pub type Answer<T> = Result<std::result::Result<T, Refused>>;
@@ -136,7 +134,6 @@ impl Replication {
         node: NodeId,
     ) -> std::result::Result<LogIndex, Refused> {
         self.refuse_while_starting()?;
-        require_features(MEMBERS, self.common_features())?;
         Ok(self.machine.change_members(self.clock.monotonic_ns(), gid, expected, (step, node))?)
     }
 

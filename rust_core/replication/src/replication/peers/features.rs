@@ -1,4 +1,4 @@
-//! Feature negotiation: only entries that every member's release can read are proposed.
+//! Feature negotiation: what a release adds is used only once every member runs that release.
 //!
 //! Members announce their features in each handshake. The announcements are stored, so a member
 //! that is down does not block features that it has already announced.
@@ -16,7 +16,7 @@ use crate::replication::Replication;
 use crate::replication::error::{Error, Refused, Result};
 use crate::replication::formation::node_slot;
 
-/// The feature bits that each member last announced.
+/// The feature word that each member last announced.
 pub type Features = Map<NodeId, u64>;
 
 fn encode(features: &Features) -> Vec<u8> {
@@ -47,7 +47,6 @@ impl Replication {
         if self.features.insert(peer, features) == Some(features) {
             return;
         }
-        self.report_space();
         let bytes = encode(&self.features);
         // A log that rejects the record ends the node at the next poll.
         let _ = self.log.push(&[Record::Node { slot: node_slot::FEATURES, bytes: &bytes }]);
@@ -66,7 +65,7 @@ impl Replication {
     }
 }
 
-/// Refuses an entry that `needs` features beyond those `named` by all members.
+/// Refuses a statement that `needs` features beyond those `named` by all members.
 #[inline]
 pub fn require_features(needs: u64, named: u64) -> std::result::Result<(), Refused> {
     let missing = needs & !named;
@@ -75,7 +74,19 @@ pub fn require_features(needs: u64, named: u64) -> std::result::Result<(), Refus
 
 #[cfg(test)]
 mod tests {
+    use phantom_base::release::ReleaseLevel;
+
     use super::*;
+    use crate::features::REQUIRED_FEATURES;
+
+    #[test]
+    fn only_the_current_level_is_refused_beside_the_previous_release() {
+        let current = ReleaseLevel::CURRENT.bits();
+        assert_eq!(require_features(0, 0), Ok(()));
+        assert_eq!(require_features(current, FEATURES), Ok(()));
+        let refused = require_features(current, REQUIRED_FEATURES).expect_err("an older member");
+        assert_eq!(refused.to_string(), "some members have not announced release level 2");
+    }
 
     #[test]
     fn announced_features_round_trip_and_truncated_bytes_are_refused() {

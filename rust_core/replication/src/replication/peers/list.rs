@@ -119,7 +119,6 @@ impl Replication {
         self.peers = peers;
         self.add_links();
         self.follow_voters();
-        self.report_space();
         Ok(())
     }
 
@@ -128,7 +127,9 @@ impl Replication {
         let (cluster, from) = (self.formation.frame_cluster(), self.formation.node);
         for to in self.peers.nodes.iter().map(|it| it.node).filter(|it| *it != from) {
             let route = Route { cluster, from, to, incarnation: self.incarnation };
-            self.links.entry(to).or_insert_with(|| Link::new(route, self.queue_bytes_max));
+            self.links.entry(to).or_insert_with(|| {
+                Link::new(route, self.queue_bytes_max, self.small_part_bytes_max)
+            });
         }
     }
 

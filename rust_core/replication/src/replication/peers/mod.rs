@@ -14,7 +14,6 @@ use super::Replication;
 use super::clock::{ClockReport, VoterList};
 use super::pressure::Pressures;
 use crate::entry::{MalformedEntry, check_entry};
-use crate::features::{NUMBERED_PARTS, SUMS};
 use crate::frame::{BadFrame, Frame, Section};
 use crate::link::{AT_ONCE, Inbound, Link, QueueFull, STREAM_CONTROL};
 
@@ -60,13 +59,8 @@ impl Replication {
         incarnation: u32,
         features: u64,
     ) -> Result<(), BadFrame> {
-        let link = self.link(peer)?;
-        link.connect(incarnation);
-        if features & NUMBERED_PARTS != 0 {
-            link.number_parts();
-        }
+        self.link(peer)?.connect(incarnation);
         self.note_features(peer, features);
-        self.machine.set_reads_sums(peer, features & SUMS != 0);
         self.machine.connected(peer);
         self.stamps.peers().connected(peer, incarnation);
         // At once, and before anything with a stamp.
@@ -194,18 +188,15 @@ impl Replication {
             return Vec::new();
         };
         *due = now + self.report_every;
-        let features = self.announced(peer);
         let report = self.stamps.report(peer, &*self.clock);
         let mut clock = report.encode();
-        self.pressures.append_to(&mut clock, features);
+        self.pressures.append_to(&mut clock);
         // Older nodes judge expiry by the cluster's time, so all do until the last one is upgraded.
         if ReleaseLevel::of(self.common_features()) >= ReleaseLevel(2) {
             report.append_wall_lead(&mut clock);
         }
         let mut reports = vec![(Section::Clock, clock)];
-        if ReleaseLevel::of(features) >= ReleaseLevel(1) {
-            reports.extend(self.own_voters().map(|list| (Section::Voters, list.encode())));
-        }
+        reports.extend(self.own_voters().map(|list| (Section::Voters, list.encode())));
         reports
     }
 

@@ -25,9 +25,7 @@ use phantom_raft::{Machine, Member, Position, Token};
 use super::Replication;
 use super::error::{Error, Refused, Result};
 use super::groups::Answer;
-use super::peers::require_features;
 use super::workers::apply::Mark;
-use crate::features::MEMBERS;
 use chunk::{Chunk, Header};
 use worker::{Report, Task, Worker};
 
@@ -163,10 +161,8 @@ impl Replication {
     ) -> Answer<()> {
         let now = self.clock.monotonic_ns();
         if !self.is_installing(gid) {
-            let begun = self
-                .refuse_while_starting()
-                .and_then(|()| require_features(MEMBERS, self.common_features()))
-                .and_then(|()| Ok(start(&mut self.machine, now, gid)?));
+            let begun =
+                self.refuse_while_starting().and_then(|()| Ok(start(&mut self.machine, now, gid)?));
             if begun.is_err() {
                 return Ok(begun);
             }

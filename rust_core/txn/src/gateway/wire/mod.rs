@@ -49,7 +49,7 @@
 //!               [13, flow, is queued]                      the statement waits for admission
 //!               [41, flow, [group, scanned, written]]      the progress of a bulk statement
 //! error         [severity, sqlstate, message, detail, hint, position, schema, table, column, type, constraint,
-//!                file, line, routine]          the oldest peers omit the last three
+//!                file, line, routine]          the last three are optional
 //! ```
 //!
 //! Values travel in PostgreSQL's binary format. Tags are never reused.
@@ -101,7 +101,7 @@ pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
         ToLeader::Run(fragment) => encode_run(
             fragment,
             fragment.flow,
-            RequestParts { tree: has_tree, rows: true, all_settings: false },
+            RequestParts { tree: has_tree, rows: true },
             &mut out,
         ),
         ToLeader::Credit(flow, credit) => {
@@ -135,8 +135,6 @@ pub struct RequestParts {
     pub tree: bool,
     /// Whether to include the transaction's buffered writes.
     pub rows: bool,
-    /// Whether every member can read the locales and the settings of text search.
-    pub all_settings: bool,
 }
 
 /// Encodes a request under the given flow id.
@@ -172,7 +170,7 @@ fn encode_run(
         .u64(fragment.group.0)?
         .bytes(&fragment.txn)?;
     out.u64(fragment.catalog_version)?;
-    write_work(&fragment.work, along.tree, along.all_settings, out)?;
+    write_work(&fragment.work, along.tree, out)?;
     if is_part {
         write_part(fragment, along.rows, out)?;
     }

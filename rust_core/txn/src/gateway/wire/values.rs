@@ -16,23 +16,17 @@ use phantom_types::{
 
 use crate::cbor::{Out, Read, Written, counted, list};
 
-/// The settings of vector searches are sent only if a statement has `hnsw` indexes, which no older peer can have.
-/// The settings of text search and the locales are sent only with `has_additions`, since older peers cannot read them.
-/// `quote_all_identifiers` is sent with them, and makes every query need that addition.
-pub fn write_eval(
-    eval: &EvalContext,
-    (has_hnsw, has_additions): (bool, bool),
-    out: &mut Out<'_>,
-) -> Written {
+/// Encodes a statement's times and settings. Those of vector searches matter only with `has_hnsw`.
+pub fn write_eval(eval: &EvalContext, has_hnsw: bool, out: &mut Out<'_>) -> Written {
     let [output, order, interval] = style_codes(&eval.format);
 
-    // Trailing defaults are omitted, which matches the format of the oldest peers.
+    // Trailing defaults are omitted.
     // The last field that differs from its default determines the array's length.
     let (path, asker) = (eval.format.names.path(), eval.format.names.asker());
     let database = eval.format.names.database();
     let is_default =
         eval.format.text == TextSettings::default() && eval.format.locales == Locales::C;
-    let text = Some(&*eval.format).filter(|it| it.quotes_all || has_additions && !is_default);
+    let text = Some(&*eval.format).filter(|it| it.quotes_all || !is_default);
     let hnsw = Some(eval.format.hnsw);
     let hnsw = hnsw.filter(|it| has_hnsw && *it != SearchSettings::default() || text.is_some());
     let has_database = database.is_some() || hnsw.is_some();
@@ -206,10 +200,10 @@ struct SentTextSettings {
     thresholds: [f64; 3],
     #[n(1)]
     config: u32,
-    /// `quote_all_identifiers`, if it is on. Earlier releases skip this field.
+    /// `quote_all_identifiers`, if it is on.
     #[n(2)]
     quotes_all: Option<bool>,
-    /// The fields of `Locales`, unless they are those of C. Earlier releases skip this field.
+    /// The fields of `Locales`, unless they are those of C.
     #[n(3)]
     locales: Option<(bool, bool, Option<char>)>,
 }
@@ -259,8 +253,7 @@ pub fn write_error(error: &Error, out: &mut Out<'_>) -> Written {
         Severity::Fatal => 3,
         Severity::Info => 4,
     };
-    // Without a source location, use the format of the oldest peers.
-    // A context needs release level 1, as do the pure triggers that set this kind.
+    // Only the context of a PL/pgSQL function is sent. The location is omitted if there is neither.
     let has_context = error.context.starts_with("PL/pgSQL function");
     let has_place = has_context || !error.place.file.is_empty();
     out.array(if has_place { 14 + u64::from(has_context) } else { 11 })?
@@ -281,7 +274,7 @@ pub fn write_error(error: &Error, out: &mut Out<'_>) -> Written {
 }
 
 pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
-    // The oldest peers send no source location.
+    // The source location is optional.
     let (has_place, has_context) = match counted(input)? {
         11 => (false, false),
         14 => (true, false),

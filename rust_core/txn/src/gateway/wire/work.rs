@@ -21,7 +21,7 @@ use crate::cbor::{
 };
 use crate::leader::work::{Advisory, AdvisoryAsk, Call, Expected, Query, RowPut, RowSpan, Work};
 
-pub fn write_work(work: &Work, has_tree: bool, all_settings: bool, out: &mut Out<'_>) -> Written {
+pub fn write_work(work: &Work, has_tree: bool, out: &mut Out<'_>) -> Written {
     match work {
         Work::Query(query) => {
             if let Some(table) = &query.built {
@@ -34,13 +34,11 @@ pub fn write_work(work: &Work, has_tree: bool, all_settings: bool, out: &mut Out
             write_call(&query.call, has_tree, out)?;
             let has_hnsw = matches!(&query.call, Call::Local { planned, .. }
                 if planned.tables.iter().any(|table| table.has_hnsw()));
-            let has_additions =
-                matches!(&query.call, Call::Local { planned, .. } if planned.additions != 0);
             let eval = match &query.call {
                 Call::Local { planned, .. } => for_peer(&query.eval, &planned.tables),
                 Call::Remote { .. } => Cow::Borrowed(&query.eval),
             };
-            write_eval(&eval, (has_hnsw, has_additions || all_settings), out)?;
+            write_eval(&eval, has_hnsw, out)?;
             if has_values {
                 write_list(&query.values, out, write_values)?;
             }

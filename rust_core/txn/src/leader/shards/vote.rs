@@ -17,7 +17,6 @@ use phantom_base::{Error, GroupId, Set, Timestamp, mark, mutant, sqlstate};
 use phantom_mvcc::{Admissions, LockOutcome, Mode, Owner};
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
-use phantom_replication::features::TABLE_QUEUES;
 
 use super::forget::Forgotten;
 use super::held::{self, guarded_reads};
@@ -77,7 +76,7 @@ impl GroupLeader {
         let mut entry = NewEntry::vote(txn, tables, |ops| record.put(group, txn, ops));
         entry.is_removal = is_removal;
         let (active, bytes) = (&mut self.active[request], entry.body_bytes());
-        if let Err(error) = check_write_bytes(bytes, context.replica)
+        if let Err(error) = check_write_bytes(bytes)
             .and_then(|()| held::check_memory(context.shared, &record))
             .and_then(|()| active.held.grow(bytes))
         {
@@ -350,10 +349,7 @@ fn listed_locks(
 ) -> Vec<(Vec<u8>, Mode)> {
     let mut locks = admissions.held_by(owner);
     let bytes: usize = locks.iter().map(|(key, _)| key.len()).sum();
-    if !is_held
-        && bytes > context.shared.intents_from_bytes / 2
-        && context.replica.has_feature(TABLE_QUEUES)
-    {
+    if !is_held && bytes > context.shared.intents_from_bytes / 2 {
         locks.retain(|(key, _)| is_schema_key(key));
         locks.push(Part::UNLISTED_LOCKS);
     }

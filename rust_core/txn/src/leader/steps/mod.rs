@@ -33,7 +33,6 @@ use phantom_mvcc::{Mode, Reader, Reads, View};
 use phantom_query::bound::Command;
 use phantom_query::catalog::Table;
 use phantom_query::scalar::Scope;
-use phantom_replication::features::{DETOURS, PROGRESS};
 use phantom_sql::statement::Planned;
 use phantom_types::{
     Datum, EvalContext, Meter, QueryMemory, SequenceValues, SideEffects, has_used_up_values,
@@ -347,7 +346,7 @@ impl Active {
         let result = result?;
         phantom_base::mark!("a_short_query_needs_no_worker");
         shared.queries.add_short(&result);
-        if shared.reports_rows_read && result.rows_read > 0 {
+        if result.rows_read > 0 {
             context.reply(self.origin, Reply::RowsRead(result.rows_read));
         }
         job.storage = None;
@@ -357,12 +356,10 @@ impl Active {
     }
 
     fn report_counts(&self, context: &mut Context<'_>, group: GroupId, stepped: &Stepped) {
-        if let Some(count) = stepped.rows_read().filter(|_| context.shared.reports_rows_read) {
+        if let Some(count) = stepped.rows_read() {
             context.reply(self.origin, Reply::RowsRead(count));
         }
-        if let Some(counts) = stepped.counts(group)
-            && context.replica.has_feature(PROGRESS)
-        {
+        if let Some(counts) = stepped.counts(group) {
             context.reply(self.origin, Reply::Progress(counts));
         }
     }
@@ -463,9 +460,7 @@ impl GroupLeader {
         is_queued: bool,
     ) {
         let Some(origin) = self.active.get(request).map(|it| it.origin) else { return };
-        if context.replica.has_feature(DETOURS) {
-            context.reply(origin, Reply::Queued(is_queued));
-        }
+        context.reply(origin, Reply::Queued(is_queued));
         self.credit(context, origin, 0);
     }
 

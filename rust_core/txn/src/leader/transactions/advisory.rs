@@ -7,8 +7,8 @@
 //!   if they are gone. Entries proposed in the lock's term precede everything that the next holder sees.
 //! - A lock is reported as granted only after a barrier, so a deposed leader grants none.
 //! - A database's locks are in the home that it was created with, or else beside the catalog.
-//! - A key ends with its database. Below release level 1 it does not, and locks its number in all databases. The
-//!   two forms of one number are never in use together.
+//! - A key ends with its database. A gateway of 0.3.0 omits that until every member has announced its level, and
+//!   then locks the number in all databases. The two forms of one number are never in use together.
 
 use phantom_base::{Error, Map, Severity, Term, sqlstate};
 use phantom_mvcc::key::RelationId;

@@ -332,7 +332,7 @@ impl GroupLeader {
         let group = self.group;
         let active = &mut self.active[request];
         let (owner, bytes) = (active.scope.owner, entry.body_bytes());
-        let held = check_write_bytes(bytes, context.replica).and_then(|()| active.held.grow(bytes));
+        let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
         if let Err(error) = held {
             return self.fail(context, request, error);
         }

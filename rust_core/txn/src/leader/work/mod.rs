@@ -98,7 +98,7 @@ pub struct Fragment {
 /// sends a receipt first, so without one the transaction has learned nothing of the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Visit {
-    /// Receipts are not used: a member of the cluster lacks the feature, or the request is in no transaction.
+    /// Receipts are not used: the request is in no transaction, or its gateway runs 0.3.0 and lacks some member's features.
     Untracked,
     /// The gateway has no receipt.
     First,
@@ -454,7 +454,7 @@ pub enum Expected {
     Row(Option<Vec<u8>>),
     /// The row must have these bytes. It is not written, but stays locked against changes until the
     /// transaction ends.
-    /// From release level 1 on, no bytes stand for an absent row.
+    /// Empty bytes stand for an absent row.
     Held(Vec<u8>),
     /// The row must be absent or expired: an idempotency key under which nothing has committed.
     Unused,

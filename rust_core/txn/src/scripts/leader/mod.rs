@@ -33,7 +33,6 @@
 //! credit FLOW BYTES [peer=N]  cancel FLOW [peer=N]  gone N
 //! clock stuck|runs  stamps                the clock stops or runs; requests for timestamps are retried
 //! pressure free|large|all                 sets the writes that must wait for compactions, and polls their queue
-//! level N                                 the release level of the oldest member
 //! pass MS                                 time passes
 //! catalog R [error]                       the barrier for R's catalog has ended
 //! schema VERSION                          sets the version in the table's schema key
@@ -53,7 +52,6 @@ use std::collections::VecDeque;
 use std::path::Path;
 
 use phantom_base::read_gate::KeyTable;
-use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Term, Timestamp, sqlstate};
 use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, WritePressure};
@@ -84,7 +82,6 @@ const OWN: NodeId = NodeId(1);
 struct FakeReplica {
     last: u64,
     is_stuck: bool,
-    level: ReleaseLevel,
     pressure: WritePressure,
     now: Nanos,
 }
@@ -113,10 +110,6 @@ impl Replica for FakeReplica {
 
     fn has_shards(&self) -> bool {
         false
-    }
-
-    fn has_feature(&self, feature: u64) -> bool {
-        ReleaseLevel::of(feature) <= self.level
     }
 
     fn is_transferring(&self, _: GroupId) -> bool {
@@ -206,7 +199,6 @@ impl Scene for LeaderScene {
             replica: FakeReplica {
                 last: 10,
                 is_stuck: false,
-                level: ReleaseLevel::CURRENT,
                 pressure: WritePressure::Free,
                 now: 0,
             },
@@ -225,7 +217,6 @@ impl Scene for LeaderScene {
         match words[0] {
             "clock" => self.replica.is_stuck = words[1] == "stuck",
             "pressure" => self.set_pressure(words[1], seen),
-            "level" => self.replica.level = ReleaseLevel(number(words, 1) as usize),
             "memory" => {
                 let bytes = number(words, 1) as usize;
                 self.shared = Self::shared(&self.engine, &self.catalog, bytes);
@@ -423,7 +414,10 @@ impl LeaderScene {
         };
         self.leader.step(input, &mut context);
         for effect in std::mem::take(&mut self.effects) {
-            seen.push(self.perform(effect));
+            // Every scan reports its count, which would only clutter the transcripts.
+            if !matches!(effect, Effect::Reply(_, Reply::RowsRead(_))) {
+                seen.push(self.perform(effect));
+            }
         }
     }
 

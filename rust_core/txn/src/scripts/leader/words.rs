@@ -94,11 +94,7 @@ pub fn fragment(
     if origin.gateway == OWN {
         return fragment;
     }
-    let along = wire::RequestParts {
-        tree: true,
-        rows: named(words, "rows") != Some(0),
-        all_settings: false,
-    };
+    let along = wire::RequestParts { tree: true, rows: named(words, "rows") != Some(0) };
     let bytes = wire::encode_work(&fragment, origin.flow, along);
     let ToLeader::Run(fragment) = wire::decode_to_leader(&bytes).expect("work") else {
         panic!("work is read as work");

@@ -4,7 +4,6 @@
 //! fences are sent one by one instead, which finds new leaders and reports errors.
 
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, mark};
-use phantom_replication::features::PINNED;
 use phantom_replication::frame::Section;
 
 use super::TaskEvent;
@@ -34,10 +33,9 @@ impl Bundles {
         for (group, fence) in fences {
             by_leader.entry(cluster.leader(group)).or_default().push((group, fence));
         }
-        let has_feature = cluster.common_features() & PINNED != 0;
         let mut sent = Map::new();
         for (peer, fences) in by_leader {
-            if !has_feature || fences.len() == 1 || !flows.context.cluster.is_connected(peer) {
+            if fences.len() == 1 || !flows.context.cluster.is_connected(peer) {
                 send_each(fences, flows);
                 continue;
             }

@@ -12,7 +12,6 @@ use phantom_exec::{FragmentInput, NodeMeasurements, NodeReport, PlanReport};
 use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_query::bound::{self, AnalysisMode};
 use phantom_query::catalog::{Table, only_home};
-use phantom_replication::features::{FRAGMENTS, PINNED};
 use phantom_replication::frame::Section;
 use phantom_runtime::Mailbox;
 use phantom_types::{Datum, EvalContext, Meter};
@@ -83,14 +82,9 @@ impl Drop for Gather {
 }
 
 /// The reason, if any, why no task of a statement can run on another node.
-fn reason_to_stay(query: &Query, plan: &Plan, flows: &Flows<'_, '_>) -> Option<&'static str> {
+fn reason_to_stay(query: &Query, plan: &Plan) -> Option<&'static str> {
     let parameter_bytes: usize = query.parameters.iter().map(Datum::heap_bytes).sum();
-    if flows.context.cluster.common_features() & FRAGMENTS == 0 {
-        Some("a node of the cluster runs an older release")
-    } else if plan.has_fragments()
-        && needs_own_writes(query, plan)
-        && !mutant!("tasks_miss_own_writes")
-    {
+    if plan.has_fragments() && needs_own_writes(query, plan) && !mutant!("tasks_miss_own_writes") {
         Some("the transaction has uncommitted writes")
     } else if !query.changed_tables.is_empty() {
         Some("a table was altered after the transaction's snapshot")
@@ -147,7 +141,7 @@ impl Gather {
         flows: &mut Flows<'_, '_>,
     ) -> (Self, Arc<TaskStorage>) {
         let Pushdown { plan, served, lost } = pushdown;
-        let staying = reason_to_stay(query, plan, flows);
+        let staying = reason_to_stay(query, plan);
         let is_explained = input.query.analysis.is_some()
             || plan.fragments.iter().any(|fragment| fragment.query.analysis.is_some());
         let report = if is_explained {
@@ -353,23 +347,16 @@ impl Gather {
             }
         };
 
-        // Leave out the settings and fields that some member's release lacks.
+        // Leave out the settings of vector searches if no index uses them.
         let mut eval =
             crate::gateway::wire::for_peer(&self.input.eval, &self.input.tables).into_owned();
         if !self.input.tables.iter().any(|table| table.has_hnsw()) {
-            // An older peer cannot read these settings.
             Arc::make_mut(&mut eval.format).hnsw = phantom_types::vector::SearchSettings::default();
         }
-        let features = flows.context.cluster.common_features();
-        if features & phantom_replication::features::INVERTED == 0 {
-            Arc::make_mut(&mut eval.format).text = phantom_types::TextSettings::default();
-            Arc::make_mut(&mut eval.format).locales = phantom_types::Locales::C;
-        }
-        let has_feature = features & PINNED != 0;
 
         Order {
             records_reads: self.shards.reads.is_some(),
-            fenced: if has_feature { self.fenced.clone() } else { Vec::new() },
+            fenced: self.fenced.clone(),
             catalog_version: flows.context.node.catalog.version(),
             read_ts: self.read_ts,
             query: encoded.clone(),

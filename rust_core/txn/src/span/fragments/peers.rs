@@ -47,12 +47,7 @@ impl Spans {
             }
             Request::Run(order) => match serve(*order, catalog) {
                 Ok(query) => self.submit(owner, span::Request::Query(Box::new(query)), gateway),
-                Err(error) => self.reply_to_peer(
-                    peer,
-                    id,
-                    FlowEvent::Failed(error),
-                    context.leaders.common_features(),
-                ),
+                Err(error) => self.reply_to_peer(peer, id, FlowEvent::Failed(error)),
             },
             Request::Credit(bytes) => self.add_credit(owner, bytes),
             Request::Cancel => self.cancel(owner, gateway, context),
@@ -70,13 +65,13 @@ impl Spans {
         Ok(())
     }
 
-    /// Sends a gateway the rows or the end of its task. All members have `features`.
-    pub fn reply_to_peer(&mut self, peer: NodeId, id: TaskId, result: FlowEvent, features: u64) {
+    /// Sends a gateway the rows or the end of its task.
+    pub fn reply_to_peer(&mut self, peer: NodeId, id: TaskId, result: FlowEvent) {
         let reply = match result {
             FlowEvent::Rows(Delivery { encoded, credit, .. }) => {
                 let EncodedBatch { count, bytes, .. } =
                     *encoded.expect("a worker has encoded the rows");
-                if bytes.len() > gateway::message_bytes_max(features) / 2 {
+                if bytes.len() > gateway::MESSAGE_BYTES_MAX / 2 {
                     let message = "a row is too large to be sent between nodes";
                     Reply::Failed(Error::new(sqlstate::CANNOT_CONNECT_NOW, message))
                 } else {

@@ -9,8 +9,6 @@
 //! reply    [0, .., count, credit, rows] | [1, .., workers, [line..]] summary | [2, ..] done | [3, .., error]
 //!          | [4, .., count] rows read | [5, .., [[group, index]..]] fenced
 //! ```
-//!
-//! Only members that have announced the feature `FRAGMENTS` receive them.
 
 use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
@@ -155,7 +153,7 @@ impl Order {
     fn write(&self, out: &mut Out<'_>) -> Written {
         out.u64(self.catalog_version)?.u64(self.read_ts.0)?.bytes(&self.query)?;
         write_list(&self.parameters, out, |value, out| write_maybe(value.as_deref(), out))?;
-        write_eval(&self.eval, (true, true), out)?;
+        write_eval(&self.eval, true, out)?;
         out.encode(&self.sets)?.encode(&self.split)?.u16(self.driver)?;
         out.encode(self.shard_count)?.encode(self.workers_max)?;
         if self.fenced.is_empty() { Ok(()) } else { write_fenced(&self.fenced, out) }

@@ -44,10 +44,10 @@ pub struct Fetchers {
 
 impl Fetchers {
     /// A fetcher for one run of a statement, which keeps its snapshot registered.
-    pub fn create(&self, reading: Reading, reads_many_spans: bool) -> Arc<Fetcher> {
+    pub fn create(&self, reading: Reading) -> Arc<Fetcher> {
         let (queued, pauser) = Default::default();
         let (node, reading) = (self.clone(), Arc::new(reading));
-        Arc::new(Fetcher { node, queued, pauser, reading, reads_many_spans })
+        Arc::new(Fetcher { node, queued, pauser, reading })
     }
 }
 
@@ -58,8 +58,6 @@ pub struct Fetcher {
     /// The pauser of the coroutine that is running the statement.
     pauser: Mutex<Option<Pauser>>,
     reading: Arc<Reading>,
-    /// Whether all leaders serve `ReadKind::Spans`.
-    pub reads_many_spans: bool,
 }
 
 impl Fetcher {
@@ -67,7 +65,7 @@ impl Fetcher {
     pub fn fork(&self) -> Arc<Self> {
         let (queued, pauser) = Default::default();
         let (node, reading) = (self.node.clone(), Arc::clone(&self.reading));
-        Arc::new(Self { node, queued, pauser, reading, reads_many_spans: self.reads_many_spans })
+        Arc::new(Self { node, queued, pauser, reading })
     }
 
     /// Queues a request. It is sent, with all others, when the run next waits.

@@ -27,7 +27,6 @@ use phantom_mvcc::Mode;
 use phantom_mvcc::damage::is_damaged_copy;
 use phantom_query::bound::Command;
 use phantom_query::catalog::NO_COLOCATION;
-use phantom_replication::features::TABLE_QUEUES;
 use phantom_types::{SequenceValues, has_used_up_values};
 
 use super::demand::Demand;
@@ -150,7 +149,7 @@ impl Statement {
 
     /// Starts the statement.
     pub fn start(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
-        self.demand = Demand::of(&self.query, flows.context);
+        self.demand = Demand::of(&self.query);
         if self.query.planned.sequences.is_empty() || !self.values.is_empty() {
             return self.begin_run(flows);
         }
@@ -536,8 +535,7 @@ impl Statement {
         self.discard_run(flows);
         self.release_locks(flows);
         let stored = self.query.planned.tables.iter().filter(|it| it.colocation != NO_COLOCATION);
-        let has_queues = flows.context.cluster.common_features() & TABLE_QUEUES != 0;
-        if let Some(mut locking) = TableLocking::of(stored, Mode::Update).filter(|_| has_queues) {
+        if let Some(mut locking) = TableLocking::of(stored, Mode::Update) {
             locking.start(flows);
             self.stage = Stage::Locking(locking);
             return;
