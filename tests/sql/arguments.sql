@@ -66,6 +66,17 @@ SELECT jsonb_extract_path('{"a": [7]}', 'a', '0'), jsonb_extract_path('{"a": [7]
 
 SELECT jsonb_delete('{"a": 1, "b": 2}', 'a'), jsonb_delete('{"a": 1, "b": 2}', 'a', 'b'), jsonb_delete('[1]', 0)
 
+# An array needs the word VARIADIC.
+SELECT jsonb_extract_path('{"a": [7]}', ARRAY['a', '0'])
+
+SELECT json_extract_path_text('{"a": 1}', '{a}'::text[])
+
+SELECT jsonb_delete('{"a": 1, "b": 2}', ARRAY['a'])
+
+SELECT int4multirange(ARRAY[int4range(1, 2)])
+
+CREATE TABLE argument_paths (j jsonb CHECK (jsonb_extract_path(j, ARRAY['a']) IS NOT NULL))
+
 # Stored calls.
 CREATE TYPE argument_mood AS ENUM ('sad', 'glad')
 

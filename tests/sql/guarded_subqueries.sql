@@ -134,7 +134,13 @@ SELECT (1, 1) = (SELECT k, n FROM skipping)
 
 SELECT ROW() = (SELECT)
 
-SELECT (1, 2) = (SELECT ROW(1, 2)), (1, 2) < (SELECT ROW(1, 1)), ROW(1) = (SELECT ROW(1)), (1, 2) = (SELECT r FROM (SELECT 1, 2) r)
+SELECT (1, 2) = (SELECT ROW(1, 2))
+
+SELECT (1, 2) < (SELECT r FROM (SELECT 1, 2) r)
+
+SELECT ROW(1) = (SELECT ROW(1))
+
+CREATE VIEW row_as_record AS SELECT (1, 2) = (SELECT ROW(1, 2))
 
 SELECT ROW(ROW(1, 2)) = (SELECT ROW(1, 2))
 

@@ -15,6 +15,7 @@ use crate::bind::expr::domains::{as_argument, domain_of, is_known};
 use crate::bind::expr::operator::{Unresolved, choose};
 use crate::bind::expr::percentile::is_percentile;
 use crate::bind::expr::polymorphic;
+use crate::bind::stored::constants::allows_former_syntax;
 use crate::bind::stored::domain_rules::checked_input;
 use crate::bind::stored::nested_domains::may_add_checks;
 use crate::bind::{Binder, unsupported};
@@ -41,12 +42,13 @@ pub(in crate::bind) fn types_of(arguments: &[Expr]) -> Vec<TypeId> {
 
 /// The overloads that match a call. Of two with the same types, one without VARIADIC or defaults is kept.
 pub(in crate::bind) fn overloads(
+    binder: &Binder<'_>,
     site: &CallSite<'_>,
     given: &[TypeId],
     signatures: impl Iterator<Item = &'static Signature>,
 ) -> Vec<Overload> {
     let mut found: Vec<Overload> = Vec::new();
-    for new in signatures.filter_map(|signature| Overload::of(site, given, signature)) {
+    for new in signatures.filter_map(|signature| Overload::of(binder, site, given, signature)) {
         let is_exact = new.matching.expanded.is_none() && new.signature.args.len() == given.len();
         match found.iter_mut().find(|known| known.wanted == new.wanted) {
             None => found.push(new),
@@ -58,12 +60,18 @@ pub(in crate::bind) fn overloads(
 }
 
 impl Overload {
-    fn of(site: &CallSite<'_>, given: &[TypeId], signature: &'static Signature) -> Option<Self> {
+    fn of(
+        binder: &Binder<'_>,
+        site: &CallSite<'_>,
+        given: &[TypeId],
+        signature: &'static Signature,
+    ) -> Option<Self> {
         let mut matching = Matching::of(site, given.len(), signature.parameters)?;
-        // Earlier releases took the array without the word VARIADIC, and stored views may rely on that.
+        // Earlier releases took the array without the word VARIADIC.
         if let Some(place) = matching.expanded
             && !signature.repeats_last()
             && matches!(given[place..], [only] if only.is_array())
+            && allows_former_syntax(binder)
         {
             matching.expanded = None;
         }
@@ -82,12 +90,12 @@ impl Overload {
         given: &[TypeId],
         supported: impl Iterator<Item = &'static Signature>,
     ) -> Result<Self> {
-        let mut ours = overloads(site, given, supported);
+        let mut ours = overloads(binder, site, given, supported);
         if let Some(exact) = ours.iter().position(|it| it.wanted == given) {
             return Ok(ours.swap_remove(exact));
         }
 
-        let all = overloads(site, given, unsupported::overloads(site.name()));
+        let all = overloads(binder, site, given, unsupported::overloads(site.name()));
         let wanted = |overloads: &[Self]| overloads.iter().map(|it| it.wanted.clone()).collect();
         let signatures = unsupported::beside(wanted(&ours), wanted(&all));
         match choose(given, &signatures) {

@@ -10,6 +10,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 
 use super::composites::made_row;
 use crate::bind::query::nested::Selected;
+use crate::bind::stored::constants::allows_former_syntax;
 use crate::bind::{Binder, inner};
 
 /// `(a, b) operator (SELECT ..)`.
@@ -23,9 +24,10 @@ pub(super) fn compare(
     let selected = binder.inner_select(node, true)?;
     if let [column] = selected.columns.as_slice()
         && column.ty.is_row()
+        && allows_former_syntax(binder)
         && !matches!(row.as_slice(), [field] if field.ty.is_row() || field.ty == TypeId::UNKNOWN)
     {
-        // PostgreSQL refuses this, but programs that were written for PhantomDB compare the two as records.
+        // PostgreSQL refuses this, but earlier releases compared the two as records.
         let record = made_row(TypeId::RECORD, Expr::null(TypeId::TEXT_ARRAY), row);
         let ty = (column.ty, column.typmod);
         let value = binder.subquery(SubqueryKind::Scalar, Nested::of(selected.query), ty);

@@ -201,7 +201,7 @@ pub(super) fn competing_built_ins(
     let visible = catalog::procedures_named(site.name()).filter(|it| {
         !(is_replaced(it, routines) || it.properties.is_yielding && routines.iter().any(fits))
     });
-    builtin::overloads(site, &types, visible).into_iter().map(|it| it.wanted).collect()
+    builtin::overloads(binder, site, &types, visible).into_iter().map(|it| it.wanted).collect()
 }
 
 /// A call with the types of its arguments, for errors.

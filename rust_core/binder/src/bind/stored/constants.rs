@@ -44,6 +44,12 @@ pub(in crate::bind) fn is_stored(binder: &Binder<'_>) -> bool {
     matches!(binder.origin, Origin::Stored | Origin::StoredAsTyped) || !binder.views.is_empty()
 }
 
+/// Whether the text that is being bound may have been stored by an earlier release: a definition, the body of a
+/// routine, or a step that a schema change derives from one. It keeps the forms that only such a release accepted.
+pub(in crate::bind) fn allows_former_syntax(binder: &Binder<'_>) -> bool {
+    is_stored(binder) || is_step(binder) || binder.routines.has_variables()
+}
+
 /// Parses a stored expression, and runs `bind` on it.
 pub(in crate::bind) fn bind_stored<'a, T>(
     binder: &mut Binder<'a>,
