@@ -494,15 +494,6 @@ impl States {
         }
     }
 
-    /// The values of all groups.
-    pub fn finish_column(&self) -> Result<Column> {
-        let mut out = Column::with_capacity(self.ty(), self.groups());
-        for group in 0..self.groups() {
-            out.push(&self.finish(group)?);
-        }
-        Ok(out)
-    }
-
     /// The size in bytes, for memory accounting.
     pub fn size_bytes(&self) -> usize {
         let state = match &self.vectors {

@@ -3,7 +3,6 @@
 //! ```text
 //! op=sync class=log nth=3            -> error(EIO)
 //! op=write class=table path=*.tbl    -> short(100)
-//! op=rename class=current            -> crash(LoseAll)
 //! nth=17                             -> error(ENOSPC)       # any call
 //! ```
 //!
@@ -102,8 +101,6 @@ pub enum Action {
     Error(SimErrno),
     /// A read or write transfers at most this many bytes.
     Short(usize),
-    /// The machine crashes during the call.
-    Crash(Crash),
 }
 
 /// One line of a script.
@@ -247,8 +244,7 @@ fn parse_action(text: &str) -> Result<Action, String> {
         ("error", "EIO") => Ok(Action::Error(SimErrno::Eio)),
         ("error", "ENOSPC") => Ok(Action::Error(SimErrno::Enospc)),
         ("short", n) => Ok(Action::Short(number(n)? as usize)),
-        ("crash", policy) => Ok(Action::Crash(policy.parse()?)),
-        _ => Err(format!("unknown action `{text}`; use error(EIO|ENOSPC), short(N) or crash(P)")),
+        _ => Err(format!("unknown action `{text}`; use error(EIO|ENOSPC) or short(N)")),
     }
 }
 
@@ -279,24 +275,6 @@ pub enum Crash {
     PrefixOfOps,
     /// Each sector, length and name survives independently, with this probability in percent.
     AnySubset(u8),
-}
-
-impl FromStr for Crash {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "LoseAll" => Ok(Self::LoseAll),
-            "KeepAll" => Ok(Self::KeepAll),
-            "PrefixOfOps" => Ok(Self::PrefixOfOps),
-            _ => {
-                let percent = text.strip_prefix("AnySubset:").and_then(|p| p.parse().ok());
-                percent.map(Self::AnySubset).ok_or_else(|| {
-                    format!("`{text}` is not LoseAll, KeepAll, PrefixOfOps or AnySubset:PERCENT")
-                })
-            }
-        }
-    }
 }
 
 #[cfg(test)]

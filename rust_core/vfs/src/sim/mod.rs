@@ -38,8 +38,6 @@ struct State {
     changes: u64,
     crash_at_change: Option<u64>,
     crashed: bool,
-    /// The policy of the script's rule that stopped the machine.
-    policy: Option<Crash>,
     hash: u64,
     locks: Set<PathBuf>,
     /// Whether a call has failed for lack of free space.
@@ -73,7 +71,6 @@ impl SimFs {
             changes: 0,
             crash_at_change: None,
             crashed: false,
-            policy: None,
             hash: seed,
             locks: Set::new(),
             was_full: false,
@@ -123,11 +120,6 @@ impl SimFs {
     /// Whether the machine stopped.
     pub fn is_crashed(&self) -> bool {
         self.0.lock().crashed
-    }
-
-    /// The policy of the script's rule that stopped the machine, if one did.
-    pub fn crash_policy(&self) -> Option<Crash> {
-        self.0.lock().policy
     }
 
     /// Returns the disk that a restart finds after a power failure. `self` is unchanged.
@@ -258,10 +250,6 @@ impl State {
         match action {
             None => Ok(Pass::Whole),
             Some(Action::Short(n)) => Ok(Pass::Short(n)),
-            Some(Action::Crash(policy)) => {
-                (self.crashed, self.policy) = (true, Some(policy));
-                Ok(Pass::Cut)
-            }
             Some(Action::Error(errno)) => {
                 self.lose_pages_of_a_failed_sync(op, target);
                 Err(match errno {
