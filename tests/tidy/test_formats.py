@@ -20,5 +20,6 @@ def test_every_feature_bit_is_listed():
 
 def test_every_descriptor_format_is_listed():
     [source] = [text for text in RUST if "const FORMAT_WITH_RULES" in text]
+    newest = max(numbers(r"const FORMAT\w*: u32 = (\d+);", [source]))
     [row] = re.findall(r"^\| descriptor \| (.*?) \|", PAGE, re.MULTILINE)
-    assert numbers(r"(?:^|; )(\d+)", [row]) == numbers(r"const FORMAT\w*: u32 = (\d+);", [source])
+    assert numbers(r"(?:^|; )(\d+)", [row]) == set(range(1, newest + 1))

@@ -20,27 +20,18 @@ from phantomdb.control.catalog.sequence_options import SequenceOptions
 from phantomdb.control.catalog.sharding import Reference, Sharding, read_distribution
 from phantomdb.control.catalog.stored_queries import RowSecurity, View
 
-#: The formats of a plain table, of one with indexes or constraints, and of one with expression or
-#: partial indexes.
-FORMAT, FORMAT_WITH_RULES, FORMAT_WITH_FORMULAS = 1, 2, 3
-#: The format of a distributed or reference table.
-FORMAT_DISTRIBUTED = 4
-#: The format of a table with key prefixes.
-FORMAT_WITH_PREFIXES = 5
-#: The format of a table with a search mapping.
-FORMAT_WITH_MAPPING = 6
-#: The format of a table with generated columns. Its mapping may be null.
-FORMAT_WITH_GENERATED = 7
-#: The format of a table with triggers, or with expressions that call routines.
-FORMAT_WITH_ROUTINES = 8
-#: The format of a table with an inverted index. It has the fields of the one before.
-FORMAT_WITH_INVERTED = 9
-#: The formats of a table with row security, of one in a partition tree, and of a materialized view.
+#: The formats that add a table's distribution, its key prefixes, and its search mapping.
+FORMAT_DISTRIBUTED, FORMAT_WITH_PREFIXES, FORMAT_WITH_MAPPING = 4, 5, 6
+#: The first format that may have hints, and the one that adds triggers.
+FORMAT_WITH_GENERATED, FORMAT_WITH_ROUTINES = 7, 8
+#: The formats that add row security, partitions, and whether a materialized view is populated.
 FORMAT_WITH_POLICIES, FORMAT_WITH_PARTITIONS, FORMAT_MATERIALIZED = 10, 11, 12
-#: The format of a table with parents or children.
-FORMAT_WITH_INHERITANCE = 13
-#: The format of a table with statistics objects.
-FORMAT_WITH_STATISTICS = 14
+#: The formats that add parents and children, and statistics objects.
+FORMAT_WITH_INHERITANCE, FORMAT_WITH_STATISTICS = 13, 14
+#: The format in which tables are written. It is also the newest that the previous release reads.
+TABLE_FORMAT = FORMAT_WITH_STATISTICS
+#: The format of schemas and types.
+FORMAT = 1
 #: The number of the first access method that builds an inverted index.
 FIRST_INVERTED_METHOD = 64
 #: The minimum number of fields in a descriptor that lists indexes and constraints.
@@ -343,12 +334,6 @@ class Inheritance(NamedTuple):
     checks: tuple[str, ...] = ()
 
 
-def _fields(rule: Index | Check | ForeignKey | Comment) -> list[Any]:
-    if isinstance(rule, Comment):
-        return [getattr(rule, name) for name in rule.__slots__]
-    return rule.fields()
-
-
 class Hint(NamedTuple):
     """A storage parameter or the like. `of` is `TABLE_ITSELF`, `PRIMARY_KEY` or an index's OID."""
 
@@ -497,55 +482,11 @@ class Table:
         formulas = enumerate(column.generated for column in self.columns)
         return [place for place, it in formulas if it and at + 1 in columns_in(it.text)]
 
-    def _later_fields(self) -> tuple[int, list[Any]]:
-        """Return the fields after the triggers, and the format that they need."""
-        partitioning = self.partitioning and self.partitioning.fields()
-        fields = [self.security.fields(), partitioning, self.partition, self.is_populated]
-        if statistics := [it.fields() for it in self.statistics]:
-            return FORMAT_WITH_STATISTICS, [*fields, list(self.inheritance), statistics]
-        if any(self.inheritance):
-            return FORMAT_WITH_INHERITANCE, [*fields, list(self.inheritance)]
-        if self.is_populated is not None:
-            return FORMAT_MATERIALIZED, fields
-        if partitioning or self.partition:
-            return FORMAT_WITH_PARTITIONS, fields[:3]
-        return (0, []) if self.security == RowSecurity() else (FORMAT_WITH_POLICIES, fields[:1])
-
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
-        columns = [column.fields() for column in self.columns]
-        sequence = None if self.sequence is None else self.sequence.fields()
-        rules: list[Any] = [
-            [_fields(rule) for rule in of] for of in (self.indexes, self.checks, self.foreign_keys)
-        ]
-        rules.append(self.referenced_by)
-        has_rules = any(rules)
-        # Hints follow the fields of the format with generated columns.
-        has_inverted = any(index.is_inverted for index in self.indexes)
-        later_format, later = self._later_fields()
-        has_routines = has_inverted or bool(later or self.routines)
-        has_hints = has_routines or bool(self.hints)
-        has_generated = has_hints or any(column.generated for column in self.columns)
-        has_mapping = self.search_mapping is not None or has_generated
-        has_prefixes = self.prefixes != (None, None) or has_mapping
-        writes_distribution = self.distribution is not None or has_prefixes
-        writes_access = self.access is not None or writes_distribution
-        writes_view = self.view is not None or writes_access
-        if self.comments or writes_view:
-            rules.append([_fields(comment) for comment in self.comments])
-        writes_rules = any(rules) or writes_view
-        format_number = FORMAT_WITH_RULES if has_rules else FORMAT
-        if not all(index.is_plain for index in self.indexes):
-            format_number = FORMAT_WITH_FORMULAS
-        if writes_distribution:
-            format_number = FORMAT_WITH_PREFIXES if has_prefixes else FORMAT_DISTRIBUTED
-        if has_mapping:
-            format_number = FORMAT_WITH_GENERATED if has_generated else FORMAT_WITH_MAPPING
-        if has_routines:
-            format_number = FORMAT_WITH_INVERTED if has_inverted else FORMAT_WITH_ROUTINES
         return cbor2.dumps(
             [
-                later_format or format_number,
+                TABLE_FORMAT,
                 self.oid,
                 self.version,
                 self.storage_id,
@@ -553,23 +494,28 @@ class Table:
                 _KINDS[self.kind],
                 self.schema,
                 self.name,
-                columns,
-                list(self.primary_key),
+                [column.fields() for column in self.columns],
+                self.primary_key,
                 self.primary_key_name,
-                *([sequence] if writes_rules or sequence else []),
-                *(rules if writes_rules else []),
-                *([self.view and self.view.fields()] if writes_view else []),
-                *([self.access and self.access.write()] if writes_access else []),
-                *(
-                    [self.distribution and self.distribution.fields()]
-                    if writes_distribution
-                    else []
-                ),
-                *([self.prefixes] if has_prefixes else []),
-                *([self.search_mapping] if has_mapping else []),
-                *([[list(hint) for hint in self.hints]] if has_hints else []),
-                *([[it.fields() for it in self.triggers]] if has_routines else []),
-                *later,
+                self.sequence and self.sequence.fields(),
+                [index.fields() for index in self.indexes],
+                [check.fields() for check in self.checks],
+                [key.fields() for key in self.foreign_keys],
+                self.referenced_by,
+                [astuple(comment) for comment in self.comments],
+                self.view and self.view.fields(),
+                self.access and self.access.write(),
+                self.distribution and self.distribution.fields(),
+                self.prefixes,
+                self.search_mapping,
+                self.hints,
+                [trigger.fields() for trigger in self.triggers],
+                self.security.fields(),
+                self.partitioning and self.partitioning.fields(),
+                self.partition,
+                self.is_populated,
+                self.inheritance,
+                [statistics.fields() for statistics in self.statistics],
             ]
         )
 
@@ -577,7 +523,7 @@ class Table:
     def decode(cls, encoded: bytes) -> Table:
         """Decode a descriptor, ignoring fields that a newer release has appended."""
         values = cbor2.loads(encoded)
-        assert values[0] <= FORMAT_WITH_STATISTICS, f"unknown descriptor format {values[0]}"
+        assert values[0] <= TABLE_FORMAT, f"unknown descriptor format {values[0]}"
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )
@@ -720,9 +666,6 @@ class UserType:
         read = tuple(Label(*label[:3]) for label in labels)
         return cls(oid, version, schema, name, read, comment, Access.read(access), *parts)
 
-
-#: The former name of `UserType`.
-Enumeration = UserType
 
 #: Any catalog descriptor.
 Descriptor = Table | Namespace | Role | UserType | Database | Routine

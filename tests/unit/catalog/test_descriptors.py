@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from phantomdb.control.catalog.descriptors import (
     CASCADE,
+    TABLE_FORMAT,
     Check,
     Column,
     ForeignKey,
@@ -121,13 +122,21 @@ def test_a_descriptor_round_trips(table: Table) -> None:
 def test_fields_of_a_newer_node_are_ignored(table: Table, more: list[object]) -> None:
     values = cbor2.loads(table.encode())
     # Before more fields, a newer node writes all that this one knows.
-    values += [None, [], [], [], [], [], None, None][len(values) - 11 :]
     values[8] = [
         [*column, *["default", None, None, False, None, None][len(column) - 4 :], *more]
         for column in values[8]
     ]
-    unsaid: list[object] = [None, [], [], [], [], [], None, None]
-    assert Table.decode(cbor2.dumps([*values, *unsaid[len(values) - 11 :], *more])) == table
+    assert Table.decode(cbor2.dumps([*values, *more])) == table
+
+
+def test_every_format_is_read() -> None:
+    field_counts = [11, 16, 16, 20, 21, 22, 22, 24, 24, 25, 27, 28, 29, 30]
+    distributed = replace(WITH_FORMULAS, distribution=Sharding(2, 10, 32))
+    tables = [FLIGHTS, WITH_RULES, WITH_FORMULAS, distributed, distributed]
+    tables += [replace(distributed, search_mapping="{}")] * (TABLE_FORMAT - len(tables))
+    for number, (table, count) in enumerate(zip(tables, field_counts, strict=True), start=1):
+        values = cbor2.loads(table.encode())
+        assert Table.decode(cbor2.dumps([number, *values[1:count]])) == table
 
 
 def test_a_newer_format_is_not_read() -> None:

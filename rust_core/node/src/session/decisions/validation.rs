@@ -22,6 +22,18 @@ pub struct Validation<'a> {
     database: u32,
 }
 
+/// The feature word that all members need before these writes are sent. A leader of 0.3.0 compares descriptors by
+/// their bytes in the oldest format that holds them, so it would never find an expected one.
+pub(super) fn needs(puts: &[RowPut]) -> u64 {
+    let compares =
+        |put: &RowPut| is_of_descriptor(put) && matches!(put.expected, Expected::Row(Some(_)));
+    if puts.iter().any(compares) { ReleaseLevel(2).bits() } else { 0 }
+}
+
+fn is_of_descriptor(write: &RowPut) -> bool {
+    write.relation == put(RelationId::TABLES, Vec::new(), None, Expected::Anything).relation
+}
+
 fn with_all_valid(table: &Table) -> Table {
     let mut table = table.clone();
     table.checks.iter_mut().for_each(|check| check.is_not_valid = false);
@@ -30,9 +42,8 @@ fn with_all_valid(table: &Table) -> Table {
 }
 
 impl<'a> Validation<'a> {
-    /// `None` while a member would not compare descriptors.
-    pub fn new(catalog: &'a CatalogSnapshot, database: u32, features: u64) -> Option<Self> {
-        (ReleaseLevel::of(features) >= ReleaseLevel(1)).then_some(Self { catalog, database })
+    pub fn new(catalog: &'a CatalogSnapshot, database: u32) -> Self {
+        Self { catalog, database }
     }
 
     fn encode(&self, table: &Table) -> Vec<u8> {
@@ -78,8 +89,7 @@ impl<'a> Validation<'a> {
 
     /// Makes the writes of another change fail if a constraint was validated since its decision.
     pub fn guard(&self, puts: &mut [RowPut]) {
-        let descriptors = put(RelationId::TABLES, Vec::new(), None, Expected::Anything).relation;
-        for put in puts.iter_mut().filter(|put| put.relation == descriptors) {
+        for put in puts.iter_mut().filter(|put| is_of_descriptor(put)) {
             let old = key_number(&put.key).and_then(|oid| self.catalog.table_by_oid(oid));
             let is_unproven = |table: &Table| {
                 table.checks.iter().any(|it| it.is_not_valid)

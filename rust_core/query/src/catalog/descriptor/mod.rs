@@ -31,35 +31,30 @@ pub use method::{Inverted, Kind as InvertedKind, Method, NamedClass, class_refus
 pub use prefixes::KeyPrefixes;
 pub use statistics_object::StatisticsObject;
 
-/// The format number of a table without indexes or constraints.
-const FORMAT: u32 = 1;
-/// The format of a table with indexes or constraints. A release that would ignore them must not
-/// write its rows.
+/// The format that is written. It is also the newest that the previous release reads.
+const FORMAT: u32 = FORMAT_WITH_STATISTICS;
+/// The number of its fields.
+const FIELDS: u64 = 30;
+
+/// The first format that always lists indexes and constraints.
 const FORMAT_WITH_RULES: u32 = 2;
-/// The format of a table with expression indexes or partial indexes. A release that would mistake
-/// them for plain ones must not write its rows.
-const FORMAT_WITH_FORMULAS: u32 = 3;
-/// The format of a distributed or reference table.
+/// The format that adds the distribution.
 const FORMAT_DISTRIBUTED: u32 = 4;
-/// The format of a table with key prefixes.
+/// The format that adds key prefixes. The next one adds the search mapping.
 const FORMAT_WITH_PREFIXES: u32 = 5;
-/// The format of a table with a search mapping.
-const FORMAT_WITH_MAPPING: u32 = 6;
-/// The format of a table with generated columns or hints. Its mapping may be null. Releases without hints skip them.
+/// The first format that may have hints.
 const FORMAT_WITH_GENERATED: u32 = 7;
-/// The format of a table with triggers, or with expressions that call routines.
+/// The format that adds triggers.
 const FORMAT_WITH_ROUTINES: u32 = 8;
-/// The format of a table with an inverted index, which an older release would take for a B-tree.
-const FORMAT_WITH_INVERTED: u32 = 9;
-/// The format of a table with row security.
+/// The format that adds row security.
 const FORMAT_WITH_POLICIES: u32 = 10;
-/// The format of a partitioned table or a partition.
+/// The format that adds the partition key and the partition bound.
 const FORMAT_WITH_PARTITIONS: u32 = 11;
-/// The format of a materialized view.
+/// The format that adds whether a materialized view is populated.
 const FORMAT_MATERIALIZED: u32 = 12;
-/// The format of a table with parents or children.
+/// The format that adds parents and children.
 const FORMAT_WITH_INHERITANCE: u32 = 13;
-/// The format of a table with statistics objects.
+/// The format that adds statistics objects.
 const FORMAT_WITH_STATISTICS: u32 = 14;
 
 /// The kind tag of a table's descriptor.
@@ -170,17 +165,6 @@ impl Table {
         self.view.iter().chain(self.security.policies.iter().flat_map(Policy::queries))
     }
 
-    /// Its format and the number of fields after the triggers, if it has any such field.
-    fn later_format(&self) -> Option<(u32, u64)> {
-        match () {
-            () if !self.statistics.is_empty() => Some((FORMAT_WITH_STATISTICS, 6)),
-            () if self.inheritance != Inheritance::default() => Some((FORMAT_WITH_INHERITANCE, 5)),
-            () if self.is_materialized() => Some((FORMAT_MATERIALIZED, 4)),
-            () if self.is_in_partition_tree() => Some((FORMAT_WITH_PARTITIONS, 3)),
-            () => self.security.is_used().then_some((FORMAT_WITH_POLICIES, 1)),
-        }
-    }
-
     /// The column of a 1-based number.
     #[inline]
     pub fn column(&self, attnum: u16) -> Option<&Column> {
@@ -208,11 +192,6 @@ impl Table {
             .collect()
     }
 
-    /// Whether it calls a user's routine, or has a trigger of a built-in function.
-    fn calls_functions(&self) -> bool {
-        !self.triggers.is_empty() || !self.routines().is_empty()
-    }
-
     /// Its CBOR form.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
@@ -232,47 +211,7 @@ impl Table {
         &self,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        // Fields are positional, so writing one requires all those before it.
-        let (has_rules, (later, last)) =
-            (self.has_rules(), self.later_format().unwrap_or_default());
-        let writes_triggers = last > 0 || self.has_inverted() || self.calls_functions();
-        let writes_hints = writes_triggers || !self.hints.is_empty();
-        let writes_mapping = self.search_mapping.is_some() || self.has_generated() || writes_hints;
-        let writes_prefixes = writes_mapping || !self.prefixes.is_empty();
-        let writes_distribution = writes_prefixes || self.distribution != Distribution::Local;
-        let writes_access = writes_distribution || self.access != Access::default();
-        let writes_view = writes_access || self.view.is_some();
-        let writes_comments = writes_view || !self.comments.is_empty();
-        let writes_all = has_rules || writes_comments;
-        let more = [
-            writes_comments,
-            writes_view,
-            writes_access,
-            writes_distribution,
-            writes_prefixes,
-            writes_mapping,
-        ];
-        let appended: u64 =
-            more.into_iter().chain([writes_hints, writes_triggers]).map(u64::from).sum();
-        let fields =
-            if writes_all { 16 + appended + last } else { 11 + u64::from(self.sequence.is_some()) };
-
-        // Use the oldest format that can hold the table, so that older releases can read it.
-        let format = match () {
-            () if last > 0 => later,
-            () if self.has_inverted() => FORMAT_WITH_INVERTED,
-            () if writes_triggers => FORMAT_WITH_ROUTINES,
-            () if self.has_generated() || writes_hints => FORMAT_WITH_GENERATED,
-            () if writes_mapping => FORMAT_WITH_MAPPING,
-            () if writes_prefixes => FORMAT_WITH_PREFIXES,
-            () if writes_distribution => FORMAT_DISTRIBUTED,
-            () if self.has_formulas() => FORMAT_WITH_FORMULAS,
-            () if has_rules => FORMAT_WITH_RULES,
-            () => FORMAT,
-        };
-
-        // The fields that every descriptor has.
-        out.array(fields)?.u32(format)?.u32(self.oid)?.u32(self.version)?.u32(self.storage_id)?;
+        out.array(FIELDS)?.u32(FORMAT)?.u32(self.oid)?.u32(self.version)?.u32(self.storage_id)?;
         out.u32(self.colocation)?.u8(self.kind_tag())?;
         out.str(&self.schema)?.str(&self.name)?;
         out.array(self.columns.len() as u64)?;
@@ -281,84 +220,31 @@ impl Table {
         }
         out.encode(&self.primary_key)?.str(&self.primary_key_name)?;
 
-        // The optional fields.
+        // The parts that only some relations have are null or empty in the others.
         match &self.sequence {
             Some(sequence) => sequence.write(out)?,
-            None if writes_all => drop(out.null()?),
-            None => {}
+            None => drop(out.null()?),
         }
-        if writes_all {
-            self.write_rules(out)?;
-        }
-        if writes_comments {
-            out.encode(&self.comments)?;
-        }
-        if writes_view {
-            out.encode(&self.view)?;
-        }
-        if self.access != Access::default() {
-            out.encode(&self.access)?;
-        } else if writes_access {
+        self.write_rules(out)?;
+        out.encode(&self.comments)?.encode(&self.view)?;
+        out.encode(Some(&self.access).filter(|access| **access != Access::default()))?;
+        if self.distribution == Distribution::Local {
             out.null()?;
-        }
-        if self.distribution != Distribution::Local {
+        } else {
             self.distribution.write(out)?;
-        } else if writes_distribution {
-            out.null()?;
         }
-        if writes_prefixes { self.write_options(format, out) } else { Ok(()) }
-    }
-
-    fn write_options(
-        &self,
-        format: u32,
-        out: &mut Encoder<&mut Vec<u8>>,
-    ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
         self.prefixes.write(out)?;
-        if format >= FORMAT_WITH_MAPPING {
-            out.encode(self.search_mapping.as_deref())?;
-        }
-        if format >= FORMAT_WITH_ROUTINES || !self.hints.is_empty() {
-            out.encode(&self.hints)?;
-        }
-        if format >= FORMAT_WITH_ROUTINES {
-            out.array(self.triggers.len() as u64)?;
-            self.triggers.iter().try_for_each(|trigger| trigger.write(out))?;
-        }
-        if format >= FORMAT_WITH_POLICIES {
-            out.encode(&self.security)?;
-        }
-        if format >= FORMAT_WITH_PARTITIONS {
-            out.encode(&self.partitioning)?.encode(&self.partition)?;
-        }
-        if format >= FORMAT_MATERIALIZED {
-            out.encode(self.is_populated)?;
-        }
-        if format >= FORMAT_WITH_INHERITANCE {
-            out.encode(&self.inheritance)?;
-        }
-        if format >= FORMAT_WITH_STATISTICS {
-            out.encode(&self.statistics)?;
-        }
+        out.encode(self.search_mapping.as_deref())?.encode(&self.hints)?;
+        out.array(self.triggers.len() as u64)?;
+        self.triggers.iter().try_for_each(|trigger| trigger.write(out))?;
+        out.encode(&self.security)?.encode(&self.partitioning)?.encode(&self.partition)?;
+        out.encode(self.is_populated)?.encode(&self.inheritance)?.encode(&self.statistics)?;
         Ok(())
-    }
-
-    /// Whether it has a generated column.
-    pub fn has_generated(&self) -> bool {
-        self.columns.iter().any(|column| column.generated.is_some())
     }
 
     /// Whether it has an expression index or a partial index.
     pub fn has_formulas(&self) -> bool {
         !self.indexes.iter().all(Index::is_plain)
-    }
-
-    /// Whether writing a row also involves indexes or constraints.
-    fn has_rules(&self) -> bool {
-        !(self.indexes.is_empty()
-            && self.checks.is_empty()
-            && self.foreign_keys.is_empty()
-            && self.referenced_by.is_empty())
     }
 
     fn write_rules(
@@ -439,10 +325,8 @@ impl Table {
         // A newer format is reported as unsupported, not as damage.
         let fields = counted(input)?;
         let format = input.u32()?;
-        if format > FORMAT_WITH_STATISTICS {
-            let what = format!(
-                "table descriptor of format {format} (this release reads {FORMAT_WITH_STATISTICS})"
-            );
+        if format > FORMAT {
+            let what = format!("table descriptor of format {format} (this release reads {FORMAT})");
             return Ok(Err(Error::unsupported(what)));
         }
         let has_rules = format >= FORMAT_WITH_RULES;

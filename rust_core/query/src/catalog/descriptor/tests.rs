@@ -133,6 +133,37 @@ fn the_bytes_are_those_of_the_python_half() {
     }
 }
 
+/// A descriptor in an earlier format, which ends after fewer fields.
+fn in_format(table: &Table, format: u32, fields: u64) -> Vec<u8> {
+    let bytes = table.encode();
+    let mut input = Decoder::new(&bytes);
+    counted(&mut input).unwrap();
+    input.skip().unwrap();
+    let start = input.position();
+    skip(&mut input, fields, 1).unwrap();
+
+    let mut head = Vec::new();
+    Encoder::new(&mut head).array(fields).unwrap().u32(format).unwrap();
+    [&head[..], &bytes[start..input.position()]].concat()
+}
+
+#[test]
+fn every_format_is_read() {
+    let field_counts: [u64; FORMAT as usize] =
+        [11, 16, 16, 20, 21, 22, 22, 24, 24, 25, 27, 28, 29, 30];
+    let reference = Table { distribution: Distribution::Reference, ..with_formulas() };
+    for (format, fields) in (1..).zip(field_counts) {
+        let table = match format {
+            1 => flights(),
+            2 => with_rules(),
+            3 => with_formulas(),
+            4 | 5 => reference.clone(),
+            _ => Table { search_mapping: Some("{}".into()), ..reference.clone() },
+        };
+        assert_eq!(Table::decode(&in_format(&table, format, fields)), Ok(table), "format {format}");
+    }
+}
+
 #[test]
 fn comments_and_rights_come_back_with_rules_and_without() {
     let comment = Comment { class: 1259, oid: 16_385, column: 2, text: "late".into() };
@@ -194,8 +225,8 @@ fn a_rule_over_no_column_is_refused() {
 #[test]
 fn fields_of_a_newer_release_are_passed_over() {
     let mut bytes = flights().encode();
-    assert_eq!(bytes[0], 0x8B, "an array of 11");
-    bytes[0] = 0x8C;
+    assert_eq!(bytes[..2], [0x98, 30], "an array of 30");
+    bytes[1] += 1;
     bytes.push(0xf6);
     assert_eq!(Table::decode(&bytes), Ok(flights()));
 }
@@ -208,7 +239,7 @@ fn bytes_that_are_cut_or_newer_are_refused_by_name() {
         assert_eq!(error.sqlstate, sqlstate::DATA_CORRUPTED);
     }
     let mut newer = bytes;
-    newer[1] = 20;
+    newer[2] = 20;
     let error = Table::decode(&newer).expect_err("newer");
     assert_eq!(error.sqlstate, sqlstate::FEATURE_NOT_SUPPORTED);
 }
