@@ -83,9 +83,7 @@ pub use sequences::{
 };
 pub use signature::support::{SUPPORT_FUNCTIONS, extension_type_functions};
 pub use type_id::row_array;
-pub use type_id::{
-    Addition, Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, OperatorClass, TypeId,
-};
+pub use type_id::{Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, OperatorClass, TypeId};
 pub use value::array::{Array, Dimension};
 pub use value::batch::{BATCH_ROWS, Batch, Column, Nulls, Selection, TextVector, Values};
 pub use value::datum::{Datum, ValueRef};

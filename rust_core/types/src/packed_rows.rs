@@ -7,7 +7,7 @@ use phantom_base::{Error, Result};
 use crate::codec::row::RowLayout;
 use crate::functions::definition::{Function, set_function};
 use crate::functions::sets::{RowsFn, Whole};
-use crate::{Addition, Batch, Datum, TypeId, oids};
+use crate::{Batch, Datum, TypeId, oids};
 
 /// The layout of packed rows. No table has a column of `void`, whose value is an empty text.
 fn layout_of(types: &[TypeId]) -> RowLayout {
@@ -47,5 +47,5 @@ pub(crate) const UNPACK: RowsFn = |types, arguments, _| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    set_function("(bytea) -> record set", UNPACK).oid(oids::PACKED_ROWS).since(Addition::Routines),
+    set_function("(bytea) -> record set", UNPACK).oid(oids::PACKED_ROWS),
 ];

@@ -9,7 +9,7 @@ use phantom_query::catalog::Table;
 use phantom_query::catalog::system::numbers::CLASSES;
 use phantom_query::equality::is_equality;
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::{Addition, Datum, FIRST_USER_OID};
+use phantom_types::{Datum, FIRST_USER_OID};
 
 use super::{Binder, Bound, BoundStatement, constraints};
 use crate::statement::is_asked;
@@ -50,7 +50,6 @@ pub(super) fn overriding(binder: &mut Binder<'_>, write: &Query) -> Result<Optio
     }
 
     binder.dependencies.is_single_use = true;
-    binder.dependencies.additions |= Addition::Level(1).bit();
     binder.relations.clear();
     constraints::connect_table(binder, &table);
     let relations = std::mem::take(&mut binder.relations);

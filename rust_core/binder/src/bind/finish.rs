@@ -156,12 +156,7 @@ fn with_partitions(
     query.dependents = binder.dependents(&query)?;
 
     let tables = tables_of(&query, binder.context);
-    let mut planned = Planned::new(query, tables);
-    if binder.context.settings.format().quotes_all {
-        // The setting is sent with those of text search, which older nodes cannot decode.
-        planned.additions |= phantom_types::Addition::Inverted.bit();
-    }
-    Ok(planned)
+    Ok(Planned::new(query, tables))
 }
 
 /// Binds and keeps the plan for a selection of a statement's partitions. The statement must have a `PartitionChoice`,

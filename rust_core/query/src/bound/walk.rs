@@ -261,6 +261,17 @@ impl Expr {
             _ => false,
         }
     }
+
+    /// Whether it reads `IS_UPDATED`.
+    pub fn reads_is_updated(&self) -> bool {
+        self.any(&mut |it| matches!(it.kind, ExprKind::Column { attnum: super::IS_UPDATED, .. }))
+    }
+
+    /// Whether it is the condition of TABLESAMPLE REPEATABLE on a table without a primary key.
+    pub fn is_sample_by_row_key(&self) -> bool {
+        let is_key = |it: &Self| matches!(it.kind, ExprKind::Column { attnum: super::ROW_KEY, .. });
+        matches!(&self.kind, ExprKind::Call(catalog::IS_SAMPLED, of) if of.iter().any(is_key))
+    }
 }
 
 impl Query {

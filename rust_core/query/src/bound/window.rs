@@ -81,15 +81,11 @@ pub enum Exclusion {
 }
 
 impl Frame {
-    /// The feature bits that a node needs to run it.
-    pub fn additions(&self) -> u64 {
+    /// Whether it counts rows, or is a RANGE without offsets, and excludes nothing.
+    pub fn is_basic(&self) -> bool {
         let has_offset = self.start.offset().or(self.end.offset()).is_some();
-        let is_basic = self.mode == FrameMode::Rows || self.mode == FrameMode::Range && !has_offset;
-        if is_basic && self.exclusion == Exclusion::Nothing {
-            0
-        } else {
-            phantom_types::Addition::Level(1).bit()
-        }
+        (self.mode == FrameMode::Rows || self.mode == FrameMode::Range && !has_offset)
+            && self.exclusion == Exclusion::Nothing
     }
 }
 

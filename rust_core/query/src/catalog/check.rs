@@ -170,14 +170,6 @@ impl Table {
         self.indexes.iter().filter(|index| index.deferrable.is_some() || index.exclusion.is_some())
     }
 
-    /// Whether it has a constraint that a release of level 0 would enforce wrongly.
-    pub(super) fn has_newer_constraints(&self) -> bool {
-        self.checked_keys().next().is_some()
-            || self.constraint_triggers().next().is_some()
-            || self.partitioning.is_some() && !self.referenced_by.is_empty()
-            || self.foreign_keys.iter().any(|key| key.disabled.child || key.disabled.parent)
-    }
-
     /// Its foreign keys, without their branches.
     pub fn declared_keys(&self) -> impl Iterator<Item = &ForeignKey> + Clone {
         self.foreign_keys.iter().filter(|key| key.branch.is_none())

@@ -10,7 +10,7 @@ use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::Set;
 use phantom_types::catalog::Volatility;
-use phantom_types::{Addition, Right, TypeId, quoted};
+use phantom_types::{Right, TypeId, quoted};
 
 use super::BoundName;
 use super::UserAggregate;
@@ -389,19 +389,14 @@ impl Routine {
         self.standard_body.as_ref().map(|body| format!("{mark}{body}"))
     }
 
-    /// The feature bits of the later types in its signature.
+    /// The feature word that the types in its signature need.
     pub fn additions(&self) -> u64 {
         let declared = self.parameters.iter().map(|it| it.declared).chain([self.result]);
-        let additions = declared.filter_map(|declared| match declared {
-            Declared::Scalar(ty) => ty.addition(),
-            Declared::Polymorphic(oid) => TypeId(oid).addition(),
-            Declared::Domain(oid) if TypeId(oid).is_array() => Some(Addition::Level(1)),
-            Declared::Domain(_) => Some(Addition::RowKeys),
-            _ => None,
-        });
-        additions
-            .chain(self.aggregate.as_ref().map(|_| Addition::Level(1)))
-            .fold(0, |bits, addition| bits | addition.bit())
+        declared.fold(0, |bits, declared| match declared {
+            Declared::Scalar(ty) => bits | ty.additions(),
+            Declared::Polymorphic(oid) => bits | TypeId(oid).additions(),
+            _ => bits,
+        })
     }
 
     /// The letter of its volatility in `pg_proc`.

@@ -475,7 +475,7 @@ impl ForeignKey {
         !old.shares_storage_with(new) || index(old) != index(new)
     }
 
-    /// Whether it uses only features that every release supports.
+    /// Whether it has no flags, and no action sets defaults or only some columns.
     pub fn is_plain(&self) -> bool {
         let sets_default = [self.on_delete, self.on_update].contains(&Referential::SetDefault);
         !sets_default && self.set_columns.is_empty() && self.flags() == 0

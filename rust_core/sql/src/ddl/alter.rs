@@ -10,7 +10,7 @@ use pg_query::protobuf::{self, AlterTableType, ConstrType, DropBehavior, ObjectT
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{Column, ColumnDefault, Deferral, Hint, Table};
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::{Addition, format};
+use phantom_types::format;
 
 use super::column::{self, Constraints};
 use super::{
@@ -260,9 +260,6 @@ fn action(
     Ok(match command.subtype() {
         At::AtDropColumn => Action::DropColumn { name: name(), if_exists, cascades },
         At::AtColumnDefault => {
-            if table.is_view() {
-                binder.dependencies.additions |= Addition::Level(1).bit();
-            }
             let column = table.attnum(&command.name).and_then(|attnum| table.column(attnum));
             // The catalog reports a missing column when the change runs.
             let Some((value, column)) = inner(command.def.as_deref()).zip(column) else {

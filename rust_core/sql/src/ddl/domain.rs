@@ -269,7 +269,6 @@ fn comment_on_check(binder: &mut Binder<'_>, comment: &protobuf::CommentStmt) ->
     let Some(Node::List(names)) = inner(comment.object.as_deref()) else {
         unreachable!("the grammar names a domain and a constraint")
     };
-    binder.dependencies.additions |= phantom_types::Addition::Level(1).bit();
     let action =
         DomainAction::CommentCheck(words(names.items.last()).concat(), comment.comment.clone());
     change_domain(binder, &words(names.items.first()), |_, _, _| Ok(action))

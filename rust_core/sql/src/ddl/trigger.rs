@@ -228,9 +228,6 @@ fn create_trigger(binder: &mut Binder<'_>, create: &CreateTrigStmt) -> Result<Tr
     let bits = create.events | create.timing | i32::from(create.row);
     let mut trigger = Trigger::of_type_bits(u8::try_from(bits).expect("tgtype has seven bits"));
     check_relation(&table, create, &trigger)?;
-    if table.is_view() {
-        binder.dependencies.additions |= phantom_types::Addition::Level(1).bit();
-    }
     let catalog = binder.context.catalog;
     if table.schema == CACHE_SCHEMA
         && catalog.database().oid == FIRST_DATABASE

@@ -236,9 +236,7 @@ pub struct Planned {
     pub has_internal_requests: bool,
     /// Whether it involves other sessions: it signals them, or reads which ones block them.
     pub signals_sessions: bool,
-    /// Whether it has a form or a function that a release without `APPLICATION_SQL` runs wrongly, or not at all.
-    pub has_application_sql: bool,
-    /// The feature bits of the later types and functions that it uses (`Addition`).
+    /// The feature word that all members need before it runs. See `Query::additions`.
     pub additions: u64,
     /// Of a plain EXPLAIN, whose query lists the plan for one node: the statement that it explains.
     /// That runs in its place, without reading rows, if it has a distributed plan.
@@ -297,7 +295,6 @@ impl Planned {
         calls.has_internal_requests |= tables.iter().any(|table| table.oid == LOCKS);
         let Calls { sequences, reports_effects, asks, has_internal_requests, signals_sessions } =
             calls;
-        let has_application_sql = query.has_application_sql();
         let additions = query.additions();
         Self {
             rekeyed: key_changes::rekeyed_tables(&query, &tables),
@@ -316,7 +313,6 @@ impl Planned {
             asks,
             has_internal_requests,
             signals_sessions,
-            has_application_sql,
             additions,
             explained: None,
             choice: None,

@@ -8,9 +8,7 @@ use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Int4, Kind};
 use crate::functions::names::oid_of;
 use crate::functions::names::system::known;
-use crate::{
-    Addition, CatalogView, Datum, Definition, Kernel, Routine, RoutinePart, SessionFormat, quoted,
-};
+use crate::{CatalogView, Datum, Definition, Kernel, Routine, RoutinePart, SessionFormat, quoted};
 
 const FUNCTION_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     let (oid, names) = (oid_of(&arguments[0])?, &cx.format.names);
@@ -130,10 +128,10 @@ const OPERATOR_IS_VISIBLE: Kernel =
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("pg_function_is_visible(oid)", FUNCTION_IS_VISIBLE).reads_catalog(),
     function("pg_operator_is_visible(oid)", OPERATOR_IS_VISIBLE).reads_catalog(),
-    function("pg_get_functiondef(oid)", FUNCTION_DEFINITION).since(Addition::KeyCasts).reads_catalog(),
+    function("pg_get_functiondef(oid)", FUNCTION_DEFINITION).reads_catalog(),
     function("pg_get_function_arguments(oid)", FUNCTION_ARGUMENTS).reads_catalog(),
     function("pg_get_function_result(oid)", FUNCTION_RESULT).reads_catalog(),
     function("pg_get_function_identity_arguments(oid)", FUNCTION_IDENTITY).reads_catalog(),
-    function("pg_get_function_arg_default(oid, int4)", FUNCTION_DEFAULT).since(Addition::Routines).reads_catalog(),
-    function("pg_get_function_sqlbody(oid)", FUNCTION_BODY).since(Addition::Routines).reads_catalog(),
+    function("pg_get_function_arg_default(oid, int4)", FUNCTION_DEFAULT).reads_catalog(),
+    function("pg_get_function_sqlbody(oid)", FUNCTION_BODY).reads_catalog(),
 ];

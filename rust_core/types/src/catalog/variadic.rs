@@ -3,12 +3,12 @@
 use phantom_base::{Error, Result};
 
 use crate::functions::definition::{Function, function};
-use crate::{Addition, Datum, EvalContext, Kernel, TypeId, oids};
+use crate::{Datum, EvalContext, Kernel, TypeId, oids};
 
 #[rustfmt::skip] // A line a function.
 pub(super) const FUNCTIONS: &[Function] = &[
-    function("(oid, VARIADIC any) -> any nonstrict", Kernel::typed(spread)).oid(oids::SPREAD_IMMUTABLE).since(Addition::Level(1)),
-    function("(oid, VARIADIC any) -> any stable nonstrict", Kernel::typed(spread)).oid(oids::SPREAD_STABLE).since(Addition::Level(1)),
+    function("(oid, VARIADIC any) -> any nonstrict", Kernel::typed(spread)).oid(oids::SPREAD_IMMUTABLE),
+    function("(oid, VARIADIC any) -> any stable nonstrict", Kernel::typed(spread)).oid(oids::SPREAD_STABLE),
 ];
 
 fn spread(returns: TypeId, arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {

@@ -9,7 +9,7 @@ use super::definition::{Function, function, sql_function};
 use super::lanes::{Bool, Bytes, Int4, Int8, Kind, Text, by_row};
 use super::like::like;
 use crate::format::{read_escaped, read_hex, write_hex};
-use crate::{Addition, Datum, Kernel, format};
+use crate::{Datum, Kernel, format};
 
 /// The length of a line of base64.
 const LINE_CHARACTERS: usize = 76;
@@ -297,10 +297,10 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("bit_count(bytea)", BYTEA_BIT_COUNT),
     function("ltrim(bytea, bytea)", BYTEALTRIM),
     function("rtrim(bytea, bytea)", BYTEARTRIM),
-    function("like_escape(bytea, bytea)", LIKE_ESCAPE).since(Addition::Level(1)),
-    sql_function("convert(bytea, name, name)", "convert_to(convert_from($1, $2), $3)").since(Addition::Level(1)),
-    sql_function("length(bytea, name)", "length(convert_from($1, $2))").since(Addition::Level(1)),
-    function("reverse(bytea) -> bytea", REVERSE).oid(9236).yielding().since(Addition::Level(1)),
-    function("crc32(bytea) -> int8", CRC32).oid(9237).yielding().since(Addition::Level(1)),
-    function("crc32c(bytea) -> int8", CRC32C).oid(9238).yielding().since(Addition::Level(1)),
+    function("like_escape(bytea, bytea)", LIKE_ESCAPE),
+    sql_function("convert(bytea, name, name)", "convert_to(convert_from($1, $2), $3)"),
+    sql_function("length(bytea, name)", "length(convert_from($1, $2))"),
+    function("reverse(bytea) -> bytea", REVERSE).oid(9236).yielding(),
+    function("crc32(bytea) -> int8", CRC32).oid(9237).yielding(),
+    function("crc32c(bytea) -> int8", CRC32C).oid(9238).yielding(),
 ];

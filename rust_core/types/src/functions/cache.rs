@@ -4,7 +4,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::definition::{Function, function};
 use super::lanes::{Bytes, Int8, by_row};
-use crate::{Addition, Datum, Kernel, oids};
+use crate::{Datum, Kernel, oids};
 
 /// Milliseconds from 1970-01-01 to 2000-01-01.
 const EPOCH_MS: i64 = 946_684_800_000;
@@ -72,5 +72,5 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("phantom.kv_add(bytea, int8) -> bytea", KV_ADD).oid(9301),
     function("phantom.clock() -> int8 stable", CLOCK).oid(9302),
     function("phantom.row_version() -> int8 stable", ROW_VERSION).oid(oids::ROW_VERSION),
-    function("phantom.lock_token() -> int8 stable", LOCK_TOKEN).oid(oids::LOCK_TOKEN).since(Addition::RowKeys),
+    function("phantom.lock_token() -> int8 stable", LOCK_TOKEN).oid(oids::LOCK_TOKEN),
 ];

@@ -6,7 +6,7 @@ use super::definition::{Function, function};
 use super::lower;
 use crate::json::{self, Json, View};
 use crate::oids::{COLLATED_LOWER, COLLATED_UPPER, MARKED_PATTERN, SORT_KEY, VALUE_OF_SORT_KEY};
-use crate::{Addition, Array, Column, Datum, Kernel, TypeId, ValueRef, codec, record};
+use crate::{Array, Column, Datum, Kernel, TypeId, ValueRef, codec, record};
 
 /// Appends a column of an index entry, which holds the sort key if the column has a collator.
 #[inline]
@@ -121,9 +121,9 @@ kernels! {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("(anyelement, text) -> anyelement", TO_KEY).oid(SORT_KEY).since(Addition::Level(1)),
-    function("(anyelement) -> anyelement", FROM_KEY).oid(VALUE_OF_SORT_KEY).since(Addition::Level(1)),
-    function("(anyelement, text) -> anyelement", MARK).oid(MARKED_PATTERN).since(Addition::Level(1)),
-    function("(text, text) -> text", LOWER).oid(COLLATED_LOWER).since(Addition::Level(1)),
-    function("(text, text) -> text", UPPER).oid(COLLATED_UPPER).since(Addition::Level(1)),
+    function("(anyelement, text) -> anyelement", TO_KEY).oid(SORT_KEY),
+    function("(anyelement) -> anyelement", FROM_KEY).oid(VALUE_OF_SORT_KEY),
+    function("(anyelement, text) -> anyelement", MARK).oid(MARKED_PATTERN),
+    function("(text, text) -> text", LOWER).oid(COLLATED_LOWER),
+    function("(text, text) -> text", UPPER).oid(COLLATED_UPPER),
 ];

@@ -4,7 +4,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::definition::{Function, function};
 use super::lanes::{Bool, Kind, Text};
-use crate::{Addition, Datum, Kernel, oids};
+use crate::{Datum, Kernel, oids};
 
 /// The arguments are the value, the domain's OID, its name in messages, its schema, its name, NOT NULL, and
 /// then the name and the result of each CHECK constraint.
@@ -39,6 +39,6 @@ const TEST: Kernel = Kernel::scalar(|arguments, _| check(arguments).map(|()| Dat
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("(VARIADIC any) -> any nonstrict", CAST).oid(oids::DOMAIN_CAST).since(Addition::UserTypes),
-    function("(VARIADIC any) -> bool nonstrict", TEST).oid(oids::DOMAIN_TEST).since(Addition::UserTypes),
+    function("(VARIADIC any) -> any nonstrict", CAST).oid(oids::DOMAIN_CAST),
+    function("(VARIADIC any) -> bool nonstrict", TEST).oid(oids::DOMAIN_TEST),
 ];

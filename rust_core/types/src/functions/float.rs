@@ -5,7 +5,7 @@ use phantom_base::{Error, Result, sqlstate};
 use super::definition::{Function, function};
 use super::division_by_zero;
 use super::lanes::{Float4, Float8, Kind, binary, by_row, unary};
-use crate::{Addition, Datum, Kernel};
+use crate::{Datum, Kernel};
 
 /// Defines the four arithmetic operators of two float types, computed in the wider one. A result of
 /// two float4 is rounded to float4 before the range check.
@@ -212,5 +212,5 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("floor(float8)", DFLOOR),
     function("sign(float8)", DSIGN),
     function("ceiling(float8)", DCEIL),
-    function("dcbrt(float8)", DCBRT).since(Addition::Level(1)),
+    function("dcbrt(float8)", DCBRT),
 ];

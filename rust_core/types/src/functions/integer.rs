@@ -3,7 +3,6 @@
 use super::definition::{Function, function};
 use super::lanes::{Int2, Int4, Int8, Kind, Text, binary, by_row, unary};
 use super::{division_by_zero, out_of_range};
-use crate::Addition;
 
 const INT2: &str = "smallint";
 const INT4: &str = "integer";
@@ -195,8 +194,8 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("gcd(int8, int8)", INT8GCD),
     function("lcm(int4, int4)", INT4LCM),
     function("lcm(int8, int8)", INT8LCM),
-    function("to_bin(int4) -> text", INT4_TO_BIN).oid(9239).yielding().since(Addition::Level(1)),
-    function("to_bin(int8) -> text", INT8_TO_BIN).oid(9240).yielding().since(Addition::Level(1)),
-    function("to_oct(int4) -> text", INT4_TO_OCT).oid(9241).yielding().since(Addition::Level(1)),
-    function("to_oct(int8) -> text", INT8_TO_OCT).oid(9242).yielding().since(Addition::Level(1)),
+    function("to_bin(int4) -> text", INT4_TO_BIN).oid(9239).yielding(),
+    function("to_bin(int8) -> text", INT8_TO_BIN).oid(9240).yielding(),
+    function("to_oct(int4) -> text", INT4_TO_OCT).oid(9241).yielding(),
+    function("to_oct(int8) -> text", INT8_TO_OCT).oid(9242).yielding(),
 ];

@@ -9,7 +9,7 @@ use phantom_text::unicode::full_lowercase;
 use super::definition::{Function, function};
 use super::lanes::{Bool, Kind, Padded, Text, binary, by_row, map1, map2};
 use super::text::lower;
-use crate::{Addition, Argument, Column, Datum, EvalContext, Kernel, Meter, Selection};
+use crate::{Argument, Column, Datum, EvalContext, Kernel, Meter, Selection};
 
 const TEXTLIKE: Kernel = Kernel::vector(
     |arguments, cx| scalar(arguments, false, cx),
@@ -242,12 +242,12 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("bpcharicnlike(bpchar, text)", BPCHARICNLIKE).ascii_variant(9718).icu_variant(9727),
     function("(text, text) -> bool", TEXTICLIKE_ASCII).oid(9003),
     function("(text, text) -> bool", TEXTICNLIKE_ASCII).oid(9004),
-    function("(text, text) -> bool", ILIKE_ICU).oid(9715).since(Addition::Level(1)),
-    function("(text, text) -> bool", NOT_ILIKE_ICU).oid(9716).since(Addition::Level(1)),
-    function("(bpchar, text) -> bool", ILIKE_ASCII).oid(9717).since(Addition::Level(1)),
-    function("(bpchar, text) -> bool", NOT_ILIKE_ASCII).oid(9718).since(Addition::Level(1)),
-    function("(bpchar, text) -> bool", ILIKE_ICU).oid(9719).since(Addition::Level(1)),
-    function("(bpchar, text) -> bool", NOT_ILIKE_ICU).oid(9727).since(Addition::Level(1)),
+    function("(text, text) -> bool", ILIKE_ICU).oid(9715),
+    function("(text, text) -> bool", NOT_ILIKE_ICU).oid(9716),
+    function("(bpchar, text) -> bool", ILIKE_ASCII).oid(9717),
+    function("(bpchar, text) -> bool", NOT_ILIKE_ASCII).oid(9718),
+    function("(bpchar, text) -> bool", ILIKE_ICU).oid(9719),
+    function("(bpchar, text) -> bool", NOT_ILIKE_ICU).oid(9727),
 ];
 
 #[cfg(test)]

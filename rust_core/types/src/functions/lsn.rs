@@ -2,9 +2,9 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
+use crate::Numeric;
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Decimal, Lsn, by_row};
-use crate::{Addition, Numeric};
 
 /// Adds a number of bytes. `of_nan` describes the operation in the error for NaN.
 fn moved(start: u64, bytes: &Numeric, of_nan: &str) -> Result<u64> {
@@ -29,8 +29,8 @@ by_row! {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("pg_lsn(numeric)", OF_NUMERIC).since(Addition::Level(1)),
-    function("pg_lsn_pli(pg_lsn, numeric)", PLUS).since(Addition::Level(1)),
-    function("numeric_pl_pg_lsn(numeric, pg_lsn)", ADDED_TO).since(Addition::Level(1)),
-    function("pg_lsn_mii(pg_lsn, numeric)", MINUS).since(Addition::Level(1)),
+    function("pg_lsn(numeric)", OF_NUMERIC),
+    function("pg_lsn_pli(pg_lsn, numeric)", PLUS),
+    function("numeric_pl_pg_lsn(numeric, pg_lsn)", ADDED_TO),
+    function("pg_lsn_mii(pg_lsn, numeric)", MINUS),
 ];

@@ -7,7 +7,7 @@ use phantom_base::{Error, Result, sqlstate};
 use super::definition::{Function, function};
 use super::lanes::{Decimal, Float8, Int4, Int8, Kind, binary, by_row, unary};
 use super::out_of_range;
-use crate::{Addition, Datum, Kernel, Meter, Numeric};
+use crate::{Datum, Kernel, Meter, Numeric};
 
 binary! {
     NUMERIC_ADD(Decimal, Decimal) -> Decimal = |a, b| a.add(b);
@@ -208,6 +208,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("scale(numeric)", NUMERIC_SCALE),
     function("min_scale(numeric)", NUMERIC_MIN_SCALE),
     function("trim_scale(numeric)", NUMERIC_TRIM_SCALE),
-    function("gcd(numeric, numeric)", GCD).since(Addition::Level(1)),
-    function("lcm(numeric, numeric)", LCM).since(Addition::Level(1)),
+    function("gcd(numeric, numeric)", GCD),
+    function("lcm(numeric, numeric)", LCM),
 ];

@@ -7,9 +7,7 @@ use super::lanes::{Bool, Int8, Kind, Oid, Text, by_row};
 use super::sets::{RowsFn, Whole};
 use crate::format::read_text;
 use crate::lexical::is_space;
-use crate::{
-    Addition, Array, Batch, Column, Datum, EvalContext, Kernel, NO_TYPMOD, Numeric, TypeId,
-};
+use crate::{Array, Batch, Column, Datum, EvalContext, Kernel, NO_TYPMOD, Numeric, TypeId};
 
 fn invalid(message: String) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
@@ -166,9 +164,9 @@ const INPUT_ERROR_INFO: RowsFn = |types, it, cx| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("parse_ident(text, bool)", PARSE_IDENT).since(Addition::Level(1)),
-    function("unistr(text)", UNISTR).since(Addition::Level(1)),
-    function("pg_size_bytes(text)", SIZE_BYTES).since(Addition::Level(1)),
-    function("pg_input_is_valid(text, text) -> bool stable", INPUT_IS_VALID).oid(9234).yielding().reads_catalog().since(Addition::Level(1)),
-    set_function("pg_input_error_info(value text, type_name text, OUT message text, OUT detail text, OUT hint text, OUT sql_error_code text) -> record stable set", INPUT_ERROR_INFO).oid(9235).yielding().reads_catalog().since(Addition::Level(1)),
+    function("parse_ident(text, bool)", PARSE_IDENT),
+    function("unistr(text)", UNISTR),
+    function("pg_size_bytes(text)", SIZE_BYTES),
+    function("pg_input_is_valid(text, text) -> bool stable", INPUT_IS_VALID).oid(9234).yielding().reads_catalog(),
+    set_function("pg_input_error_info(value text, type_name text, OUT message text, OUT detail text, OUT hint text, OUT sql_error_code text) -> record stable set", INPUT_ERROR_INFO).oid(9235).yielding().reads_catalog(),
 ];

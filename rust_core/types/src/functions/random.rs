@@ -7,7 +7,7 @@ use phantom_base::{Error, Result, sqlstate};
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Decimal, Float8, Int4, Int8, by_row};
 use crate::lexical::TO_STRING;
-use crate::{Addition, EvalContext, Numeric};
+use crate::{EvalContext, Numeric};
 
 /// A uniform number from 0 to `most`.
 pub(super) fn up_to(most: u64, cx: &EvalContext) -> u64 {
@@ -81,8 +81,8 @@ by_row! {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("random(min int4, max int4) -> int4 volatile", INT4).oid(9243).yielding().since(Addition::Level(1)),
-    function("random(min int8, max int8) -> int8 volatile", INT8).oid(9244).yielding().since(Addition::Level(1)),
-    function("random(min numeric, max numeric) -> numeric volatile", NUMERIC).oid(9245).yielding().since(Addition::Level(1)),
-    function("random_normal(mean float8 = 0, stddev float8 = 1) -> float8 volatile", NORMAL).oid(9246).yielding().since(Addition::Level(1)),
+    function("random(min int4, max int4) -> int4 volatile", INT4).oid(9243).yielding(),
+    function("random(min int8, max int8) -> int8 volatile", INT8).oid(9244).yielding(),
+    function("random(min numeric, max numeric) -> numeric volatile", NUMERIC).oid(9245).yielding(),
+    function("random_normal(mean float8 = 0, stddev float8 = 1) -> float8 volatile", NORMAL).oid(9246).yielding(),
 ];

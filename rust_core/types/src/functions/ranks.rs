@@ -5,7 +5,7 @@
 
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Int8, Kind};
-use crate::{Addition, Datum, Kernel};
+use crate::{Datum, Kernel};
 
 fn count(value: &Datum) -> f64 {
     value.as_i64().unwrap_or(0) as f64
@@ -19,8 +19,8 @@ kernels! {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("rank of counts(int8, int8, VARIADIC any) -> int8 nonstrict", RANK).oid(9225).since(Addition::Level(1)),
-    function("dense_rank of counts(int8, int8, VARIADIC any) -> int8 nonstrict", RANK).oid(9226).since(Addition::Level(1)),
-    function("percent_rank of counts(int8, int8, VARIADIC any) -> float8 nonstrict", PERCENT_RANK).oid(9227).since(Addition::Level(1)),
-    function("cume_dist of counts(int8, int8, VARIADIC any) -> float8 nonstrict", CUME_DIST).oid(9228).since(Addition::Level(1)),
+    function("rank of counts(int8, int8, VARIADIC any) -> int8 nonstrict", RANK).oid(9225),
+    function("dense_rank of counts(int8, int8, VARIADIC any) -> int8 nonstrict", RANK).oid(9226),
+    function("percent_rank of counts(int8, int8, VARIADIC any) -> float8 nonstrict", PERCENT_RANK).oid(9227),
+    function("cume_dist of counts(int8, int8, VARIADIC any) -> float8 nonstrict", CUME_DIST).oid(9228),
 ];

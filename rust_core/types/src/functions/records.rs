@@ -8,7 +8,7 @@ use super::definition::{Function, function};
 use crate::codec::comparison::packed_key;
 use crate::functions::lanes::{Bool, Int4, Kind, Oid, Text};
 use crate::record::{Encoded, altered_type, decode_as, pack};
-use crate::{Addition, Datum, EvalContext, Kernel, NO_TYPMOD, TypeId, oids};
+use crate::{Datum, EvalContext, Kernel, NO_TYPMOD, TypeId, oids};
 
 fn bytes_of(row: &Datum) -> &[u8] {
     let Datum::Packed(_, bytes) = row else { panic!("expected a row, got {row:?}") };
@@ -184,16 +184,16 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("record_gt(record, record)", GT),
     function("record_le(record, record)", LE),
     function("record_ge(record, record)", GE),
-    function("record_image_eq(record, record)", IMAGE_EQ).since(Addition::Level(1)),
-    function("record_image_ne(record, record)", IMAGE_NE).since(Addition::Level(1)),
-    function("record_image_lt(record, record)", IMAGE_LT).since(Addition::Level(1)),
-    function("record_image_gt(record, record)", IMAGE_GT).since(Addition::Level(1)),
-    function("record_image_le(record, record)", IMAGE_LE).since(Addition::Level(1)),
-    function("record_image_ge(record, record)", IMAGE_GE).since(Addition::Level(1)),
-    function("phantom.aggregated(any, int4, int4, anyelement) -> anyelement nonstrict", AGGREGATED).oid(9379).since(Addition::Level(1)),
-    function("phantom.field_text(text, int4, int4) -> text", FIELD_TEXT).oid(9378).since(Addition::Level(1)),
-    function("(VARIADIC any) -> any nonstrict", MAKE).oid(oids::MAKE_ROW).since(Addition::UserTypes),
-    function("(any, int4, text) -> any", FIELD).oid(oids::ROW_FIELD).since(Addition::UserTypes),
-    function("(any, text[]) -> record", TO_RECORD).oid(oids::ROW_TO_RECORD).since(Addition::UserTypes),
-    function("(any, bool) -> bool nonstrict", NULL_TEST).oid(oids::ROW_NULL_TEST).since(Addition::UserTypes),
+    function("record_image_eq(record, record)", IMAGE_EQ),
+    function("record_image_ne(record, record)", IMAGE_NE),
+    function("record_image_lt(record, record)", IMAGE_LT),
+    function("record_image_gt(record, record)", IMAGE_GT),
+    function("record_image_le(record, record)", IMAGE_LE),
+    function("record_image_ge(record, record)", IMAGE_GE),
+    function("phantom.aggregated(any, int4, int4, anyelement) -> anyelement nonstrict", AGGREGATED).oid(9379),
+    function("phantom.field_text(text, int4, int4) -> text", FIELD_TEXT).oid(9378),
+    function("(VARIADIC any) -> any nonstrict", MAKE).oid(oids::MAKE_ROW),
+    function("(any, int4, text) -> any", FIELD).oid(oids::ROW_FIELD),
+    function("(any, text[]) -> record", TO_RECORD).oid(oids::ROW_TO_RECORD),
+    function("(any, bool) -> bool nonstrict", NULL_TEST).oid(oids::ROW_NULL_TEST),
 ];

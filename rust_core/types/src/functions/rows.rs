@@ -4,7 +4,7 @@ use phantom_base::{Error, Result, SqlState, sqlstate};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::definition::{Function, function};
-use crate::{Addition, Datum, Kernel, NO_TYPMOD, codec, format, oids};
+use crate::{Datum, Kernel, NO_TYPMOD, codec, format, oids};
 
 /// The SQLSTATEs of TABLESAMPLE.
 const INVALID_ARGUMENT: SqlState = SqlState(*b"2202H");
@@ -79,9 +79,9 @@ fn damaged() -> Error {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("num_nulls(any)", NUM_NULLS).since(Addition::KeyCasts),
-    function("num_nonnulls(any)", NUM_NONNULLS).since(Addition::KeyCasts),
-    function("row is sampled(float4, float8, VARIADIC any) -> bool nonstrict", IS_SAMPLED).oid(oids::IS_SAMPLED).since(Addition::KeyCasts),
-    function("packed row(VARIADIC any) -> bytea nonstrict", PACK).oid(oids::PACK_ROW).since(Addition::KeyCasts),
-    function("column of a row(bytea, int4) -> any", UNPACK).oid(oids::UNPACK_ROW).since(Addition::KeyCasts),
+    function("num_nulls(any)", NUM_NULLS),
+    function("num_nonnulls(any)", NUM_NONNULLS),
+    function("row is sampled(float4, float8, VARIADIC any) -> bool nonstrict", IS_SAMPLED).oid(oids::IS_SAMPLED),
+    function("packed row(VARIADIC any) -> bytea nonstrict", PACK).oid(oids::PACK_ROW),
+    function("column of a row(bytea, int4) -> any", UNPACK).oid(oids::UNPACK_ROW),
 ];

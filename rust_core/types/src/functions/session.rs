@@ -3,7 +3,7 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::definition::{Function, function};
-use crate::{Addition, Datum, EvalContext, Kernel, Notification, Right, Securable, SequenceBounds};
+use crate::{Datum, EvalContext, Kernel, Notification, Right, Securable, SequenceBounds};
 
 const NOW: Kernel = Kernel::scalar(|_, cx| Ok(Datum::TimestampTz(cx.transaction_time)));
 const STATEMENT_TIMESTAMP: Kernel =
@@ -121,9 +121,9 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("lastval()", CURRVAL),
     function("transaction_timestamp()", NOW),
     function("statement_timestamp()", STATEMENT_TIMESTAMP),
-    function("clock_timestamp()", CLOCK_TIMESTAMP).since(Addition::KeyCasts),
+    function("clock_timestamp()", CLOCK_TIMESTAMP),
     function("pg_notify(text, text)", PG_NOTIFY),
-    function("pg_sequence_last_value(regclass)", SEQUENCE_LAST_VALUE).since(Addition::Level(1)),
+    function("pg_sequence_last_value(regclass)", SEQUENCE_LAST_VALUE),
     function("(regclass) -> int8 volatile", LAST_VALUE).oid(9060),
     function("(regclass) -> bool volatile", IS_CALLED).oid(9061),
     function("(regclass, int8, text) -> int8 volatile nonstrict", DRAWN).oid(9062),

@@ -10,7 +10,7 @@ use super::names::oid_of;
 use super::sets::{RowsFn, Whole};
 use crate::context::catalog_view::read_checked;
 use crate::format::show_stored;
-use crate::{Addition, Batch, Column, Datum, Definition, EvalContext, Kernel, TypeId, codec, oids};
+use crate::{Batch, Column, Datum, Definition, EvalContext, Kernel, TypeId, codec, oids};
 
 /// The seed with which PostgreSQL hashes partition keys.
 const SEED: u64 = 0x7A5B_2236_7996_DCFD;
@@ -210,19 +210,19 @@ const PUBLISHED: RowsFn = |types, arguments, cx| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("row_security_active(oid)", ROW_SECURITY_ACTIVE).since(Addition::RowSecurity).reads_catalog(),
-    function("row_security_active(text)", ROW_SECURITY_ACTIVE).since(Addition::RowSecurity).reads_catalog(),
+    function("row_security_active(oid)", ROW_SECURITY_ACTIVE).reads_catalog(),
+    function("row_security_active(text)", ROW_SECURITY_ACTIVE).reads_catalog(),
     function("pg_get_partkeydef(oid)", KEY_DEFINITION).reads_catalog(),
-    function("pg_get_partition_constraintdef(oid)", CONSTRAINT_DEFINITION).since(Addition::Partitions).reads_catalog(),
-    set_function("pg_partition_tree(regclass)", TREE).since(Addition::Partitions),
+    function("pg_get_partition_constraintdef(oid)", CONSTRAINT_DEFINITION).reads_catalog(),
+    set_function("pg_partition_tree(regclass)", TREE),
     // Immutable in PostgreSQL, but it must not be folded without the catalog.
-    function("pg_partition_root(regclass) -> regclass stable", ROOT).oid(3424).since(Addition::Partitions).reads_catalog(),
+    function("pg_partition_root(regclass) -> regclass stable", ROOT).oid(3424).reads_catalog(),
     set_function("pg_partition_ancestors(regclass)", ANCESTORS),
-    function("pg_get_replica_identity_index(regclass)", IDENTITY_INDEX).since(Addition::Level(1)).reads_catalog(),
-    set_function("pg_get_publication_tables(text)", PUBLISHED).since(Addition::Level(1)),
-    function("row policy(bool, VARIADIC any) -> bool stable nonstrict", POLICY).oid(oids::POLICY).since(Addition::RowSecurity),
-    function("row must satisfy(bool, VARIADIC any) -> bool stable nonstrict", REQUIRE).oid(oids::REQUIRE).since(Addition::RowSecurity),
-    function("partition of(bytea[], oid[], VARIADIC any) -> oid nonstrict", PARTITION_OF).oid(oids::PARTITION_OF).since(Addition::Partitions),
-    function("partition matches(VARIADIC any) -> bool nonstrict", PARTITION_MATCHES).oid(oids::PARTITION_MATCHES).since(Addition::Partitions),
-    function("partition hash(VARIADIC any) -> int8 nonstrict", PARTITION_HASH).oid(oids::PARTITION_HASH).since(Addition::Partitions),
+    function("pg_get_replica_identity_index(regclass)", IDENTITY_INDEX).reads_catalog(),
+    set_function("pg_get_publication_tables(text)", PUBLISHED),
+    function("row policy(bool, VARIADIC any) -> bool stable nonstrict", POLICY).oid(oids::POLICY),
+    function("row must satisfy(bool, VARIADIC any) -> bool stable nonstrict", REQUIRE).oid(oids::REQUIRE),
+    function("partition of(bytea[], oid[], VARIADIC any) -> oid nonstrict", PARTITION_OF).oid(oids::PARTITION_OF),
+    function("partition matches(VARIADIC any) -> bool nonstrict", PARTITION_MATCHES).oid(oids::PARTITION_MATCHES),
+    function("partition hash(VARIADIC any) -> int8 nonstrict", PARTITION_HASH).oid(oids::PARTITION_HASH),
 ];

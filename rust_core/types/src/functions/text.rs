@@ -5,7 +5,7 @@ pub use phantom_text::characters::{lower, upper};
 
 use super::definition::{Function, function, sql_function};
 use super::lanes::{Int4, Kind, Text, binary, unary};
-use crate::{Addition, Datum, EvalContext, Kernel, format};
+use crate::{Datum, EvalContext, Kernel, format};
 
 /// PostgreSQL's maximum text length in bytes: a gigabyte, including the header.
 const TEXT_BYTES_MAX: usize = (1 << 30) - 1;
@@ -235,9 +235,9 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("reverse(text)", TEXT_REVERSE),
     function("(text) -> text", LOWER_ASCII).oid(9001),
     function("(text) -> text", UPPER_ASCII).oid(9002),
-    sql_function("overlay(text, text, int4, int4)", "substr($1, 1, greatest($3, 0) - 1) || $2 || substr($1, $3 + $4)").since(Addition::Level(1)),
-    sql_function("overlay(text, text, int4)", "overlay($1 PLACING $2 FROM $3 FOR length($2))").since(Addition::Level(1)),
-    function("casefold(text) -> text", LOWER).oid(9265).yielding().collated("lower() function").ascii_variant(9001).since(Addition::Level(1)),
+    sql_function("overlay(text, text, int4, int4)", "substr($1, 1, greatest($3, 0) - 1) || $2 || substr($1, $3 + $4)"),
+    sql_function("overlay(text, text, int4)", "overlay($1 PLACING $2 FROM $3 FOR length($2))"),
+    function("casefold(text) -> text", LOWER).oid(9265).yielding().collated("lower() function").ascii_variant(9001),
 ];
 
 #[cfg(test)]

@@ -6,7 +6,6 @@ use std::f64::consts::LN_2;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::Addition;
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Float8, by_row};
 
@@ -101,22 +100,22 @@ by_row! {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("sinh(float8)", SINH).since(Addition::Level(1)),
-    function("cosh(float8)", COSH).since(Addition::Level(1)),
-    function("tanh(float8)", TANH).since(Addition::Level(1)),
-    function("asinh(float8)", ASINH).since(Addition::Level(1)),
-    function("acosh(float8)", ACOSH).since(Addition::Level(1)),
-    function("atanh(float8)", ATANH).since(Addition::Level(1)),
-    function("sind(float8)", SIND).since(Addition::Level(1)),
-    function("cosd(float8)", COSD).since(Addition::Level(1)),
-    function("tand(float8)", TAND).since(Addition::Level(1)),
-    function("cotd(float8)", COTD).since(Addition::Level(1)),
-    function("asind(float8)", ASIND).since(Addition::Level(1)),
-    function("acosd(float8)", ACOSD).since(Addition::Level(1)),
-    function("atand(float8)", ATAND).since(Addition::Level(1)),
-    function("atan2d(float8, float8)", ATAN2D).since(Addition::Level(1)),
-    function("erf(float8) -> float8", ERF).oid(9230).yielding().since(Addition::Level(1)),
-    function("erfc(float8) -> float8", ERFC).oid(9231).yielding().since(Addition::Level(1)),
-    function("gamma(float8) -> float8", GAMMA).oid(9232).yielding().since(Addition::Level(1)),
-    function("lgamma(float8) -> float8", LGAMMA).oid(9233).yielding().since(Addition::Level(1)),
+    function("sinh(float8)", SINH),
+    function("cosh(float8)", COSH),
+    function("tanh(float8)", TANH),
+    function("asinh(float8)", ASINH),
+    function("acosh(float8)", ACOSH),
+    function("atanh(float8)", ATANH),
+    function("sind(float8)", SIND),
+    function("cosd(float8)", COSD),
+    function("tand(float8)", TAND),
+    function("cotd(float8)", COTD),
+    function("asind(float8)", ASIND),
+    function("acosd(float8)", ACOSD),
+    function("atand(float8)", ATAND),
+    function("atan2d(float8, float8)", ATAN2D),
+    function("erf(float8) -> float8", ERF).oid(9230).yielding(),
+    function("erfc(float8) -> float8", ERFC).oid(9231).yielding(),
+    function("gamma(float8) -> float8", GAMMA).oid(9232).yielding(),
+    function("lgamma(float8) -> float8", LGAMMA).oid(9233).yielding(),
 ];

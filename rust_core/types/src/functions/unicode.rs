@@ -5,7 +5,7 @@ use unicode_normalization::UnicodeNormalization;
 
 use super::definition::{Function, function};
 use crate::kernel::GROWN_BYTES;
-use crate::{Addition, Datum, EvalContext, Kernel};
+use crate::{Datum, EvalContext, Kernel};
 
 /// The characters of the first argument in the form that the second names, by default NFC.
 fn normalized(arguments: &[Datum]) -> Result<Box<dyn Iterator<Item = char> + '_>> {
@@ -43,9 +43,9 @@ const IS_NORMALIZED: Kernel = Kernel::scalar(|arguments, _| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("normalize(text, text)", NORMALIZE).since(Addition::KeyCasts),
-    function("is_normalized(text, text)", IS_NORMALIZED).since(Addition::KeyCasts),
+    function("normalize(text, text)", NORMALIZE),
+    function("is_normalized(text, text)", IS_NORMALIZED),
     // Released nodes call these two overloads, which lack the parameter with a default.
-    function("normalize(text) -> text", NORMALIZE).oid(9723).since(Addition::KeyCasts),
-    function("is_normalized(text) -> bool", IS_NORMALIZED).oid(9724).since(Addition::KeyCasts),
+    function("normalize(text) -> text", NORMALIZE).oid(9723),
+    function("is_normalized(text) -> bool", IS_NORMALIZED).oid(9724),
 ];

@@ -8,7 +8,7 @@ use super::lanes::{Int2, Kind, Span, TimestampTz, Uuid, by_row};
 use super::times::datetime::overflow;
 use super::times::interval::shift;
 use crate::functions::definition::{Function, function};
-use crate::{Addition, Datum, EvalContext, Interval, Kernel};
+use crate::{Datum, EvalContext, Interval, Kernel};
 
 /// The epochs of versions 7 and 1, in microseconds before 2000.
 const UNIX_EPOCH_US: i64 = 946_684_800_000_000;
@@ -61,9 +61,9 @@ by_row! {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("uuidv4() -> uuid volatile", V4).oid(9258).yielding().since(Addition::Level(1)),
-    function("uuidv7() -> uuid volatile", V7).oid(9259).yielding().since(Addition::Level(1)),
-    function("uuidv7(shift interval) -> uuid volatile", V7).oid(9260).yielding().since(Addition::Level(1)),
-    function("uuid_extract_version(uuid) -> int2", VERSION).oid(9261).yielding().since(Addition::Level(1)),
-    function("uuid_extract_timestamp(uuid) -> timestamptz", TIMESTAMP).oid(9262).yielding().since(Addition::Level(1)),
+    function("uuidv4() -> uuid volatile", V4).oid(9258).yielding(),
+    function("uuidv7() -> uuid volatile", V7).oid(9259).yielding(),
+    function("uuidv7(shift interval) -> uuid volatile", V7).oid(9260).yielding(),
+    function("uuid_extract_version(uuid) -> int2", VERSION).oid(9261).yielding(),
+    function("uuid_extract_timestamp(uuid) -> timestamptz", TIMESTAMP).oid(9262).yielding(),
 ];

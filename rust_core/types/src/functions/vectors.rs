@@ -8,7 +8,7 @@ use super::definition::{Function, function};
 use super::lanes::{Bool, Float4, Float8, Int4, Kind, Vector, binary, by_row};
 use crate::float::{compare_vectors, parse_real};
 use crate::vector::{self, check_dimensions, check_element, check_same, computed, distance};
-use crate::{Addition, Array, Column, Datum, Kernel, Meter, Nulls, TypeId, ValueRef, Values};
+use crate::{Array, Column, Datum, Kernel, Meter, Nulls, TypeId, ValueRef, Values};
 
 /// Checks the operands of a distance, and charges for it.
 fn measured(a: &[f32], b: &[f32], meter: &Meter) -> Result<()> {
@@ -166,9 +166,9 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("(float8[]) -> vector", FROM_ARRAY).extension_oid(9434),
     function("(numeric[]) -> vector", FROM_ARRAY).extension_oid(9435),
     function("(vector) -> float4[]", TO_ARRAY).extension_oid(9436),
-    function("ruvector_l2_distance(vector, vector) -> float4", L2_REAL).extension_oid(9442).since(Addition::SearchTypes),
-    function("ruvector_cosine_distance(vector, vector) -> float4", COSINE_REAL).extension_oid(9443).since(Addition::SearchTypes),
-    function("ruvector_inner_product(vector, vector) -> float4", INNER_PRODUCT_REAL).extension_oid(9444).since(Addition::SearchTypes),
-    function("ruvector_l1_distance(vector, vector) -> float4", L1_REAL).extension_oid(9445).since(Addition::SearchTypes),
-    function("ruvector_dims(vector) -> int4", DIMS).extension_oid(9446).since(Addition::SearchTypes),
+    function("ruvector_l2_distance(vector, vector) -> float4", L2_REAL).extension_oid(9442),
+    function("ruvector_cosine_distance(vector, vector) -> float4", COSINE_REAL).extension_oid(9443),
+    function("ruvector_inner_product(vector, vector) -> float4", INNER_PRODUCT_REAL).extension_oid(9444),
+    function("ruvector_l1_distance(vector, vector) -> float4", L1_REAL).extension_oid(9445),
+    function("ruvector_dims(vector) -> int4", DIMS).extension_oid(9446),
 ];

@@ -9,8 +9,10 @@ pub(crate) mod support;
 
 use std::sync::LazyLock;
 
+use phantom_base::release::ReleaseLevel;
+
 use crate::oids::{FIRST_OF_INITDB, FIRST_OF_OURS};
-use crate::{Addition, TypeId, postgres};
+use crate::{TypeId, postgres};
 
 /// A procedure's volatility: what its result depends on besides its arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,8 +79,8 @@ pub struct Signature {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "independent columns of a table")]
 pub struct Properties {
-    /// The addition that brought the function, unless one of its types shows that.
-    pub since: Option<Addition>,
+    /// The release level that it needs, apart from those of its types.
+    pub since: ReleaseLevel,
     /// Whether it belongs to an extension, which PostgreSQL installs in the schema `public`.
     pub is_of_extension: bool,
     /// Whether it reads the catalog.
@@ -100,7 +102,7 @@ pub struct Properties {
 
 impl Properties {
     const NONE: Self = Self {
-        since: None,
+        since: ReleaseLevel(0),
         is_of_extension: false,
         reads_catalog: false,
         collated: None,
@@ -134,12 +136,12 @@ impl Signature {
         self.variadic().is_some_and(|ty| !ty.is_array())
     }
 
-    /// The feature bits that a node needs to run the function.
+    /// The feature word that a node needs to run the function.
     pub fn additions(&self) -> u64 {
         let columns = self.columns.iter().map(|(_, ty)| ty);
         let result = (self.kind != FunctionKind::Set).then_some(&self.ret);
         let types = self.args.iter().chain(columns).chain(result);
-        types.fold(self.properties.since.map_or(0, Addition::bit), |bits, ty| bits | ty.additions())
+        types.fold(self.properties.since.bits(), |bits, ty| bits | ty.additions())
     }
 }
 
@@ -193,9 +195,9 @@ impl<B> Builtin<B> {
         self.oid(oid)
     }
 
-    /// Refuses calls until all nodes have an addition.
-    pub const fn since(mut self, addition: Addition) -> Self {
-        self.properties.since = Some(addition);
+    /// Refuses calls until all nodes have a release level.
+    pub const fn since(mut self, level: ReleaseLevel) -> Self {
+        self.properties.since = level;
         self
     }
 

@@ -4,7 +4,6 @@
 //! travels in `RowDescription`: numeric `(precision << 16 | scale & 0x7ff) + 4`, varchar and character `n + 4`,
 //! time and timestamps `p`, interval its fields and `p`. -1 is none.
 
-mod additions;
 mod arrays;
 mod builtin;
 mod record;
@@ -14,7 +13,6 @@ use std::fmt;
 
 use phantom_base::{Error, Result, sqlstate};
 
-pub use additions::Addition;
 pub(crate) use builtin::builtin_types;
 use phantom_datetime::typmod::{interval_fields, interval_typmod, pack_interval};
 pub use record::OperatorClass;

@@ -1,6 +1,8 @@
 //! The properties of a type, and the constants and lists that follow from the records in `builtin`.
 
-use super::{Addition, Category, TypeId, builtin_types};
+use phantom_base::release::ReleaseLevel;
+
+use super::{Category, TypeId, builtin_types};
 
 /// A type's default B-tree operator class.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +32,7 @@ pub(super) struct Record {
     pub member: Option<TypeId>,
     pub class: Option<OperatorClass>,
     pub ordered_as: Option<TypeId>,
-    pub since: Option<Addition>,
+    pub since: ReleaseLevel,
     pub is_preferred: bool,
     pub has_modifiers: bool,
     pub is_oid_alias: bool,
@@ -55,7 +57,7 @@ const fn base(category: Category, length: i16) -> Record {
         member: None,
         class: None,
         ordered_as: None,
-        since: None,
+        since: ReleaseLevel(0),
         is_preferred: false,
         has_modifiers: false,
         is_oid_alias: false,
@@ -144,9 +146,10 @@ impl Record {
         Self { ordered_as: Some(other), ..self }
     }
 
-    /// The type is refused until all nodes have an addition.
-    const fn since(self, addition: Addition) -> Self {
-        Self { since: Some(addition), ..self }
+    /// The type is refused until all nodes have a release level.
+    #[allow(dead_code, reason = "only the types that the previous release lacks have it")]
+    const fn since(self, level: ReleaseLevel) -> Self {
+        Self { since: level, ..self }
     }
 
     /// The record of the array type of `element`, whose record this is.
@@ -180,7 +183,7 @@ macro_rules! derive_records {
         const LISTED: &[TypeId] = &[$(TypeId::$ty,)+ $($(TypeId::$array,)?)+];
 
         const fn built_in(ty: TypeId) -> Option<&'static Record> {
-            use {Addition::*, Category::*, TypeId as T};
+            use {Category::*, TypeId as T};
             match ty {
                 $(
                     T::$ty => Some(&const {
@@ -245,6 +248,11 @@ impl TypeId {
             None if self.is_users_array() => Some(&ENUM_ARRAY),
             None => None,
         }
+    }
+
+    /// The feature word that a node needs to handle its values.
+    pub fn additions(self) -> u64 {
+        self.record().map_or(0, |record| record.since.bits())
     }
 
     /// Whether this is a pseudo-type that stands for other types, so that no value has it.

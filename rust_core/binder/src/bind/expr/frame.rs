@@ -68,9 +68,7 @@ pub(super) fn bind(
         None if has(option::END_LAST) => FrameEnd::Last,
         None => FrameEnd::Current,
     };
-    let frame = Frame { mode, exclusion, start, end };
-    binder.dependencies.additions |= frame.additions();
-    Ok(frame)
+    Ok(Frame { mode, exclusion, start, end })
 }
 
 fn offset(

@@ -7,7 +7,7 @@ use pg_query::protobuf::{self, CommonTableExpr, CteCycleClause, SelectStmt};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, Nested, Query, Rows, Target, Test};
 use phantom_types::catalog::ROW_FIELD;
-use phantom_types::{Addition, Datum, NO_TYPMOD, TypeId};
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::nested::Selected;
 use super::rows::column;
@@ -75,8 +75,6 @@ impl Traversal {
             return Ok(all);
         }
         check_sides(union)?;
-        // An older node could not read a view with the clauses.
-        binder.dependencies.additions |= Addition::Level(1).bit();
 
         if let Some(search) = &common.search_clause {
             let keys = binder

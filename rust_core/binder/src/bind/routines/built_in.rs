@@ -5,7 +5,7 @@ use phantom_base::sync::Arc;
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::Routine;
 use phantom_query::catalog::built_in_routines::{self, DESCRIPTIONS, RANDOM};
-use phantom_types::{Addition, NO_TYPMOD, TypeId, catalog};
+use phantom_types::{NO_TYPMOD, TypeId, catalog};
 
 use crate::bind::{Binder, large_objects, strings_of};
 use crate::routine::{Callee, Code, Shape, field};
@@ -22,11 +22,10 @@ pub(super) fn with_built_in(routines: Vec<Arc<Routine>>, call: &FuncCall) -> Vec
     }
 }
 
-/// Returns whether a called routine is built in. Stored texts keep its name, and need the release that has it.
+/// Returns whether a called routine is built in. Stored texts keep the name of such a routine.
 pub fn note_call(binder: &mut Binder<'_>, routine: &Routine) -> bool {
     let is_built_in = built_in_routines::contains(routine);
     if is_built_in {
-        binder.dependencies.additions |= Addition::Level(1).bit();
         binder.routines.sets_seed |= routine.name == "setseed";
     }
     is_built_in

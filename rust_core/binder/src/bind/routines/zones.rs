@@ -195,6 +195,5 @@ pub(super) fn immutable_by_body(
     if pure.volatility != Volatility::Immutable || handles_instants(pure) {
         return None;
     }
-    binder.dependencies.additions |= phantom_types::Addition::Level(1).bit();
     Some(call)
 }

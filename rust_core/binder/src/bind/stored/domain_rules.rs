@@ -48,9 +48,6 @@ pub fn domain_named(binder: &mut Binder<'_>, name: &protobuf::TypeName) -> Optio
     let ty = binder.type_of_user(schema, word, name.location).filter(|ty| ty.is_domain())?;
     binder.rest_on(ty);
     let ty = if name.array_bounds.is_empty() { ty } else { ty.array()? };
-    if ty.is_array() {
-        binder.dependencies.additions |= phantom_types::Addition::Level(1).bit();
-    }
     binder.context.catalog.domain_column(ty.0)
 }
 

@@ -1,14 +1,12 @@
 //! Chooses the new storage of a schema change that a backfill fills (`phantom_txn::span`), before the
 //! descriptors are written.
 //!
-//! Small tables are filled afterwards by ordinary writes, which commit in one entry. So are all tables
-//! while a member runs a release that lacks a feature of backfills.
+//! Small tables are filled afterwards by ordinary writes, which commit in one entry.
 
 use phantom_base::sync::Arc;
 use phantom_exec::Fill;
 use phantom_query::catalog::{CatalogSnapshot, Index, NO_COLOCATION, Object, Table};
 use phantom_replication::entry::BoundTable;
-use phantom_replication::features::{RUNS, TABLE_QUEUES};
 use phantom_sql::schema::SchemaChange;
 use phantom_txn::catalog::{Catalog, OwnObjects};
 
@@ -17,14 +15,11 @@ use crate::session::state::Session;
 
 /// A table is large from this fraction of the size at which a transaction writes intents.
 const LARGE_FRACTION: usize = 8;
-/// A backfill writes runs. It must also lock its tables in their shards, or it would miss their last writes.
-const BACKFILLS: u64 = RUNS | TABLE_QUEUES;
 
 /// The circumstances of a schema change that decide how it fills storage.
 pub(super) struct Filling {
     sizes: Catalog,
     large_bytes: u64,
-    is_allowed: bool,
     /// Whether the transaction has written nothing. An online change reads only committed rows.
     is_first_write: bool,
 }
@@ -34,7 +29,6 @@ impl Filling {
         Self {
             sizes: sizes.clone(),
             large_bytes: (services.spans.intents_from_bytes() / LARGE_FRACTION) as u64,
-            is_allowed: services.leaders.common_features() & BACKFILLS == BACKFILLS,
             is_first_write: session.transaction.as_ref().is_none_or(|it| !it.has_written()),
         }
     }
@@ -47,9 +41,7 @@ impl Filling {
 
     /// Whether a change of distribution moves these tables' rows online.
     pub fn moves_online(&self, change: &SchemaChange, tables: &[Arc<Table>]) -> bool {
-        self.is_allowed
-            && self.is_first_write
-            && (change.forbids_transaction_block() || self.is_large(tables))
+        self.is_first_write && (change.forbids_transaction_block() || self.is_large(tables))
     }
 
     /// The storage that a backfill fills, and whether it does so online.
@@ -73,7 +65,7 @@ impl Filling {
             let Some(Object::Table(target)) = object else { return None };
             let source = catalog.table_by_oid(*oid)?;
             let is_filled = if source.storage_id == target.storage_id {
-                self.is_allowed && (is_online || self.is_large([source]))
+                is_online || self.is_large([source])
             } else {
                 // Otherwise steps copy the rows, from a hidden table with the old storage.
                 is_move && tables().all(|it| it.storage_id != source.storage_id)

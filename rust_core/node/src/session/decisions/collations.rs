@@ -3,7 +3,6 @@
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{CatalogSnapshot, Collation, Object, Strategy, Table};
 use phantom_txn::catalog::OwnObjects;
-use phantom_types::Addition;
 
 /// Checks the descriptors that a change would write.
 pub(super) fn check(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<()> {
@@ -108,16 +107,4 @@ fn check_unused(
         }
     }
     Ok(())
-}
-
-/// The features that all members need before they can read these objects' collations.
-pub(super) fn needs(objects: &OwnObjects) -> u64 {
-    let has_any = objects.iter().any(|(_, object)| match object {
-        Some(Object::Database(it)) => it.has_collations(),
-        Some(Object::Table(it)) => {
-            it.indexes.iter().flat_map(|index| &index.keys).any(|key| key.collation.is_some())
-        }
-        _ => false,
-    });
-    if has_any { Addition::Level(1).bit() } else { 0 }
 }

@@ -6,7 +6,6 @@
 //! - Joining tables share the second until they commit, and a split takes it with its tables. Under it, each side looks
 //!   for the other in the newest catalog.
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, mutant, sqlstate};
 use phantom_mvcc::key::RelationId;
@@ -44,9 +43,9 @@ pub(super) enum ColocationGuard {
 }
 
 impl ColocationGuard {
-    /// The guard of a change, if it gives tables other shards and the members' `features` allow splits.
-    pub fn of(catalog: &CatalogSnapshot, objects: &OwnObjects, features: u64) -> Option<Self> {
-        if ReleaseLevel::of(features) < ReleaseLevel(1) || mutant!("split_misses_a_joining_table") {
+    /// The guard of a change, if it gives tables other shards.
+    pub fn of(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Option<Self> {
+        if mutant!("split_misses_a_joining_table") {
             return None;
         }
         // A new partition changes its parent, which already excludes a split.

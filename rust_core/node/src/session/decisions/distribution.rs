@@ -3,10 +3,7 @@
 use phantom_base::{Error, Result, sqlstate};
 use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::CatalogSnapshot;
-use phantom_replication::features::SHARDS;
-use phantom_replication::require_features;
 use phantom_sql::schema::{CallContext, SchemaChange};
-use phantom_types::Addition;
 use phantom_wire::pg::note_call;
 
 use super::backfill::Filling;
@@ -19,7 +16,7 @@ impl Session {
     /// Resolves the session's change if it is such a call, and gives the session the call's steps.
     ///
     /// # Errors
-    /// For bad arguments, and while some member's release does not support shards.
+    /// For bad arguments.
     pub(super) fn resolve_call(
         &mut self,
         services: &TxnServices<'_>,
@@ -28,10 +25,6 @@ impl Session {
         catalog: &CatalogSnapshot,
     ) -> Result<Option<SchemaChange>> {
         let SchemaChange::Distribution(call) = change else { return Ok(None) };
-        // The control plane allocates shard groups before any descriptor is written.
-        let of_splits = if call.function.is_split() { Addition::Level(1).bit() } else { 0 };
-        require_features(SHARDS | of_splits, services.leaders.common_features())
-            .map_err(|refused| refused.to_client_error())?;
         if change.is_split() {
             check_first_write(self, change, catalog)?;
         }

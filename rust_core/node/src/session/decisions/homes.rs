@@ -1,27 +1,20 @@
 //! Homes: new schemas and databases ask for one, and a move is ordered with new relations.
 
 use phantom_base::mutant;
-use phantom_base::release::ReleaseLevel;
 use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::{CatalogSnapshot, Database, FIRST_DATABASE, Object};
 use phantom_sql::schema::{NamespaceChange, SchemaChange, with_home};
 use phantom_sql::statement::Body;
 use phantom_txn::catalog::{OwnObjects, name_key};
 use phantom_txn::leader::work::{Expected, RowPut};
-use phantom_types::{Addition, is_temporary};
+use phantom_types::is_temporary;
 
 use super::rows::put;
-use crate::session::TxnServices;
 use crate::session::catalogs::SessionCatalogs;
 use crate::session::state::Session;
 
 /// Adds the request for a home to the message of the running change, if the session's settings call for one.
-pub fn request(
-    message: Vec<u8>,
-    session: &Session,
-    services: &TxnServices<'_>,
-    catalogs: &SessionCatalogs,
-) -> Vec<u8> {
+pub fn request(message: Vec<u8>, session: &Session, catalogs: &SessionCatalogs) -> Vec<u8> {
     let settings = session.pg.settings();
     let statement = session.running.as_ref().and_then(|it| it.statement.as_ref());
     let choice = match statement.map(|it| &it.body) {
@@ -33,10 +26,8 @@ pub fn request(
         }
         _ => Some(false),
     };
-    // Python decides what the settings leave open, once all members can read a home.
-    let are_homes_known =
-        || ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1);
-    if choice.unwrap_or_else(are_homes_known) {
+    // Python decides what the settings leave open.
+    if choice.unwrap_or(true) {
         let is_optional = choice.is_none();
         with_home(message, settings.shard_copies(), is_optional, &catalogs.of_cluster(session))
     } else {
@@ -46,11 +37,7 @@ pub fn request(
 
 /// The put that orders a change of a database's home with the creation of relations in it. Its row names the home, and is
 /// absent while that is the first one. A move writes the row, and creators hold it.
-pub(super) fn database_lock(
-    catalog: &CatalogSnapshot,
-    objects: &OwnObjects,
-    features: u64,
-) -> Option<RowPut> {
+pub(super) fn database_lock(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Option<RowPut> {
     let name = |oid: u32| name_key("pg_homes", &oid.to_string());
     let row = |it: &Database| {
         (it.home != it.first_home).then(|| it.home.unwrap_or(0).to_be_bytes().to_vec())
@@ -63,7 +50,7 @@ pub(super) fn database_lock(
     }
 
     let database = catalog.database();
-    let may_move = database.oid != FIRST_DATABASE && ReleaseLevel::of(features) >= ReleaseLevel(1);
+    let may_move = database.oid != FIRST_DATABASE;
     let mut tables = objects.iter().filter_map(|(_, it)| it.as_ref()?.table());
     let creates =
         tables.any(|it| catalog.table_by_oid(it.oid).is_none() && !is_temporary(&it.schema));
@@ -75,15 +62,4 @@ pub(super) fn database_lock(
             Expected::Held(row(database).unwrap_or_default()),
         )
     })
-}
-
-/// The features that all members need before they can read these objects' homes.
-pub(super) fn needs(objects: &OwnObjects) -> u64 {
-    let home = objects.iter().find_map(|(_, object)| match object.as_ref()? {
-        Object::Table(it) => it.home(),
-        Object::Namespace(it) => it.home,
-        Object::Database(it) => it.home,
-        _ => None,
-    });
-    home.map_or(0, |_| Addition::Level(1).bit())
 }

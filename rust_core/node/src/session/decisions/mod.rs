@@ -21,7 +21,6 @@ pub(super) mod colocation;
 mod cursors;
 mod distribution;
 pub(super) mod homes;
-mod key_casts;
 mod key_types;
 pub(super) mod lookups;
 mod privileges;
@@ -29,7 +28,6 @@ pub(super) mod replication;
 pub mod routes;
 pub(super) mod rows;
 mod schema;
-mod stored_texts;
 mod templates;
 mod validation;
 

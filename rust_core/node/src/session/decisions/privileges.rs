@@ -1,29 +1,8 @@
-//! The privileges that follow from decided descriptors: USAGE on types, and those that need release level 1. An older
-//! node would ignore the latter, and drop them at its next change.
+//! Checks USAGE on types, which follows from the decided descriptors.
 
-use phantom_base::release::ReleaseLevel;
 use phantom_base::{Result, Set};
-use phantom_query::catalog::{CatalogSnapshot, Column, Declared, Object, Role};
+use phantom_query::catalog::{CatalogSnapshot, Column, Declared, Object};
 use phantom_txn::catalog::OwnObjects;
-use phantom_types::Right;
-
-/// That level, if an object has grants on columns or on a type, MAINTAIN or options of a membership.
-pub(super) fn needs(objects: &OwnObjects) -> u64 {
-    let is_needed = objects.iter().any(|(_, object)| match object {
-        Some(Object::Table(table)) => {
-            table.access.columns.is_some()
-                || table.access.all_grants().any(|it| it.rights & Right::Maintain as u16 != 0)
-        }
-        Some(Object::Role(role)) => role
-            .member_of
-            .iter()
-            .any(|it| it.inherits.or(it.may_set).is_some() || it.role == Role::MAINTAIN),
-        Some(Object::UserType(of)) => of.access.grants.is_some(),
-        Some(Object::Database(it)) => it.default_access.iter().any(|it| it.kind == "T"),
-        _ => false,
-    });
-    if is_needed { ReleaseLevel(1).bits() } else { 0 }
-}
 
 /// Checks USAGE on the types that columns, attributes, domains and signatures start to have.
 pub(super) fn check_types(

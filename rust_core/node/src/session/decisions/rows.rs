@@ -7,7 +7,6 @@ use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::{
     Access, CatalogSnapshot, FIRST_USER_OID, NO_COLOCATION, Object, Role, Table,
 };
-use phantom_replication::features::TABLE_QUEUES;
 use phantom_txn::catalog::{OwnObjects, name_key, number_key};
 use phantom_txn::leader::work::{Expected, RowPut};
 use phantom_txn::span::TableLocking;
@@ -130,7 +129,6 @@ pub(super) fn table_locking(
     catalog: &CatalogSnapshot,
     objects: &OwnObjects,
     guard: Option<&ColocationGuard>,
-    features: u64,
 ) -> Option<TableLocking> {
     let tables = objects.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid));
     let stored = tables.filter(|table| table.colocation != NO_COLOCATION);
@@ -148,7 +146,7 @@ pub(super) fn table_locking(
     let all: Map<u32, _> = stored.chain(parents).map(|it| (it.oid, it)).collect();
 
     let is_needed = has_parents || all.values().any(|it| it.is_distributed());
-    (is_needed && features & TABLE_QUEUES != 0).then(|| {
+    is_needed.then(|| {
         TableLocking::new(all.into_values(), Mode::Update)
             .with_catalog_key(guard.and_then(|it| it.exclusive_key(catalog)))
     })

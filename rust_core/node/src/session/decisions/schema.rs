@@ -16,12 +16,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Result, Set, sqlstate};
 use phantom_mvcc::key::group_of_set;
-use phantom_query::catalog::{
-    CatalogSnapshot, Distribution, ForeignKey, Index, Object, Table, Term,
-};
-use phantom_replication::features::{
-    CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, ROUTINES, SEARCH, SHARDS,
-};
+use phantom_query::catalog::{CatalogSnapshot, ForeignKey, Index, Object, Table, Term};
 use phantom_replication::require_features;
 use phantom_sql::schema::message::encode_request;
 use phantom_sql::schema::{SchemaChange, Step};
@@ -29,7 +24,6 @@ use phantom_sql::statement::{Body, Planned, Prepared};
 use phantom_txn::catalog::{Catalog, OwnObjects};
 use phantom_txn::leader::work::{Call, Query, RowPut, Work};
 use phantom_txn::span::{Backfill, Request, Switch};
-use phantom_types::TypeId;
 use phantom_wire::pg::Outcome;
 
 use super::super::catalogs::SessionCatalogs;
@@ -46,7 +40,7 @@ use super::colocation::{ColocationGuard, first_lock};
 use super::cursors::check_unused;
 use super::rows::{emptied, locking_puts, puts, shard_puts, table_locking};
 use super::templates::accept_copy;
-use super::validation::Validation;
+use super::validation::{self, Validation};
 
 impl Sessions {
     /// Starts a session's schema change by waiting for the newest catalog.
@@ -130,7 +124,7 @@ impl Sessions {
             deciding.add_notices(&call.notices);
         }
         running.procedure = Procedure::SchemaChange(Box::new(deciding));
-        let body = super::homes::request(body, session, services, &self.catalogs);
+        let body = super::homes::request(body, session, &self.catalogs);
         self.ask(id, "schema", body);
     }
 
@@ -244,8 +238,8 @@ impl Session {
             super::collations::check(&catalog, &objects)?;
             super::key_types::check(&catalog, &objects, &self.pg.settings().format().names)?;
         }
-        let features = services.leaders.common_features();
-        check_features(running.statement.as_deref(), &catalog, &objects, features)?;
+        let of_statement = running.statement.as_ref().map_or(0, |statement| statement.additions);
+        require(of_statement | needs(&objects), services)?;
         change.add_notices(&notices);
         if !steps.is_empty()
             && !self.pg.replace_steps(with_bound_steps(running.statement.as_deref(), steps))
@@ -260,12 +254,13 @@ impl Session {
         let filled = fills.iter().flat_map(|fill| fill.indexes.iter().copied()).collect();
         let rebuilt = bound.map_or_default(SchemaChange::rebuilt_indexes);
         let rules = new_rules(&catalog, &objects, rebuilt, &filled);
-        let validation = Validation::new(&catalog, database, features);
-        if let Some(puts) = validation.as_ref().and_then(|it| it.puts(bound?, &objects)) {
+        let validation = Validation::new(&catalog, database);
+        if let Some(puts) = bound.and_then(|bound| validation.puts(bound, &objects)) {
+            require(validation::needs(&puts), services)?;
             return Ok(Some(change.write(puts, Enforcement { rules, ..Enforcement::default() })));
         }
         self.new_indexes.extend(super::builds::new_indexes(&catalog, &objects));
-        let guard = ColocationGuard::of(&catalog, &objects, features);
+        let guard = ColocationGuard::of(&catalog, &objects);
         let then = Enforcement { shard_puts: shard_puts(&catalog, &objects), rules, guard };
         let has_shards = !then.shard_puts.is_empty();
 
@@ -273,13 +268,14 @@ impl Session {
         let role = role_of(&catalog, self.pg.settings().role());
         check_tables(&catalog, &objects, role)?;
         let known = emptied(&catalog, objects.iter().map(|(oid, _)| oid).filter(|_| empties));
-        let locking = table_locking(&catalog, &objects, then.guard.as_ref(), features);
+        let locking = table_locking(&catalog, &objects, then.guard.as_ref());
         let tables = changed_tables(&catalog, &objects);
-        let home_lock = super::homes::database_lock(&catalog, &objects, features);
+        let home_lock = super::homes::database_lock(&catalog, &objects);
         let mut puts = puts((&catalog, database), objects, role)?;
         puts.extend(then.guard.as_ref().and_then(|it| it.shared_lock(&catalog)));
         puts.extend(home_lock);
-        validation.inspect(|it| it.guard(&mut puts));
+        validation.guard(&mut puts);
+        require(validation::needs(&puts), services)?;
         if puts.is_empty() {
             return Ok(Some(ChangeStep::End(change.end())));
         }
@@ -335,10 +331,7 @@ impl Session {
         let parents = parents.filter_map(|oid| catalog.table_by_oid(oid).cloned());
         let tables = [Arc::clone(&table)].into_iter().chain(parents).collect();
         let planned = Arc::new(Planned::enforcing(tables, rules, formulas));
-        let needed = planned.additions;
-        if let Err(refused) = require_features(needed, services.leaders.common_features()) {
-            return Err(refused.to_client_error());
-        }
+        require(planned.additions, services)?;
 
         let before = running.progress.as_deref();
         running.progress = of_enforcement(&planned, before, &catalogs.applied).map(Box::new);
@@ -362,21 +355,10 @@ fn check_tables(catalog: &CatalogSnapshot, objects: &OwnObjects, role: u32) -> R
     super::privileges::check_types(catalog, objects, role)
 }
 
-/// Refuses a change that needs more than the `features` of all members.
-fn check_features(
-    statement: Option<&Prepared>,
-    catalog: &CatalogSnapshot,
-    objects: &OwnObjects,
-    features: u64,
-) -> Result<()> {
-    let needed = needs(objects)
-        | statement.map_or(0, |statement| statement.additions)
-        | super::homes::needs(objects)
-        | super::collations::needs(objects)
-        | super::privileges::needs(objects)
-        | super::key_casts::needs(catalog, objects)
-        | super::stored_texts::needs(catalog, objects);
-    require_features(needed, features).map_err(|refused| refused.to_client_error())
+/// Refuses a change unless all members have announced a feature word.
+fn require(needed: u64, services: &TxnServices<'_>) -> Result<()> {
+    require_features(needed, services.leaders.common_features())
+        .map_err(|refused| refused.to_client_error())
 }
 
 fn partitions_changed() -> Error {
@@ -414,62 +396,14 @@ fn has_other_partitions(
     }
 }
 
-/// `SEARCH_TYPES`, if a table's mapping or indexes need it. The mapping's format is its first member.
-fn search_types(table: &phantom_query::catalog::Table) -> u64 {
-    let has_new = table.search_mapping.as_ref().is_some_and(|it| it.starts_with(r#"{"format":"#))
-        || table.indexes.iter().any(|index| index.method.hnsw().is_some_and(|it| !it.is_plain()));
-    if has_new { phantom_replication::features::SEARCH_TYPES } else { 0 }
-}
-
-/// The features that every member must support before these objects are written. An older release would
-/// misread a new kind of index and skip its entries, fail to read a catalog with enum types, or apply a
-/// foreign key's new options wrongly.
+/// The feature word that all members need before they can read these objects.
 fn needs(objects: &OwnObjects) -> u64 {
     let needs = |object: &Object| match object {
-        Object::Table(table) => {
-            let is_plain = table.foreign_keys.iter().all(ForeignKey::is_plain)
-                && table.checks.iter().all(|check| !check.is_not_valid);
-            let of_indexes = if table.has_formulas() { FORMULAS } else { 0 };
-            let is_lsn = |ty| [TypeId::PG_LSN, TypeId::PG_LSN_ARRAY].contains(&ty);
-            let of_types = if table.columns.iter().any(|it| is_lsn(it.ty)) { LSNS } else { 0 };
-            let of_shards = if table.distribution == Distribution::Local { 0 } else { SHARDS };
-            let of_keys = if table.prefixes.is_empty() { 0 } else { CACHE };
-            let of_search = if table.search_mapping.is_some() { SEARCH } else { 0 };
-            let has_vectors = table.columns.iter().any(|it| it.ty.has_vectors());
-            let of_vectors = if has_vectors { phantom_replication::features::VECTORS } else { 0 };
-            let includes = table.indexes.iter().any(|index| !index.included.is_empty());
-            let of_options = if includes || table.has_generated() || !table.hints.is_empty() {
-                phantom_replication::features::APPLICATION_SQL
-            } else {
-                0
-            };
-            of_search
-                | search_types(table)
-                | table.additions()
-                | of_vectors
-                | of_keys
-                | of_options
-                | of_shards
-                | of_types
-                | of_indexes
-                | if is_plain { 0 } else { CONSTRAINTS }
+        Object::Table(table) => table.additions(),
+        Object::UserType(of) => {
+            of.columns.iter().fold(0, |bits, column| bits | column.ty.additions())
         }
-        // A column of an enum type implies that the type exists, so tables need no such check.
-        Object::UserType(of) if of.ty().is_enum() => ENUMERATIONS,
-        Object::UserType(of) => of
-            .columns
-            .iter()
-            .filter_map(|it| it.ty.addition())
-            .fold(phantom_replication::features::USER_TYPES, |bits, it| bits | it.bit()),
-        Object::Database(it) if it.has_options() || !it.publications.is_empty() => {
-            phantom_types::Addition::Level(1).bit()
-        }
-        Object::Database(it) if it.has_defaults() => {
-            DATABASES | phantom_replication::features::DATABASE_DEFAULTS
-        }
-        Object::Database(_) => DATABASES,
-        // Likewise, a trigger or a stored call implies that its routine exists.
-        Object::Routine(routine) => ROUTINES | routine.additions(),
+        Object::Routine(routine) => routine.additions(),
         _ => 0,
     };
     objects.iter().filter_map(|(_, object)| object.as_ref()).fold(0, |all, it| all | needs(it))
@@ -531,45 +465,4 @@ fn new_rules(
         (!rules.is_empty()).then_some((*oid, rules))
     };
     objects.iter().filter_map(of_table).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use phantom_query::catalog::{Deferral, Formula, Referential, UserType};
-
-    use super::*;
-
-    #[test]
-    fn changes_that_older_releases_would_misread_wait_for_all_members() {
-        let condition = Some(Formula { text: "($1 > 0)".into(), shown: "$1 > 0".into() });
-        let partial = Index { condition, ..Index::default() };
-        let table = |index| Table { indexes: vec![index], ..Table::default() }.into();
-        let (plain, partial): (Object, Object) = (table(Index::default()), table(partial));
-        let mood = UserType {
-            oid: 20_002,
-            version: 1,
-            schema: "public".to_owned(),
-            name: "mood".to_owned(),
-            labels: Arc::default(),
-            comment: None,
-            ..UserType::default()
-        };
-        assert_eq!(needs(&vec![(1, None), (2, Some(plain.clone()))]), 0);
-        assert_eq!(needs(&vec![(1, Some(partial)), (2, Some(plain))]), FORMULAS);
-        let reference = Table { distribution: Distribution::Reference, ..Table::default() };
-        assert_eq!(needs(&vec![(1, Some(reference.into()))]), SHARDS);
-        assert_eq!(needs(&vec![(20_002, Some(mood.into()))]), ENUMERATIONS);
-        let key = ForeignKey::default();
-        for (key, needed) in [
-            (ForeignKey { on_update: Referential::Cascade, ..key.clone() }, 0),
-            (ForeignKey { on_update: Referential::SetDefault, ..key.clone() }, CONSTRAINTS),
-            (ForeignKey { set_columns: vec![1], ..key.clone() }, CONSTRAINTS),
-            (ForeignKey { deferral: Deferral::Possible, ..key.clone() }, CONSTRAINTS),
-            (ForeignKey { is_full: true, ..key.clone() }, CONSTRAINTS),
-            (ForeignKey { is_not_valid: true, ..key }, CONSTRAINTS),
-        ] {
-            let child = Table { foreign_keys: vec![key], ..Table::default() };
-            assert_eq!(needs(&vec![(3, Some(child.into()))]), needed);
-        }
-    }
 }

@@ -11,11 +11,9 @@ use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::{CatalogSnapshot, Position, Table};
 use phantom_replication::entry::BoundTable;
-use phantom_replication::require_features;
 use phantom_txn::catalog::{OwnObjects, number_key};
 use phantom_txn::leader::work::{Expected, RowPut};
 use phantom_txn::span::{Backfill, Request, Switch, TableLocking};
-use phantom_types::Addition;
 
 use super::Decision;
 use super::change::{Change, ChangeStep, Enforcement};
@@ -97,8 +95,6 @@ pub(super) fn accept_copy(
     let Some(running) = session.running.as_mut() else { return Ok(None) };
     let Some(change) = running.procedure.change_mut() else { return Ok(None) };
     let Some((catalog, _)) = change.basis() else { return Ok(None) };
-    require_features(Addition::Level(1).bit(), services.leaders.common_features())
-        .map_err(|refused| refused.to_client_error())?;
 
     // Lock the template's tables, and have the change decided again.
     let contents = template.contents(&catalog, &decision.objects)?;

@@ -18,7 +18,7 @@
 //! grouping  [keys, aggregates, having]       aggregate  [procedure, arguments, distinct, filter, type], then [sort, keys] with an ORDER BY,
 //!           or its phase: 1 partial, 2 final
 //! window    [relation, partition, order, sort, frame, [[procedure, arguments, filter, type]..]]
-//! frame     [by_rows, start, end], and from release level 1 also [.., by_groups, exclusion]
+//! frame     [by_rows, start, end], or unless it is basic [.., by_groups, exclusion]
 //!           an end is [0] first | [1, offset] before | [2] current | [3, offset] behind | [4] last
 //! target    [expr, name, hidden, origin table, origin attnum]     sort key  [target, descending, nulls_first]
 //! expr      [tag, type, typmod, ..]          null marks an absent field

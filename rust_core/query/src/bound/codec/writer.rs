@@ -166,7 +166,7 @@ impl Writer {
         self.list(&window.partition, Self::expr)?;
         self.list(&window.order, Self::expr)?;
         self.sort(&window.sort)?;
-        let is_basic = window.frame.additions() == 0;
+        let is_basic = window.frame.is_basic();
         self.out.array(if is_basic { 3 } else { 5 })?.bool(window.frame.mode == FrameMode::Rows)?;
         self.frame_end(&window.frame.start)?;
         self.frame_end(&window.frame.end)?;

@@ -53,11 +53,6 @@ impl Hnsw {
         if self.is_ivfflat { "ivfflat" } else { "hnsw" }
     }
 
-    /// Whether it is `USING hnsw` on a column of type `vector`, which every release with vectors reads.
-    pub fn is_plain(self) -> bool {
-        self.ty == TypeId::VECTOR && !self.is_ivfflat
-    }
-
     /// Whether `ivfflat.probes` covers all its lists. pgvector's search is then exact, so the graph must not serve it.
     pub fn is_probed_whole(self, probes: u32) -> bool {
         self.is_ivfflat && probes >= u32::from(self.m.unwrap_or(DEFAULT_LISTS))
@@ -180,11 +175,6 @@ impl Table {
     /// Whether it has an `hnsw` index.
     pub fn has_hnsw(&self) -> bool {
         self.indexes.iter().any(|index| index.method.hnsw().is_some())
-    }
-
-    /// Whether it has one with a predicate.
-    pub(super) fn has_partial_hnsw(&self) -> bool {
-        self.indexes.iter().any(|index| index.method.hnsw().is_some() && index.condition.is_some())
     }
 
     /// Checks that the columns of its `hnsw` indexes fit them, as they may not after ALTER COLUMN.

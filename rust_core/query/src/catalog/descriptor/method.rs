@@ -4,9 +4,9 @@ use minicbor::decode::Error as DecodeError;
 use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, sqlstate};
+use phantom_types::TypeId;
 use phantom_types::functions::extensions::{BLOOM_MARKER, BTREE_GIN_MARKER, BTREE_GIST_MARKER};
 use phantom_types::inverted::{Class, VERSION};
-use phantom_types::{Addition, TypeId};
 use std::borrow::Cow;
 
 use super::{Hnsw, Table};
@@ -283,29 +283,11 @@ impl Table {
         })
     }
 
-    /// The feature bits of the additions that its columns and indexes use.
+    /// The feature word that the types of its columns and index keys need.
     pub fn additions(&self) -> u64 {
         let expressions = self.indexes.iter().flat_map(|index| &index.expressions);
         let types = self.columns.iter().map(|it| it.ty).chain(expressions.map(|it| it.ty));
-        let additions = types
-            .filter_map(TypeId::addition)
-            .chain(self.security.is_used().then_some(Addition::RowSecurity))
-            .chain((self.is_view() && !self.hints.is_empty()).then_some(Addition::RowSecurity))
-            .chain(
-                (self.has_inheritance() || self.checks.iter().any(|it| it.is_no_inherit))
-                    .then_some(Addition::Level(1)),
-            )
-            .chain(self.is_in_partition_tree().then_some(Addition::Partitions))
-            .chain(self.is_materialized().then_some(Addition::MaterializedViews))
-            .chain(self.has_newer_constraints().then_some(Addition::Level(1)))
-            .chain(self.uses_classes_of(BTREE_GIST_MARKER).then_some(Addition::Level(1)))
-            .chain(self.uses_classes_of(BLOOM_MARKER).then_some(Addition::Level(1)))
-            .chain(self.of_type().map(|_| Addition::Level(1)))
-            .chain(self.included_in_key().next().map(|_| Addition::Level(1)))
-            .chain(self.statistics.first().map(|_| Addition::Level(1)))
-            .chain(self.has_partial_hnsw().then_some(Addition::Level(1)))
-            .chain(self.has_inverted().then_some(Addition::Inverted));
-        additions.fold(0, |bits, addition| bits | addition.bit())
+        types.fold(0, |bits, ty| bits | ty.additions())
     }
 
     /// Checks that the columns of its indexes fit their methods, as they may not after ALTER COLUMN.

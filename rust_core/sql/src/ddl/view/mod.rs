@@ -8,7 +8,7 @@ use pg_query::protobuf::{self, ViewCheckOption};
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{JoinTree, Query, ROW_KEY, Rows};
 use phantom_query::catalog::{Column, Hint, Table, View, ViewTable};
-use phantom_types::{Addition, KEPT_ROUTINES, TypeId, is_temporary, quoted};
+use phantom_types::{KEPT_ROUTINES, TypeId, is_temporary, quoted};
 
 use super::{hints, table, user_type};
 use crate::bind::access::check_named_tables;
@@ -88,17 +88,14 @@ fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Crea
     })
 }
 
-/// Checks that a view with this query can have some options. Earlier releases would ignore two of them.
+/// Checks that a view with this query can have some options.
 fn allow_options(
     binder: &mut Binder<'_>,
     query: &Query,
     options: &[(String, String)],
 ) -> Result<()> {
-    let has = |wanted| options.iter().any(|(name, _)| name == wanted);
-    if has(Hint::BARRIER) || has(Hint::CHECK_OPTION) {
-        binder.dependencies.additions |= Addition::Level(1).bit();
-    }
-    if has(Hint::CHECK_OPTION) { allow_check_option(binder, query) } else { Ok(()) }
+    let has_check_option = options.iter().any(|(name, _)| name == Hint::CHECK_OPTION);
+    if has_check_option { allow_check_option(binder, query) } else { Ok(()) }
 }
 
 /// Checks the options of ALTER VIEW .. SET.

@@ -4,7 +4,7 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use crate::functions::definition::{Function, function};
-use crate::{Addition, Array, Column, Datum, Kernel, TypeId};
+use crate::{Array, Column, Datum, Kernel, TypeId};
 
 /// Picks the value at a fraction of a sorted, non-empty column.
 type Pick = fn(&Column, f64) -> Result<Datum>;
@@ -78,5 +78,5 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("percentile_cont of an array(float8[], anyarray) -> anyarray nonstrict", CONTINUOUS).oid(9601),
     function("percentile_disc of an array(float8, anyarray) -> anyelement nonstrict", DISCRETE).oid(9602),
     function("percentile_disc of an array(float8[], anyarray) -> anyarray nonstrict", DISCRETE).oid(9603),
-    function("mode of an array(anyarray) -> anyelement nonstrict", MODE).oid(9604).since(Addition::KeyCasts),
+    function("mode of an array(anyarray) -> anyelement nonstrict", MODE).oid(9604),
 ];

@@ -8,7 +8,7 @@ use super::given;
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Bool, Int4, Kind};
 use crate::functions::random::up_to;
-use crate::{Addition, Array, Datum, Dimension, EvalContext, Kernel};
+use crate::{Array, Datum, Dimension, EvalContext, Kernel};
 
 fn items(array: &Array) -> Vec<usize> {
     (0..array.dimensions().first().map_or(0, |it| it.length as usize)).collect()
@@ -87,10 +87,10 @@ kernels! {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("array_reverse(anyarray) -> anyarray", REVERSE).oid(9247).yielding().since(Addition::Level(1)),
-    function("array_shuffle(anyarray) -> anyarray volatile", SHUFFLE).oid(9248).yielding().since(Addition::Level(1)),
-    function("array_sample(anyarray, int4) -> anyarray volatile", SAMPLE).oid(9249).yielding().since(Addition::Level(1)),
-    function("array_sort(anyarray) -> anyarray", SORT).oid(9250).yielding().collated("string comparison").since(Addition::Level(1)),
-    function("array_sort(array anyarray, descending bool) -> anyarray", SORT).oid(9251).yielding().collated("string comparison").since(Addition::Level(1)),
-    function("array_sort(array anyarray, descending bool, nulls_first bool) -> anyarray", SORT).oid(9252).yielding().collated("string comparison").since(Addition::Level(1)),
+    function("array_reverse(anyarray) -> anyarray", REVERSE).oid(9247).yielding(),
+    function("array_shuffle(anyarray) -> anyarray volatile", SHUFFLE).oid(9248).yielding(),
+    function("array_sample(anyarray, int4) -> anyarray volatile", SAMPLE).oid(9249).yielding(),
+    function("array_sort(anyarray) -> anyarray", SORT).oid(9250).yielding().collated("string comparison"),
+    function("array_sort(array anyarray, descending bool) -> anyarray", SORT).oid(9251).yielding().collated("string comparison"),
+    function("array_sort(array anyarray, descending bool, nulls_first bool) -> anyarray", SORT).oid(9252).yielding().collated("string comparison"),
 ];

@@ -8,7 +8,7 @@ use super::double_metaphone::codes;
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Int4, Kind, Text, by_row};
 use crate::functions::out_of_range;
-use crate::{Addition, Datum, Kernel};
+use crate::{Datum, Kernel};
 
 const LENGTH_MAX: usize = 255;
 
@@ -148,14 +148,14 @@ by_row! {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("levenshtein(text, text) -> int4", LEVENSHTEIN).extension_oid(9360).yielding().since(Addition::Level(1)),
-    function("levenshtein(text, text, int4, int4, int4) -> int4", LEVENSHTEIN).extension_oid(9361).yielding().since(Addition::Level(1)),
-    function("levenshtein_less_equal(text, text, int4) -> int4", LEVENSHTEIN).extension_oid(9362).yielding().since(Addition::Level(1)),
-    function("levenshtein_less_equal(text, text, int4, int4, int4, int4) -> int4", LEVENSHTEIN).extension_oid(9363).yielding().since(Addition::Level(1)),
-    function("soundex(text) -> text", SOUNDEX).extension_oid(9364).yielding().since(Addition::Level(1)),
-    function("text_soundex(text) -> text", SOUNDEX).extension_oid(9365).yielding().since(Addition::Level(1)),
-    function("difference(text, text) -> int4", DIFFERENCE).extension_oid(9366).yielding().since(Addition::Level(1)),
-    function("metaphone(text, int4) -> text", METAPHONE).extension_oid(9367).yielding().since(Addition::Level(1)),
-    function("dmetaphone(text) -> text", DMETAPHONE).extension_oid(9388).yielding().since(Addition::Level(1)),
-    function("dmetaphone_alt(text) -> text", DMETAPHONE_ALT).extension_oid(9389).yielding().since(Addition::Level(1)),
+    function("levenshtein(text, text) -> int4", LEVENSHTEIN).extension_oid(9360).yielding(),
+    function("levenshtein(text, text, int4, int4, int4) -> int4", LEVENSHTEIN).extension_oid(9361).yielding(),
+    function("levenshtein_less_equal(text, text, int4) -> int4", LEVENSHTEIN).extension_oid(9362).yielding(),
+    function("levenshtein_less_equal(text, text, int4, int4, int4, int4) -> int4", LEVENSHTEIN).extension_oid(9363).yielding(),
+    function("soundex(text) -> text", SOUNDEX).extension_oid(9364).yielding(),
+    function("text_soundex(text) -> text", SOUNDEX).extension_oid(9365).yielding(),
+    function("difference(text, text) -> int4", DIFFERENCE).extension_oid(9366).yielding(),
+    function("metaphone(text, int4) -> text", METAPHONE).extension_oid(9367).yielding(),
+    function("dmetaphone(text) -> text", DMETAPHONE).extension_oid(9388).yielding(),
+    function("dmetaphone_alt(text) -> text", DMETAPHONE_ALT).extension_oid(9389).yielding(),
 ];

@@ -6,7 +6,7 @@ use phantom_base::{Error, Result, sqlstate};
 use super::fill_random;
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Int4, Kind, Text};
-use crate::{Addition, Datum, EvalContext, Kernel};
+use crate::{Datum, EvalContext, Kernel};
 
 const PREFIX: &str = "$2a$";
 const COSTS: std::ops::RangeInclusive<i32> = 4..=31;
@@ -70,7 +70,7 @@ kernels! {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("crypt(text, text) -> text", CRYPT).extension_oid(9672).since(Addition::RangesAndPaths),
-    function("gen_salt(text) -> text volatile", GEN_SALT).extension_oid(9673).since(Addition::RangesAndPaths),
-    function("gen_salt(text, int4) -> text volatile", GEN_SALT).extension_oid(9674).since(Addition::RangesAndPaths),
+    function("crypt(text, text) -> text", CRYPT).extension_oid(9672),
+    function("gen_salt(text) -> text volatile", GEN_SALT).extension_oid(9673),
+    function("gen_salt(text, int4) -> text volatile", GEN_SALT).extension_oid(9674),
 ];

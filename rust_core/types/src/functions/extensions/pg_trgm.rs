@@ -6,7 +6,7 @@ use phantom_text::trigram::{self, Trigram};
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Kind, Text};
 use crate::functions::text::lower;
-use crate::{Addition, Array, Datum, EvalContext, Kernel, TypeId, oids};
+use crate::{Array, Datum, EvalContext, Kernel, TypeId, oids};
 
 /// The three measures of similarity, in the order of `TextSettings::thresholds`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,20 +72,20 @@ kernels! {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("similarity(text, text) -> float4", SIMILARITY).extension_oid(9575).since(Addition::Inverted),
-    function("word_similarity(text, text) -> float4", WORD_SIMILARITY).extension_oid(9576).since(Addition::Inverted),
-    function("strict_word_similarity(text, text) -> float4", STRICT_SIMILARITY).extension_oid(9577).since(Addition::Inverted),
-    function("similarity_op(text, text) -> bool stable", SIMILARITY_OP).extension_oid(9578).since(Addition::Inverted),
-    function("word_similarity_op(text, text) -> bool stable", WORD_OP).extension_oid(9579).since(Addition::Inverted),
-    function("word_similarity_commutator_op(text, text) -> bool stable", WORD_COMMUTATOR_OP).extension_oid(9580).since(Addition::Inverted),
-    function("strict_word_similarity_op(text, text) -> bool stable", STRICT_OP).extension_oid(9581).since(Addition::Inverted),
-    function("strict_word_similarity_commutator_op(text, text) -> bool stable", STRICT_COMMUTATOR_OP).extension_oid(9582).since(Addition::Inverted),
-    function("similarity_dist(text, text) -> float4", SIMILARITY_DIST).extension_oid(9583).since(Addition::Inverted),
-    function("word_similarity_dist_op(text, text) -> float4", WORD_DIST_OP).extension_oid(9584).since(Addition::Inverted),
-    function("word_similarity_dist_commutator_op(text, text) -> float4", WORD_DIST_COMMUTATOR_OP).extension_oid(9585).since(Addition::Inverted),
-    function("strict_word_similarity_dist_op(text, text) -> float4", STRICT_DIST_OP).extension_oid(9586).since(Addition::Inverted),
-    function("strict_word_similarity_dist_commutator_op(text, text) -> float4", STRICT_DIST_COMMUTATOR_OP).extension_oid(9587).since(Addition::Inverted),
-    function("show_trgm(text) -> text[]", SHOW_TRGM).extension_oid(9588).since(Addition::Inverted),
-    function("show_limit() -> float4 stable", SHOW_LIMIT).extension_oid(9589).since(Addition::Inverted),
-    function("set_limit(float4) -> float4 volatile", SET_LIMIT).extension_oid(oids::SET_LIMIT).since(Addition::Inverted),
+    function("similarity(text, text) -> float4", SIMILARITY).extension_oid(9575),
+    function("word_similarity(text, text) -> float4", WORD_SIMILARITY).extension_oid(9576),
+    function("strict_word_similarity(text, text) -> float4", STRICT_SIMILARITY).extension_oid(9577),
+    function("similarity_op(text, text) -> bool stable", SIMILARITY_OP).extension_oid(9578),
+    function("word_similarity_op(text, text) -> bool stable", WORD_OP).extension_oid(9579),
+    function("word_similarity_commutator_op(text, text) -> bool stable", WORD_COMMUTATOR_OP).extension_oid(9580),
+    function("strict_word_similarity_op(text, text) -> bool stable", STRICT_OP).extension_oid(9581),
+    function("strict_word_similarity_commutator_op(text, text) -> bool stable", STRICT_COMMUTATOR_OP).extension_oid(9582),
+    function("similarity_dist(text, text) -> float4", SIMILARITY_DIST).extension_oid(9583),
+    function("word_similarity_dist_op(text, text) -> float4", WORD_DIST_OP).extension_oid(9584),
+    function("word_similarity_dist_commutator_op(text, text) -> float4", WORD_DIST_COMMUTATOR_OP).extension_oid(9585),
+    function("strict_word_similarity_dist_op(text, text) -> float4", STRICT_DIST_OP).extension_oid(9586),
+    function("strict_word_similarity_dist_commutator_op(text, text) -> float4", STRICT_DIST_COMMUTATOR_OP).extension_oid(9587),
+    function("show_trgm(text) -> text[]", SHOW_TRGM).extension_oid(9588),
+    function("show_limit() -> float4 stable", SHOW_LIMIT).extension_oid(9589),
+    function("set_limit(float4) -> float4 volatile", SET_LIMIT).extension_oid(oids::SET_LIMIT),
 ];

@@ -5,7 +5,7 @@ use unicode_normalization::char::{decompose_compatible, is_combining_mark};
 
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Kind, Text};
-use crate::{Addition, Datum, Kernel};
+use crate::{Datum, Kernel};
 
 /// The first and last code of each run of characters that change.
 #[rustfmt::skip] // A table.
@@ -102,6 +102,6 @@ const UNACCENT: Kernel = Kernel::scalar(|arguments, _| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("unaccent(text) -> text stable", UNACCENT).extension_oid(9670).since(Addition::RangesAndPaths),
-    function("unaccent(text, text) -> text stable", UNACCENT).extension_oid(9671).since(Addition::RangesAndPaths),
+    function("unaccent(text) -> text stable", UNACCENT).extension_oid(9670),
+    function("unaccent(text, text) -> text stable", UNACCENT).extension_oid(9671),
 ];

@@ -9,7 +9,7 @@ use super::datetime::ordinal;
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Decimal, Kind, Text, by_row};
 use crate::type_id::numeric_modifier;
-use crate::{Addition, Datum, EvalContext, Kernel, Numeric};
+use crate::{Datum, EvalContext, Kernel, Numeric};
 
 /// The significant digits of a float.
 const FLOAT_DIGITS: usize = 15;
@@ -409,5 +409,5 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("to_char(int8, text)", INTEGER_TO_CHAR),
     function("to_char(float4, text)", FLOAT_TO_CHAR),
     function("to_char(float8, text)", FLOAT_TO_CHAR),
-    function("to_number(text, text)", TO_NUMBER).since(Addition::Level(1)),
+    function("to_number(text, text)", TO_NUMBER),
 ];

@@ -128,7 +128,7 @@ const CONCAT_WS: Kernel = Kernel::scalar(|arguments, cx| {
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("initcap(text)", INITCAP).ascii_variant(9728),
-    function("(text) -> text", INITCAP_ASCII).oid(9728).since(crate::Addition::Level(1)),
+    function("(text) -> text", INITCAP_ASCII).oid(9728),
     function("translate(text, text, text)", TRANSLATE),
     function("quote_ident(text)", QUOTE_IDENT),
     function("quote_literal(text)", QUOTE_LITERAL),

@@ -3,10 +3,10 @@
 use phantom_base::{Error, Result, Set, SqlState, sqlstate};
 
 use super::{invalid, json_text};
+use crate::Datum;
 use crate::functions::definition::{Function, function};
 use crate::json::{self, Token, Tokens};
 use crate::kernel::Kernel;
-use crate::{Addition, Datum};
 
 const DUPLICATE_KEY: SqlState = SqlState(*b"22030");
 
@@ -117,8 +117,8 @@ const WITH_UNIQUE_KEYS: Kernel = Kernel::scalar(|arguments, _| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("phantom.json_array_of(json[], bool) -> json", ARRAY).oid(9370).since(Addition::Level(1)),
-    function("phantom.json_object_of(json[], bool, bool, bool) -> json", OBJECT).oid(9371).since(Addition::Level(1)),
-    function("phantom.is_json(text, text, bool) -> bool", IS_JSON).oid(9372).since(Addition::Level(1)),
-    function("phantom.with_unique_keys(json) -> json", WITH_UNIQUE_KEYS).oid(9373).since(Addition::Level(1)),
+    function("phantom.json_array_of(json[], bool) -> json", ARRAY).oid(9370),
+    function("phantom.json_object_of(json[], bool, bool, bool) -> json", OBJECT).oid(9371),
+    function("phantom.is_json(text, text, bool) -> bool", IS_JSON).oid(9372),
+    function("phantom.with_unique_keys(json) -> json", WITH_UNIQUE_KEYS).oid(9373),
 ];

@@ -10,7 +10,7 @@ use crate::functions::sets::{Rows, RowsFn, Whole};
 use crate::packed::bytes_of;
 use crate::record::{self, Attribute};
 use crate::value::array::DIMENSIONS_MAX;
-use crate::{Addition, Batch, Datum, EvalContext, Kernel, NO_TYPMOD, TypeId, format, json, oids};
+use crate::{Batch, Datum, EvalContext, Kernel, NO_TYPMOD, TypeId, format, json, oids};
 
 /// Builds a row's object from alternating field names and values.
 const OF_FIELDS: Kernel = Kernel::scalar(|arguments, cx| {
@@ -251,14 +251,14 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     // `json_to_record` and `jsonb_to_record` are sets of one row here.
     set_function("json_to_record(json) -> record set stable nonstrict", TO_RECORD).oid(3204),
     set_function("json_to_recordset(json)", TO_RECORDSET),
-    function("jsonb_populate_record(anyelement, jsonb)", POPULATE_RECORD).since(Addition::RangesAndPaths),
-    set_function("jsonb_populate_recordset(anyelement, jsonb)", POPULATE_RECORDSET).since(Addition::RangesAndPaths),
+    function("jsonb_populate_record(anyelement, jsonb)", POPULATE_RECORD),
+    set_function("jsonb_populate_recordset(anyelement, jsonb)", POPULATE_RECORDSET),
     set_function("jsonb_to_record(jsonb) -> record set stable nonstrict", TO_RECORD).oid(3490),
     set_function("jsonb_to_recordset(jsonb)", TO_RECORDSET),
-    function("json_populate_record(anyelement, json, bool)", POPULATE_RECORD).since(Addition::RangesAndPaths),
-    set_function("json_populate_recordset(anyelement, json, bool)", POPULATE_RECORDSET).since(Addition::RangesAndPaths),
+    function("json_populate_record(anyelement, json, bool)", POPULATE_RECORD),
+    set_function("json_populate_recordset(anyelement, json, bool)", POPULATE_RECORDSET),
     function("(VARIADIC any) -> json stable nonstrict", OF_FIELDS).oid(oids::ROW_TO_JSON),
     // For the rows of tables. Only the binder calls these two.
-    set_function("populate a row(record, anyelement) -> record set stable nonstrict", POPULATE_ROW).oid(oids::POPULATE_ROW).since(Addition::RangesAndPaths),
-    set_function("populate rows(record, anyelement) -> record set stable nonstrict", POPULATE_ROWS).oid(oids::POPULATE_ROWS).since(Addition::RangesAndPaths),
+    set_function("populate a row(record, anyelement) -> record set stable nonstrict", POPULATE_ROW).oid(oids::POPULATE_ROW),
+    set_function("populate rows(record, anyelement) -> record set stable nonstrict", POPULATE_ROWS).oid(oids::POPULATE_ROWS),
 ];

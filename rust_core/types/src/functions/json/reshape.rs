@@ -7,7 +7,7 @@ use crate::functions::arrays::given;
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Bool, Kind};
 use crate::json::{self, Token, Tokens, View};
-use crate::{Addition, Datum, EvalContext, Kernel, TypeId};
+use crate::{Datum, EvalContext, Kernel, TypeId};
 
 /// The keys and values of `json_object`, in turns.
 fn members(arguments: &[Datum]) -> Result<Vec<Datum>> {
@@ -156,14 +156,14 @@ kernels! {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("json_object(text[])", OBJECT).since(Addition::Level(1)),
-    function("json_object(text[], text[])", OBJECT).since(Addition::Level(1)),
-    function("jsonb_object(text[])", OBJECT).since(Addition::Level(1)),
-    function("jsonb_object(text[], text[])", OBJECT).since(Addition::Level(1)),
-    function("array_to_json(anyarray, bool)", TO_LINES).since(Addition::Level(1)),
-    function("row_to_json(record, bool)", TO_LINES).since(Addition::Level(1)),
-    function("json_strip_nulls(json)", STRIP_NULLS).since(Addition::Level(1)),
-    function("jsonb_set_lax(jsonb, text[], jsonb, bool, text)", SET_LAX).since(Addition::Level(1)),
-    function("json_strip_nulls(target json, strip_in_arrays bool) -> json", STRIP_NULLS).oid(9263).yielding().since(Addition::Level(1)),
-    function("jsonb_strip_nulls(target jsonb, strip_in_arrays bool) -> jsonb", STRIP_NULLS).oid(9264).yielding().since(Addition::Level(1)),
+    function("json_object(text[])", OBJECT),
+    function("json_object(text[], text[])", OBJECT),
+    function("jsonb_object(text[])", OBJECT),
+    function("jsonb_object(text[], text[])", OBJECT),
+    function("array_to_json(anyarray, bool)", TO_LINES),
+    function("row_to_json(record, bool)", TO_LINES),
+    function("json_strip_nulls(json)", STRIP_NULLS),
+    function("jsonb_set_lax(jsonb, text[], jsonb, bool, text)", SET_LAX),
+    function("json_strip_nulls(target json, strip_in_arrays bool) -> json", STRIP_NULLS).oid(9263).yielding(),
+    function("jsonb_strip_nulls(target jsonb, strip_in_arrays bool) -> jsonb", STRIP_NULLS).oid(9264).yielding(),
 ];

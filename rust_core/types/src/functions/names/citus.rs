@@ -4,7 +4,7 @@ use phantom_base::{Error, sqlstate};
 
 use super::oid_of;
 use crate::functions::definition::{Function, function};
-use crate::{Addition, Datum, Kernel};
+use crate::{Datum, Kernel};
 
 /// `citus_version()`
 pub(crate) const VERSION: Kernel = Kernel::scalar(|_, _| {
@@ -49,6 +49,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("get_shard_id_for_distribution_column(regclass) -> int8 stable nonstrict", SHARD_ID).oid(9204).reads_catalog(),
     function("get_shard_id_for_distribution_column(regclass, text) -> int8 stable nonstrict", SHARD_ID).oid(9205).reads_catalog(),
     function("get_shard_id_for_distribution_column(regclass, any) -> int8 stable nonstrict", SHARD_ID).oid(9206).reads_catalog(),
-    function("column_to_column_name(regclass, text) -> text stable", COLUMN_NAME).oid(9207).since(Addition::KeyCasts).reads_catalog(),
-    function("column_name_to_column(regclass, text) -> text stable", COLUMN_NAME).oid(9208).since(Addition::KeyCasts).reads_catalog(),
+    function("column_to_column_name(regclass, text) -> text stable", COLUMN_NAME).oid(9207).reads_catalog(),
+    function("column_name_to_column(regclass, text) -> text stable", COLUMN_NAME).oid(9208).reads_catalog(),
 ];

@@ -5,7 +5,7 @@ use super::system::defined;
 use crate::Definition;
 use crate::functions::definition::{Function, function, sql_function};
 use crate::kernel::Kernel;
-use crate::{Addition, Array, Datum, TypeId};
+use crate::{Array, Datum, TypeId};
 use phantom_base::Error;
 
 /// `oidvectortypes(oidvector)`
@@ -73,22 +73,22 @@ const STATISTICS_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("pg_index_column_has_property(regclass, int4, text)", INDEX_COLUMN_PROPERTY).reads_catalog().since(Addition::Level(1)),
-    function("oidvectortypes(oidvector)", TYPE_NAMES).reads_catalog().since(Addition::Level(1)),
-    sql_function("getdatabaseencoding()", "'UTF8'").since(Addition::Level(1)),
+    function("pg_index_column_has_property(regclass, int4, text)", INDEX_COLUMN_PROPERTY).reads_catalog(),
+    function("oidvectortypes(oidvector)", TYPE_NAMES).reads_catalog(),
+    sql_function("getdatabaseencoding()", "'UTF8'"),
     // No transaction waits for a safe snapshot.
-    sql_function("pg_safe_snapshot_blocking_pids(int4)", "'{}'").since(Addition::Level(1)),
-    sql_function("pg_jit_available()", "false").since(Addition::Level(1)),
-    sql_function("pg_current_logfile()", "NULL").since(Addition::Level(1)),
-    function("phantom.conflict_query(oid) -> text stable", CONFLICT_QUERY).oid(9387).reads_catalog().since(Addition::Level(1)),
+    sql_function("pg_safe_snapshot_blocking_pids(int4)", "'{}'"),
+    sql_function("pg_jit_available()", "false"),
+    sql_function("pg_current_logfile()", "NULL"),
+    function("phantom.conflict_query(oid) -> text stable", CONFLICT_QUERY).oid(9387).reads_catalog(),
     function("pg_statistics_obj_is_visible(oid)", STATISTICS_IS_VISIBLE).reads_catalog(),
     function("pg_get_statisticsobjdef_columns(oid)", STATISTICS_KEYS).reads_catalog(),
-    function("pg_get_statisticsobjdef(oid)", STATISTICS).reads_catalog().since(Addition::Level(1)),
-    function("pg_get_statisticsobjdef_expressions(oid)", STATISTICS_EXPRESSIONS).reads_catalog().since(Addition::Level(1)),
-    sql_function("information_schema._pg_char_max_length(oid, int4) -> int4", "CASE WHEN $1 IN (1560, 1562) THEN nullif($2, -1) WHEN $1 IN (1042, 1043) THEN nullif($2, -1) - 4 END").oid(9380).since(Addition::Level(1)),
-    sql_function("information_schema._pg_char_octet_length(oid, int4) -> int4", "CASE WHEN $1 IN (25, 1042, 1043) THEN coalesce(4 * (nullif($2, -1) - 4), 1 << 30) END").oid(9381).since(Addition::Level(1)),
-    sql_function("information_schema._pg_numeric_precision(oid, int4) -> int4", "CASE $1 WHEN 1700 THEN (nullif($2, -1) - 4) / 65536 ELSE (ARRAY[16, 32, 64, 24, 53])[array_position(ARRAY[21, 23, 20, 700, 701], $1::int4)] END").oid(9382).since(Addition::Level(1)),
-    sql_function("information_schema._pg_numeric_precision_radix(oid, int4) -> int4", "CASE WHEN $1 = 1700 THEN 10 WHEN $1 IN (20, 21, 23, 700, 701) THEN 2 END").oid(9383).since(Addition::Level(1)),
-    sql_function("information_schema._pg_numeric_scale(oid, int4) -> int4", "CASE WHEN $1 = 1700 THEN (nullif($2, -1) - 4) % 65536 WHEN $1 IN (20, 21, 23) THEN 0 END").oid(9384).since(Addition::Level(1)),
-    sql_function("information_schema._pg_datetime_precision(oid, int4) -> int4", "CASE WHEN $1 = 1082 THEN 0 WHEN $1 IN (1083, 1114, 1184, 1186, 1266) THEN least($2 & 65535, 6) END").oid(9385).since(Addition::Level(1)),
+    function("pg_get_statisticsobjdef(oid)", STATISTICS).reads_catalog(),
+    function("pg_get_statisticsobjdef_expressions(oid)", STATISTICS_EXPRESSIONS).reads_catalog(),
+    sql_function("information_schema._pg_char_max_length(oid, int4) -> int4", "CASE WHEN $1 IN (1560, 1562) THEN nullif($2, -1) WHEN $1 IN (1042, 1043) THEN nullif($2, -1) - 4 END").oid(9380),
+    sql_function("information_schema._pg_char_octet_length(oid, int4) -> int4", "CASE WHEN $1 IN (25, 1042, 1043) THEN coalesce(4 * (nullif($2, -1) - 4), 1 << 30) END").oid(9381),
+    sql_function("information_schema._pg_numeric_precision(oid, int4) -> int4", "CASE $1 WHEN 1700 THEN (nullif($2, -1) - 4) / 65536 ELSE (ARRAY[16, 32, 64, 24, 53])[array_position(ARRAY[21, 23, 20, 700, 701], $1::int4)] END").oid(9382),
+    sql_function("information_schema._pg_numeric_precision_radix(oid, int4) -> int4", "CASE WHEN $1 = 1700 THEN 10 WHEN $1 IN (20, 21, 23, 700, 701) THEN 2 END").oid(9383),
+    sql_function("information_schema._pg_numeric_scale(oid, int4) -> int4", "CASE WHEN $1 = 1700 THEN (nullif($2, -1) - 4) % 65536 WHEN $1 IN (20, 21, 23) THEN 0 END").oid(9384),
+    sql_function("information_schema._pg_datetime_precision(oid, int4) -> int4", "CASE WHEN $1 = 1082 THEN 0 WHEN $1 IN (1083, 1114, 1184, 1186, 1266) THEN least($2 & 65535, 6) END").oid(9385),
 ];

@@ -2,7 +2,7 @@
 
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Int4, Kind, Text};
-use crate::{Addition, Datum, Kernel};
+use crate::{Datum, Kernel};
 
 /// By number: the name, the most bytes of a character, and the aliases.
 const ENCODINGS: [(&str, i32, &str); 42] = [
@@ -77,6 +77,6 @@ const NUMBER: Kernel = Kernel::scalar(|it, _| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("pg_char_to_encoding(name)", NUMBER).since(Addition::Level(1)),
-    function("pg_encoding_max_length(int4)", MAX_LENGTH).since(Addition::Level(1)),
+    function("pg_char_to_encoding(name)", NUMBER),
+    function("pg_encoding_max_length(int4)", MAX_LENGTH),
 ];

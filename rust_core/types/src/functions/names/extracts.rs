@@ -4,7 +4,7 @@ use crate::functions::definition::{Function, function, set_function};
 use crate::functions::lanes::{Kind, Text};
 use crate::functions::sets::{RowsFn, Whole};
 use crate::postgres::{FOREIGN_KEYS, SETTING_FLAGS};
-use crate::{Addition, Array, Batch, Datum, Kernel, TypeId};
+use crate::{Array, Batch, Datum, Kernel, TypeId};
 
 fn array_of<'a>(words: impl Iterator<Item = &'a str>) -> Datum {
     let words: Vec<Datum> = words.map(Datum::text).collect();
@@ -44,6 +44,6 @@ const REFERENCES: RowsFn = |types, _, cx| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("pg_settings_get_flags(text)", FLAGS).since(Addition::Level(1)),
-    set_function("pg_get_catalog_foreign_keys()", REFERENCES).since(Addition::Level(1)).reads_catalog(),
+    function("pg_settings_get_flags(text)", FLAGS),
+    set_function("pg_get_catalog_foreign_keys()", REFERENCES).reads_catalog(),
 ];

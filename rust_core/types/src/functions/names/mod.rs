@@ -14,7 +14,7 @@ use super::definition::{Function, function};
 use super::lanes::{Int4, Kind, Oid, Text};
 use super::out_of_range;
 use crate::context::catalog_view::{is_missing, read_checked};
-use crate::{Addition, Datum, Kernel, TypeId};
+use crate::{Datum, Kernel, TypeId};
 
 pub(crate) fn oid_of(datum: &Datum) -> Result<u32> {
     match datum {
@@ -82,7 +82,7 @@ const FORMAT_TYPE: Kernel = Kernel::scalar(|arguments, cx| {
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("regclass(text)", TEXT_REGCLASS).reads_catalog(),
     function("format_type(oid, int4)", FORMAT_TYPE).reads_catalog(),
-    function("to_regprocedure(text)", TO_REG).since(Addition::KeyCasts).reads_catalog(),
+    function("to_regprocedure(text)", TO_REG).reads_catalog(),
     function("to_regtype(text)", TO_REG).reads_catalog(),
     function("to_regproc(text)", TO_REG).reads_catalog(),
     function("to_regclass(text)", TO_REG).reads_catalog(),

@@ -10,7 +10,7 @@ use std::ops::Range;
 use super::ranges::bounds;
 use crate::format::range::Cut;
 use crate::functions::definition::{Function, function};
-use crate::{Addition, Datum, Kernel};
+use crate::{Datum, Kernel};
 
 /// The lowest class, which has all narrower ranges too.
 const NARROWEST: i16 = -64;
@@ -98,6 +98,6 @@ const CELL: Kernel = Kernel::scalar(|arguments, _| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("phantom.width_key(anyrange) -> int8", KEY).oid(9357).since(Addition::Level(1)),
-    function("phantom.width_cell(anyrange, int8) -> float8", CELL).oid(9358).since(Addition::Level(1)),
+    function("phantom.width_key(anyrange) -> int8", KEY).oid(9357),
+    function("phantom.width_cell(anyrange, int8) -> float8", CELL).oid(9358),
 ];

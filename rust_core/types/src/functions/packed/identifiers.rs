@@ -6,7 +6,7 @@ use crate::functions::definition::{Function, function, set_function};
 use crate::functions::sets::{RowsFn, Whole};
 use crate::packed::bytes_of;
 use crate::packed::identifiers::{POSITION_BYTES, Snapshot, number};
-use crate::{Addition, Column, Datum, Kernel, TypeId};
+use crate::{Column, Datum, Kernel, TypeId};
 
 fn id_of(value: &Datum) -> u64 {
     value.as_i64().map_or_else(|| number(bytes_of(value)), i64::cast_unsigned)
@@ -80,7 +80,7 @@ const RUNNING: RowsFn = |types, it, _| {
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("(bytea, VARIADIC any) -> tid nonstrict", OF_ROW_KEY).oid(crate::oids::TID_OF_KEY),
-    function("(anyelement) -> anyelement", CHECKED).oid(crate::oids::CHECKED_TID).since(Addition::Level(1)),
+    function("(anyelement) -> anyelement", CHECKED).oid(crate::oids::CHECKED_TID),
     function("tideq(tid, tid)", super::EQ),
     function("tidne(tid, tid)", super::NE),
     function("tidlt(tid, tid)", super::LT),

@@ -9,7 +9,7 @@ use super::text_search::configured;
 use crate::functions::definition::{Function, function, set_function};
 use crate::functions::lanes::{Kind, Text};
 use crate::functions::sets::{RowsFn, Whole};
-use crate::{Addition, Array, Batch, Datum, Kernel, TypeId};
+use crate::{Array, Batch, Datum, Kernel, TypeId};
 
 const DEFAULT_PARSER: u32 = 3722;
 
@@ -127,11 +127,11 @@ const DEBUG: RowsFn = |types, arguments, cx| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    set_function("ts_parse(text, text)", PARSE).since(Addition::TextSearch),
-    set_function("ts_parse(oid, text)", PARSE).since(Addition::Level(1)),
-    set_function("ts_token_type(oid)", TOKEN_TYPE).since(Addition::Level(1)),
-    set_function("ts_token_type(text)", TOKEN_TYPE).since(Addition::Level(1)),
-    set_function("ts_debug(config regconfig, document text, OUT alias text, OUT description text, OUT token text, OUT dictionaries text[], OUT dictionary text, OUT lexemes text[]) -> record set stable", DEBUG).oid(6183).since(Addition::Level(1)),
-    set_function("ts_debug(document text, OUT alias text, OUT description text, OUT token text, OUT dictionaries text[], OUT dictionary text, OUT lexemes text[]) -> record set stable", DEBUG).oid(6184).since(Addition::Level(1)),
-    function("ts_lexize(text, text) -> text[]", LEXIZE).oid(3723).since(Addition::Level(1)),
+    set_function("ts_parse(text, text)", PARSE),
+    set_function("ts_parse(oid, text)", PARSE),
+    set_function("ts_token_type(oid)", TOKEN_TYPE),
+    set_function("ts_token_type(text)", TOKEN_TYPE),
+    set_function("ts_debug(config regconfig, document text, OUT alias text, OUT description text, OUT token text, OUT dictionaries text[], OUT dictionary text, OUT lexemes text[]) -> record set stable", DEBUG).oid(6183),
+    set_function("ts_debug(document text, OUT alias text, OUT description text, OUT token text, OUT dictionaries text[], OUT dictionary text, OUT lexemes text[]) -> record set stable", DEBUG).oid(6184),
+    function("ts_lexize(text, text) -> text[]", LEXIZE).oid(3723),
 ];

@@ -16,7 +16,7 @@ use crate::functions::lanes::{Char, Int4, Kind, Text};
 use crate::functions::sets::{RowsFn, Whole};
 use crate::json::{self, Json, Token, Tokens, View};
 use crate::packed::{bytes_of, query_of};
-use crate::{Addition, Array, Batch, Datum, EvalContext, Kernel, TypeId};
+use crate::{Array, Batch, Datum, EvalContext, Kernel, TypeId};
 
 /// `zero_length_character_string`
 const EMPTY_STRING: SqlState = SqlState(*b"2200F");
@@ -328,7 +328,7 @@ pub(crate) const UNNEST: RowsFn = |types, arguments, _| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("phantom.texts_to_tsvector(regconfig, text[]) -> tsvector", Kernel::scalar(to_tsvector)).oid(9791).since(crate::Addition::Level(1)),
+    function("phantom.texts_to_tsvector(regconfig, text[]) -> tsvector", Kernel::scalar(to_tsvector)).oid(9791),
     function("ts_filter(tsvector, char[])", TSVECTOR_FILTER),
     function("setweight(tsvector, char, text[])", TSVECTOR_SETWEIGHT),
     function("ts_delete(tsvector, text)", TSVECTOR_DELETE),
@@ -382,7 +382,7 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("ts_headline(text, tsquery, text)", TS_HEADLINE),
     function("ts_headline(text, tsquery)", TS_HEADLINE),
     function("get_current_ts_config()", GET_CURRENT_TS_CONFIG),
-    function("ts_match_tt(text, text)", TS_MATCH_VQ).since(Addition::TextSearch),
+    function("ts_match_tt(text, text)", TS_MATCH_VQ),
     function("ts_match_tq(text, tsquery)", TS_MATCH_VQ),
     function("to_tsvector(jsonb)", TO_TSVECTOR),
     function("to_tsvector(json)", TO_TSVECTOR),
@@ -398,13 +398,13 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("phraseto_tsquery(regconfig, text)", PHRASETO_TSQUERY),
     function("websearch_to_tsquery(regconfig, text)", WEBSEARCH_TO_TSQUERY),
     function("websearch_to_tsquery(text)", WEBSEARCH_TO_TSQUERY),
-    function("ts_headline(regconfig, jsonb, tsquery, text)", TS_HEADLINE).since(Addition::Level(1)),
-    function("ts_headline(regconfig, jsonb, tsquery)", TS_HEADLINE).since(Addition::Level(1)),
-    function("ts_headline(jsonb, tsquery, text)", TS_HEADLINE).since(Addition::Level(1)),
-    function("ts_headline(jsonb, tsquery)", TS_HEADLINE).since(Addition::Level(1)),
-    function("ts_headline(regconfig, json, tsquery, text)", TS_HEADLINE).since(Addition::Level(1)),
-    function("ts_headline(regconfig, json, tsquery)", TS_HEADLINE).since(Addition::Level(1)),
-    function("ts_headline(json, tsquery, text)", TS_HEADLINE).since(Addition::Level(1)),
-    function("ts_headline(json, tsquery)", TS_HEADLINE).since(Addition::Level(1)),
-    function("ts_rewrite(tsquery, tsquery, tsquery)", TS_REWRITE).since(Addition::Level(1)),
+    function("ts_headline(regconfig, jsonb, tsquery, text)", TS_HEADLINE),
+    function("ts_headline(regconfig, jsonb, tsquery)", TS_HEADLINE),
+    function("ts_headline(jsonb, tsquery, text)", TS_HEADLINE),
+    function("ts_headline(jsonb, tsquery)", TS_HEADLINE),
+    function("ts_headline(regconfig, json, tsquery, text)", TS_HEADLINE),
+    function("ts_headline(regconfig, json, tsquery)", TS_HEADLINE),
+    function("ts_headline(json, tsquery, text)", TS_HEADLINE),
+    function("ts_headline(json, tsquery)", TS_HEADLINE),
+    function("ts_rewrite(tsquery, tsquery, tsquery)", TS_REWRITE),
 ];

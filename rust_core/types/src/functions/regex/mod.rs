@@ -16,7 +16,7 @@ use super::lanes::{Kind, Text};
 use super::sets::{RowsFn, Whole};
 use crate::regex::syntax::Flags;
 use crate::value::array::Array;
-use crate::{Addition, Argument, Column, Datum, EvalContext, Kernel, Selection, TypeId, ValueRef};
+use crate::{Argument, Column, Datum, EvalContext, Kernel, Selection, TypeId, ValueRef};
 use passes::Found;
 use pattern::Pattern;
 pub(crate) use similar::{SIMILAR_TO_ESCAPE, SIMILAR_TO_ESCAPE_WITH};
@@ -452,22 +452,22 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("regexp_count(text, text, int4, text)", REGEXP_COUNT).collated("regular expression"),
     function("regexp_like(text, text)", REGEXP_LIKE).collated("regular expression"),
     function("regexp_like(text, text, text)", REGEXP_LIKE).collated("regular expression"),
-    function("regexp_instr(text, text)", REGEXP_INSTR).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_instr(text, text, int4)", REGEXP_INSTR).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_instr(text, text, int4, int4)", REGEXP_INSTR).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_instr(text, text, int4, int4, int4)", REGEXP_INSTR).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_instr(text, text, int4, int4, int4, text)", REGEXP_INSTR).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_instr(text, text, int4, int4, int4, text, int4)", REGEXP_INSTR).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_substr(text, text)", REGEXP_SUBSTR).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_substr(text, text, int4)", REGEXP_SUBSTR).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_substr(text, text, int4, int4)", REGEXP_SUBSTR).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_substr(text, text, int4, int4, text)", REGEXP_SUBSTR).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_substr(text, text, int4, int4, text, int4)", REGEXP_SUBSTR).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_replace(text, text, text, int4, int4, text)", REGEXP_REPLACE).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_replace(text, text, text, int4, int4)", REGEXP_REPLACE).collated("regular expression").since(Addition::Level(1)),
-    function("regexp_replace(text, text, text, int4)", REGEXP_REPLACE).collated("regular expression").since(Addition::Level(1)),
-    sql_function("substring(text, text, text)", "substring($1, similar_to_escape($2, $3))").since(Addition::Level(1)),
-    sql_function("similar_escape(text, text)", "similar_to_escape($1, coalesce($2, chr(92)))").since(Addition::Level(1)),
+    function("regexp_instr(text, text)", REGEXP_INSTR).collated("regular expression"),
+    function("regexp_instr(text, text, int4)", REGEXP_INSTR).collated("regular expression"),
+    function("regexp_instr(text, text, int4, int4)", REGEXP_INSTR).collated("regular expression"),
+    function("regexp_instr(text, text, int4, int4, int4)", REGEXP_INSTR).collated("regular expression"),
+    function("regexp_instr(text, text, int4, int4, int4, text)", REGEXP_INSTR).collated("regular expression"),
+    function("regexp_instr(text, text, int4, int4, int4, text, int4)", REGEXP_INSTR).collated("regular expression"),
+    function("regexp_substr(text, text)", REGEXP_SUBSTR).collated("regular expression"),
+    function("regexp_substr(text, text, int4)", REGEXP_SUBSTR).collated("regular expression"),
+    function("regexp_substr(text, text, int4, int4)", REGEXP_SUBSTR).collated("regular expression"),
+    function("regexp_substr(text, text, int4, int4, text)", REGEXP_SUBSTR).collated("regular expression"),
+    function("regexp_substr(text, text, int4, int4, text, int4)", REGEXP_SUBSTR).collated("regular expression"),
+    function("regexp_replace(text, text, text, int4, int4, text)", REGEXP_REPLACE).collated("regular expression"),
+    function("regexp_replace(text, text, text, int4, int4)", REGEXP_REPLACE).collated("regular expression"),
+    function("regexp_replace(text, text, text, int4)", REGEXP_REPLACE).collated("regular expression"),
+    sql_function("substring(text, text, text)", "substring($1, similar_to_escape($2, $3))"),
+    sql_function("similar_escape(text, text)", "similar_to_escape($1, coalesce($2, chr(92)))"),
 ];
 
 #[cfg(test)]

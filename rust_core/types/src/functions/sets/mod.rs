@@ -9,7 +9,7 @@ use phantom_base::Result;
 use super::definition::{Function, set_function};
 use crate::functions::arrays;
 use crate::keywords::{CATEGORIES, LABELS_WITH_AS};
-use crate::{Addition, Batch, Column, Datum, EvalContext, Kernel, TypeId};
+use crate::{Batch, Column, Datum, EvalContext, Kernel, TypeId};
 pub(crate) use series::{
     GENERATE_SERIES, GENERATE_SERIES_NUMERIC, GENERATE_SERIES_TIMESTAMP,
     GENERATE_SERIES_TIMESTAMPTZ, GENERATE_SUBSCRIPTS,
@@ -144,5 +144,5 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     set_function("generate_series(numeric, numeric, numeric)", GENERATE_SERIES_NUMERIC),
     set_function("generate_series(numeric, numeric)", GENERATE_SERIES_NUMERIC),
     set_function("_pg_expandarray(anyarray, OUT x anyelement, OUT n int4) -> record set", EXPAND_ARRAY).oid(13_208),
-    set_function("generate_series(timestamptz, timestamptz, interval, text) -> timestamptz set", series::GENERATE_SERIES_IN_ZONE).oid(9257).yielding().since(Addition::Level(1)),
+    set_function("generate_series(timestamptz, timestamptz, interval, text) -> timestamptz set", series::GENERATE_SERIES_IN_ZONE).oid(9257).yielding(),
 ];

@@ -13,7 +13,7 @@ use crate::functions::division_by_zero;
 use crate::functions::lanes::{
     Bool, Date, Decimal, Float8, Int4, Kind, Span, Text, Time, Timestamp, TimestampTz, by_row,
 };
-use crate::{Addition, Datum, Interval, Kernel, TimeZone};
+use crate::{Datum, Interval, Kernel, TimeZone};
 
 by_row! {
     INTERVAL_UM(Span) -> Span = |a| a.negate();
@@ -249,8 +249,8 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("date_bin(interval, timestamptz, timestamptz)", TIMESTAMPTZ_BIN),
     function("extract(text, time)", EXTRACT_TIME),
     function("extract(text, interval)", EXTRACT_INTERVAL),
-    function("date_add(timestamptz, interval) -> timestamptz stable", TIMESTAMPTZ_PL_INTERVAL).oid(9253).yielding().since(Addition::Level(1)),
-    function("date_add(timestamptz, interval, text) -> timestamptz", ADD_IN_ZONE).oid(9254).yielding().since(Addition::Level(1)),
-    function("date_subtract(timestamptz, interval) -> timestamptz stable", TIMESTAMPTZ_MI_INTERVAL).oid(9255).yielding().since(Addition::Level(1)),
-    function("date_subtract(timestamptz, interval, text) -> timestamptz", SUBTRACT_IN_ZONE).oid(9256).yielding().since(Addition::Level(1)),
+    function("date_add(timestamptz, interval) -> timestamptz stable", TIMESTAMPTZ_PL_INTERVAL).oid(9253).yielding(),
+    function("date_add(timestamptz, interval, text) -> timestamptz", ADD_IN_ZONE).oid(9254).yielding(),
+    function("date_subtract(timestamptz, interval) -> timestamptz stable", TIMESTAMPTZ_MI_INTERVAL).oid(9255).yielding(),
+    function("date_subtract(timestamptz, interval, text) -> timestamptz", SUBTRACT_IN_ZONE).oid(9256).yielding(),
 ];

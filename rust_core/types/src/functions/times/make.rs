@@ -12,7 +12,7 @@ use crate::format::read_text;
 use crate::functions::definition::{Function, function, sql_function};
 use crate::functions::lanes::{Float8, Int4, Kind, Text};
 use crate::packed::bytes_of;
-use crate::{Addition, Datum, Interval, Kernel, NO_TYPMOD, TypeId};
+use crate::{Datum, Interval, Kernel, NO_TYPMOD, TypeId};
 
 const MAKE_INTERVAL: Kernel = Kernel::scalar(|arguments, _| {
     let whole = |at: usize| i64::from(Int4::of(&arguments[at]));
@@ -134,6 +134,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("make_interval(int4, int4, int4, int4, int4, int4, float8)", MAKE_INTERVAL),
     function("make_date(int4, int4, int4)", MAKE_DATE),
     function("make_time(int4, int4, float8)", MAKE_TIME),
-    function("make_timestamptz(int4, int4, int4, int4, int4, float8, text)", MAKE_TIMESTAMPTZ_IN_ZONE).since(Addition::Level(1)),
-    sql_function("timeofday()", "to_char(clock_timestamp(), 'Dy Mon DD HH24:MI:SS.US YYYY TZ')").since(Addition::Level(1)),
+    function("make_timestamptz(int4, int4, int4, int4, int4, float8, text)", MAKE_TIMESTAMPTZ_IN_ZONE),
+    sql_function("timeofday()", "to_char(clock_timestamp(), 'Dy Mon DD HH24:MI:SS.US YYYY TZ')"),
 ];

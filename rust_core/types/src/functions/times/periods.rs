@@ -1,6 +1,5 @@
 //! `OVERLAPS`. A period is given by its two ends in any order, or by one end and a length.
 
-use crate::Addition;
 use crate::functions::definition::{Function, sql_function};
 
 /// Periods overlap if one starts inside the other, or both start together. If an end is NULL, the
@@ -16,16 +15,16 @@ const LENGTHS: &str = "($1, $1 + $2) OVERLAPS ($3, $3 + $4)";
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    sql_function("overlaps(time, time, time, time)", ENDS).since(Addition::Level(1)),
-    sql_function("overlaps(time, interval, time, time)", LEFT_LENGTH).since(Addition::Level(1)),
-    sql_function("overlaps(time, time, time, interval)", RIGHT_LENGTH).since(Addition::Level(1)),
-    sql_function("overlaps(time, interval, time, interval)", LENGTHS).since(Addition::Level(1)),
-    sql_function("overlaps(timestamp, timestamp, timestamp, timestamp)", ENDS).since(Addition::Level(1)),
-    sql_function("overlaps(timestamp, interval, timestamp, timestamp)", LEFT_LENGTH).since(Addition::Level(1)),
-    sql_function("overlaps(timestamp, timestamp, timestamp, interval)", RIGHT_LENGTH).since(Addition::Level(1)),
-    sql_function("overlaps(timestamp, interval, timestamp, interval)", LENGTHS).since(Addition::Level(1)),
-    sql_function("overlaps(timestamptz, timestamptz, timestamptz, timestamptz)", ENDS).since(Addition::Level(1)),
-    sql_function("overlaps(timestamptz, interval, timestamptz, timestamptz)", LEFT_LENGTH).since(Addition::Level(1)),
-    sql_function("overlaps(timestamptz, timestamptz, timestamptz, interval)", RIGHT_LENGTH).since(Addition::Level(1)),
-    sql_function("overlaps(timestamptz, interval, timestamptz, interval)", LENGTHS).since(Addition::Level(1)),
+    sql_function("overlaps(time, time, time, time)", ENDS),
+    sql_function("overlaps(time, interval, time, time)", LEFT_LENGTH),
+    sql_function("overlaps(time, time, time, interval)", RIGHT_LENGTH),
+    sql_function("overlaps(time, interval, time, interval)", LENGTHS),
+    sql_function("overlaps(timestamp, timestamp, timestamp, timestamp)", ENDS),
+    sql_function("overlaps(timestamp, interval, timestamp, timestamp)", LEFT_LENGTH),
+    sql_function("overlaps(timestamp, timestamp, timestamp, interval)", RIGHT_LENGTH),
+    sql_function("overlaps(timestamp, interval, timestamp, interval)", LENGTHS),
+    sql_function("overlaps(timestamptz, timestamptz, timestamptz, timestamptz)", ENDS),
+    sql_function("overlaps(timestamptz, interval, timestamptz, timestamptz)", LEFT_LENGTH),
+    sql_function("overlaps(timestamptz, timestamptz, timestamptz, interval)", RIGHT_LENGTH),
+    sql_function("overlaps(timestamptz, interval, timestamptz, interval)", LENGTHS),
 ];

@@ -4,7 +4,7 @@ use pg_query::protobuf::CollateClause;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::Collation;
-use phantom_types::{Addition, Datum, FIRST_USER_OID, TypeId};
+use phantom_types::{Datum, FIRST_USER_OID, TypeId};
 
 use crate::bind::Binder;
 use crate::bind::names::qualified;
@@ -38,7 +38,6 @@ pub fn find(binder: &mut Binder<'_>, words: &[&str]) -> Result<Option<Collation>
         None => inside("pg_catalog").or_else(|| binder.path().into_iter().find_map(inside)),
     };
     if let Some(found @ Collation::Locale(_)) = found {
-        binder.dependencies.additions |= Addition::Level(1).bit();
         binder.dependencies.follows_catalog |= found.oid() >= FIRST_USER_OID;
     }
     Ok(found.map(|it| super::resolved(binder, it)))

@@ -13,7 +13,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_query::bound::{Expr, ExprKind, Pure, PureOp};
 use phantom_query::catalog::{Declared, Language, Routine, Volatility};
-use phantom_types::{Addition, EvalContext, NO_TYPMOD, TimeZone, TypeId, quoted};
+use phantom_types::{EvalContext, NO_TYPMOD, TimeZone, TypeId, quoted};
 
 use super::inline::{always_evaluates, may_fail};
 use crate::bind::expr::collation;
@@ -165,9 +165,6 @@ fn in_own_binder<T>(
         {
             return None;
         }
-        if !called.is_empty() {
-            binder.dependencies.additions |= Addition::Level(1).bit();
-        }
         // Indexes are bound for readers too, who need no right to run them.
         inner.seen.routines.clear();
     }
@@ -199,9 +196,6 @@ fn load_body(binder: &mut Binder<'_>, callee: &Arc<Callee>, routine: &Routine) -
         binder.routines.indirect.clear();
         binder.dependencies.named.clear();
         binder.dependencies.is_single_use = false;
-        if callee.domains.is_empty() {
-            binder.dependencies.additions |= Addition::Level(1).bit();
-        }
     }
     Ok(loaded)
 }

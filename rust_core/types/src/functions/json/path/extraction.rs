@@ -12,7 +12,7 @@ use crate::functions::regex::PatternCache;
 use crate::functions::sets::{RowsFn, Whole};
 use crate::json::{self, Json, View};
 use crate::kernel::Kernel;
-use crate::{Addition, Batch, Datum, EvalContext, TypeId, format, oids};
+use crate::{Batch, Datum, EvalContext, TypeId, format, oids};
 
 /// The number of arguments that describe an `Extraction`.
 const FIELDS: usize = 7;
@@ -238,8 +238,8 @@ const TABLE: RowsFn = |types, arguments, cx| {
 
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
-    function("phantom.json_extract(jsonb, jsonb, text, jsonpath, int4, bool, anyelement, bool, anyelement) -> anyelement nonstrict", EXTRACT).oid(9374).since(Addition::Level(1)),
+    function("phantom.json_extract(jsonb, jsonb, text, jsonpath, int4, bool, anyelement, bool, anyelement) -> anyelement nonstrict", EXTRACT).oid(9374),
     // For the types whose input depends on settings or on the catalog.
-    function("phantom.json_extract_stable(jsonb, jsonb, text, jsonpath, int4, bool, anyelement, bool, anyelement) -> anyelement stable nonstrict", EXTRACT).oid(9375).since(Addition::Level(1)),
-    set_function("JSON table(jsonb, jsonb) -> record set stable nonstrict", TABLE).oid(oids::JSON_TABLE).since(Addition::Level(1)),
+    function("phantom.json_extract_stable(jsonb, jsonb, text, jsonpath, int4, bool, anyelement, bool, anyelement) -> anyelement stable nonstrict", EXTRACT).oid(9375),
+    set_function("JSON table(jsonb, jsonb) -> record set stable nonstrict", TABLE).oid(oids::JSON_TABLE),
 ];

@@ -17,7 +17,7 @@ use crate::functions::sets::{RowsFn, Whole};
 use crate::json::path::Path;
 use crate::json::{self, Json, View};
 use crate::packed::text_of;
-use crate::{Addition, Column, Datum, EvalContext, Kernel, TypeId};
+use crate::{Column, Datum, EvalContext, Kernel, TypeId};
 use evaluate::{Evaluation, Halt};
 use object_ids::ObjectIds;
 
@@ -131,9 +131,9 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("jsonb_path_match(jsonb, jsonpath, jsonb, bool)", MATCH),
     function("jsonb_path_exists_opr(jsonb, jsonpath)", EXISTS),
     function("jsonb_path_match_opr(jsonb, jsonpath)", MATCH),
-    function("jsonb_path_exists_tz(jsonb, jsonpath, jsonb, bool)", EXISTS_TZ).since(Addition::Level(1)),
-    function("jsonb_path_match_tz(jsonb, jsonpath, jsonb, bool)", MATCH_TZ).since(Addition::Level(1)),
-    set_function("jsonb_path_query_tz(jsonb, jsonpath, jsonb, bool)", QUERY_TZ).since(Addition::Level(1)),
-    function("jsonb_path_query_array_tz(jsonb, jsonpath, jsonb, bool)", QUERY_ARRAY_TZ).since(Addition::Level(1)),
-    function("jsonb_path_query_first_tz(jsonb, jsonpath, jsonb, bool)", QUERY_FIRST_TZ).since(Addition::Level(1)),
+    function("jsonb_path_exists_tz(jsonb, jsonpath, jsonb, bool)", EXISTS_TZ),
+    function("jsonb_path_match_tz(jsonb, jsonpath, jsonb, bool)", MATCH_TZ),
+    set_function("jsonb_path_query_tz(jsonb, jsonpath, jsonb, bool)", QUERY_TZ),
+    function("jsonb_path_query_array_tz(jsonb, jsonpath, jsonb, bool)", QUERY_ARRAY_TZ),
+    function("jsonb_path_query_first_tz(jsonb, jsonpath, jsonb, bool)", QUERY_FIRST_TZ),
 ];
