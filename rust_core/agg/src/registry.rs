@@ -261,7 +261,7 @@ pub fn aggregate(oid: u32) -> Option<&'static Aggregate> {
 }
 
 /// The type modifier of an argument of `json_agg` that is a row converted to `json`. Packing row values
-/// instead is much slower, and another OID would fail on older nodes, which ignore the modifier.
+/// instead is much slower.
 pub const JSON_ROW_TYPMOD: i32 = 0;
 
 /// The aggregate with this OID, for a `json` argument with this type modifier.

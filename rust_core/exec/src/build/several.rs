@@ -66,7 +66,7 @@ impl Builder<'_> {
             let watch = inputs.counts.map(|counts| Watch::new((write.number, Role::Write), counts));
             parts.push(Part::Common(writer, rows, watch));
         }
-        Ok(Box::new(SeveralWrites::new(parts, earlier, query.is_merge() && join.is_none())))
+        Ok(Box::new(SeveralWrites::new(parts, earlier)))
     }
 
     /// Builds a write, whose target may have partitions.

@@ -84,7 +84,7 @@ pub struct SessionCalls {
 impl SetCall {
     /// The call that adds one row after its neighbours have ended. Its column is NULL in all other rows.
     ///
-    /// It is encoded as packed rows that are NULL. A node of an older release finds no row in those, and so gives its own result.
+    /// It is encoded as packed rows that are NULL.
     pub fn end_row() -> Self {
         let arguments = vec![Expr::null(TypeId::BYTEA)];
         Self { procedure: catalog::PACKED_ROWS, arguments, types: vec![TypeId::BOOL] }

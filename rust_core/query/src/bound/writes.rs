@@ -38,7 +38,7 @@ impl Query {
     }
 
     /// The join of a MERGE. Its first column is the number of the action for the row, and its named columns are
-    /// those of the target. Earlier releases send no join, but actions that find their own rows.
+    /// those of the target.
     pub fn merge_join(&self) -> Option<&super::Common> {
         self.with.iter().find(|it| it.query.is_merge() && !it.query.is_write())
     }

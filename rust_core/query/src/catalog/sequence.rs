@@ -24,7 +24,7 @@ pub const LAST_VALUE: u32 = 4032;
 pub enum Position {
     /// It continues after this value. Stored as eight bytes.
     After(i64),
-    /// Its next value is this one, as after `setval(.., false)`. A zero byte follows, which needs release level 1.
+    /// Its next value is this one, as after `setval(.., false)`. A zero byte follows.
     Before(i64),
 }
 

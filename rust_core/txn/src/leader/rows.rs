@@ -481,6 +481,23 @@ mod tests {
     }
 
     #[test]
+    fn an_expected_descriptor_is_compared_in_any_format() {
+        // The table `s.t` without columns, in format 1.
+        let in_format_1 =
+            |version| vec![0x8B, 1, 7, version, 8, 1, 0, 0x61, b's', 0x61, b't', 0x80, 0x80, 0x60];
+        let in_current_format = |version| Object::decode(&in_format_1(version)).unwrap().encode();
+        let is_met = |expected, bytes| {
+            let expected = Expected::Row(Some(expected));
+            let write = RowPut { expected, ..put(RelationId::TABLES, 7, b"") };
+            let found = StoredRow { bytes, version: Timestamp::MIN };
+            unmet(&write, Some(&found), Timestamp::MIN).is_none()
+        };
+        assert!(is_met(in_format_1(1), in_current_format(1)));
+        assert!(is_met(in_current_format(1), in_format_1(1)));
+        assert!(!is_met(in_format_1(1), in_current_format(2)));
+    }
+
+    #[test]
     fn rows_travel_in_parts_whatever_their_sizes() {
         let texts = [1, PART_BYTES / 2, PART_BYTES, 5, 3 * PART_BYTES, 7].map(|n| "x".repeat(n));
         let mut column = Column::with_capacity(TypeId::TEXT, texts.len());

@@ -286,3 +286,16 @@ impl<B> std::ops::Deref for Implemented<B> {
         &self.signature
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_function_needs_the_level_that_brought_it() {
+        let function = builtin("abs(int4)", ());
+        assert_eq!(function.resolve().additions(), 0);
+        let needed = function.since(ReleaseLevel::CURRENT).resolve().additions();
+        assert_eq!(ReleaseLevel::of(needed), ReleaseLevel::CURRENT);
+    }
+}

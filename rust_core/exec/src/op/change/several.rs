@@ -36,8 +36,6 @@ pub(crate) struct SeveralWrites {
     written: EarlierWrites,
     written_bytes: usize,
     count: u64,
-    /// Whether the count is that of the writes in WITH, as for a MERGE from an earlier release.
-    counts_common: bool,
     moved: Map<TableKey, Arc<[u8]>>,
 
     held: Reservation,
@@ -45,13 +43,12 @@ pub(crate) struct SeveralWrites {
 
 impl SeveralWrites {
     /// `parts` are in the order in which they run, and consult `written`.
-    pub fn new(parts: Vec<Part>, written: EarlierWrites, counts_common: bool) -> Self {
+    pub fn new(parts: Vec<Part>, written: EarlierWrites) -> Self {
         Self {
             parts: parts.into(),
             written,
             written_bytes: 0,
             count: 0,
-            counts_common,
             moved: Map::new(),
 
             held: Reservation::new("Writes in WITH"),
@@ -92,7 +89,7 @@ impl Operator for SeveralWrites {
                 (Progress::Done, _) => match self.parts.pop_front() {
                     Some(Part::Write(writer)) => self.count = self.adopt(writer, cx)?,
                     Some(Part::Common(writer, ..)) => {
-                        self.count += self.adopt(writer, cx)? * u64::from(self.counts_common);
+                        self.adopt(writer, cx)?;
                     }
                     Some(Part::Select(_)) | None => {}
                 },

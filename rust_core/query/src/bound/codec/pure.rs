@@ -6,8 +6,7 @@
 //!       | [5, sqlstate, sqlerrm, [[condition, to]..]] | [6] | [7, slot]
 //! ```
 //!
-//! A time zone implies `ignores session`, which is then written as false. A node below release level 1 reads no
-//! zone, and so uses the session's. That is the same zone, until an index or a column can store another.
+//! A time zone implies `ignores session`, which is then written as false.
 
 use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
