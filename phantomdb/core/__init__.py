@@ -14,12 +14,20 @@ pacing    splits long computations, so that other tasks run
 """
 
 from phantomdb.core.node import Node, claim
-from phantomdb.core.reactor import FEATURES, HandshakeFailed, NobodyAnswers, Reactor, Stream
+from phantomdb.core.reactor import (
+    FEATURES,
+    REQUIRED_FEATURES,
+    HandshakeFailed,
+    NobodyAnswers,
+    Reactor,
+    Stream,
+)
 from phantomdb.core.security import BadCertificates, Certified, Files, Security
 from phantomdb.core.status import GroupStatus, Members, MemberStatus, Step
 
 __all__ = [
     "FEATURES",
+    "REQUIRED_FEATURES",
     "BadCertificates",
     "Certified",
     "Files",

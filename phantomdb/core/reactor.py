@@ -27,14 +27,14 @@ from phantomdb.core.events import (
     Reply,
     decode_event,
 )
-from phantomdb.core.messages.cache import STREAMS
-from phantomdb.core.messages.search import ROUTING
 from phantomdb.core.profile import Profile
 from phantomdb.core.replies import Replies
 from phantomdb.core.security import Security
 
-#: Feature bits: the formats added since the first release. Sent in every handshake.
-FEATURES: int = _core.FEATURES | STREAMS | ROUTING
+#: The feature word of this release. Sent in every handshake.
+FEATURES: int = _core.FEATURES
+#: The feature word of the previous release. A node that lacks any of its bits is refused.
+REQUIRED_FEATURES: int = _core.REQUIRED_FEATURES
 
 
 class NobodyAnswers(OSError):

@@ -144,7 +144,7 @@ class ClusterConnection:
                 self._idle.append((admin.address, connection))
         self.cluster = self.cluster or reply.headers.get("phantom-cluster", "")
         if reply.status in _NO_ROUTE and "phantom-cluster" not in reply.headers:
-            hint = "Backups and feeds need a node's admin address, and all nodes upgraded."
+            hint = "Backups and feeds need a node's admin address."
             raise NotSupported(f"{admin.address} has no route {path}", hint=hint)
         if reply.status >= HTTPStatus.MULTIPLE_CHOICES:
             raise admin.refusal(path, reply.status, reply.text)

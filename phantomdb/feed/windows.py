@@ -8,8 +8,6 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from phantomdb.base.oids import shown_type_oid
-
 #: A row's values by column; `None` is NULL.
 Row = dict[str, str | None]
 #: The name of the key of a table without a primary key.
@@ -24,8 +22,8 @@ class Column:
     type_oid: int
     typmod: int
     not_null: bool
-    #: Its `attnum`, which a new name does not change; 0 from a node of an earlier release.
-    number: int = 0
+    #: Its `attnum`, which a new name does not change.
+    number: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,8 +37,8 @@ class Table:
     key: tuple[str, ...]
     #: Whether the window has all of its rows, which replace a copy, instead of their changes.
     is_reset: bool
-    #: The timestamp of its last schema change; `None` from a node of an earlier release.
-    altered: int | None = None
+    #: The timestamp of its last schema change.
+    altered: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,13 +83,9 @@ class Window:
 
 
 def _table(shown: Mapping[str, Any]) -> Table:
-    numbers = shown.get("numbers") or [0] * len(shown["columns"])
-    # A node of an earlier release sends the stored OIDs of vector types.
-    columns = tuple(
-        Column(it[0], shown_type_oid(it[1]), it[2], it[3], number)
-        for it, number in zip(shown["columns"], numbers, strict=True)
-    )
-    altered = int(shown["altered"]) if "altered" in shown else None
+    numbered = zip(shown["columns"], shown["numbers"], strict=True)
+    columns = tuple(Column(it[0], it[1], it[2], it[3], number) for it, number in numbered)
+    altered = int(shown["altered"])
     return Table(shown["name"], shown["oid"], columns, tuple(shown["key"]), shown["reset"], altered)
 
 

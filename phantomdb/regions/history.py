@@ -64,7 +64,7 @@ class History:
     def _read_table(self, table: Table, after: int, upto: int) -> None:
         while (window := self._window(table, after, upto)).tables[0].is_reset:
             altered = window.tables[0].altered
-            if altered is None or altered <= after:
+            if altered <= after:
                 raise _Broken
             self.writes.add(_entries(table, self._window(table, altered, upto)))
             change = self._window(table, altered - 1, altered)
@@ -109,8 +109,7 @@ def _entries(table: Table, window: Window) -> Iterator[Entry]:
     """Yield a window's changes under the present names of the columns."""
     [former] = window.tables
     present = {it.number: it.name for it in table.stored}
-    # A node of an earlier release has no numbers, but serves only the window up to the present.
-    names = {it.name: present.get(it.number) if it.number else it.name for it in former.columns}
+    names = {it.name: present.get(it.number) for it in former.columns}
     if tuple(names[name] for name in former.key) != table.key:
         raise _Broken
     for change in window.changes():

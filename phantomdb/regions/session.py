@@ -157,11 +157,9 @@ class Session:
         try:
             # Triggers have fired where a row was written, and the link carries their effects too.
             # A session that applies changes keeps its foreign keys, which the repairs need.
-            # Older releases lack these settings, and do not need them.
-            with suppress(psycopg.errors.FeatureNotSupported, psycopg.errors.UndefinedObject):
-                connection.execute("SET session_replication_role = replica")
-                connection.execute("SET phantom.applies_changes = on")
-                connection.execute(f"SET {LINK_SETTING} = on")
+            connection.execute("SET session_replication_role = replica")
+            connection.execute("SET phantom.applies_changes = on")
+            connection.execute(f"SET {LINK_SETTING} = on")
         except psycopg.Error:
             connection.close()
             raise

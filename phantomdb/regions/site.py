@@ -61,8 +61,8 @@ class Site:
         #: Whether the link repairs foreign keys and unique indexes, instead of refusing them.
         self.repairs = False
         #: Each table's last schema change: as of the frontier, and as of its last `verify`.
-        self._altered_at: dict[str, int | None] = {}
-        self._verified_at: dict[str, int | None] = {}
+        self._altered_at: dict[str, int] = {}
+        self._verified_at: dict[str, int] = {}
 
     def __str__(self) -> str:
         """Return the admin address."""
@@ -109,7 +109,7 @@ class Site:
         """After `lock` and `read`, raise unless the tables are as they were inspected."""
         for name in names:
             altered = self._altered_at[name]
-            if altered is None or altered != self._verified_at.get(name):
+            if altered != self._verified_at.get(name):
                 if self._describe(name) != self.tables[name]:
                     raise Altered(f"{name} at {self} was altered")
                 self._verified_at[name] = altered

@@ -6,12 +6,12 @@ with Peer(node.peer) as peer:
 
 import socket
 import struct
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Self
 
 from phantomdb.base.world import Address
 from phantomdb.control.cluster.formation import cluster_of
-from phantomdb.core import messages
+from phantomdb.core import REQUIRED_FEATURES, messages
 from phantomdb.core.messages import Form, Hello, Message, Probe
 
 #: How long an answer may take.
@@ -90,8 +90,8 @@ class Founding:
     def hello(self, node: int, incarnation: int, *, hlc: int, link: bytes, stream: int) -> Hello:
         """Return the handshake of a member."""
         low, high = messages.PROTOCOL_MIN, messages.PROTOCOL_MAX
-        life = b"none"
-        return Hello(low, high, "none", self.cluster, node, incarnation, link, stream, hlc, life)
+        hello = Hello(low, high, "none", self.cluster, node, incarnation, link, stream, hlc)
+        return replace(hello, life=b"none", features=REQUIRED_FEATURES)
 
 
 def frame(header: bytes, sections: bytes) -> bytes:

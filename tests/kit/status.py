@@ -1,6 +1,9 @@
 """Builds group statuses as the core reports them, for unit tests."""
 
+import cbor2
+
 from phantomdb.core import GroupStatus, MemberStatus
+from phantomdb.core.messages import GroupReport
 from phantomdb.core.status import Members
 
 
@@ -27,3 +30,9 @@ def a_group(
         membership=Members.founding([1, 2]),
         committed=Members.founding([1, 2]),
     )
+
+
+def a_report(groups: list[object]) -> GroupReport:
+    """Return a leader's report of groups that nodes 1 and 2 have founded."""
+    details = [Members.founding([1, 2]).to_wire(), [1, 2], 0, 0]
+    return GroupReport(groups, cbor2.dumps([details] * len(groups)))

@@ -240,18 +240,6 @@ def test_terms_are_rewritten_unless_a_stemmer_must_spare_them(server):
     assert [it["token"] for it in tokens] == ["21hauser", "43haus"]
 
 
-@pytest.mark.parametrize(
-    "field",
-    [{"type": "half_float"}, {"type": "date_nanos"}, {"type": "text", "analyzer": "german"}],
-)
-def test_a_new_kind_of_field_waits_for_the_release_level(field):
-    for mappings in (
-        {"properties": {"it": field}},
-        {"dynamic_templates": [{"a": {"mapping": field}}]},
-    ):
-        assert list(Definition.empty({}).with_mappings(mappings).parts_of_level_1())
-
-
 def test_shingles_keep_words_protected(server):
     filters = [
         {"type": "keyword_marker", "keywords": ["running", "dogs"]},

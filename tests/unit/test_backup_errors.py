@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from phantomdb.base.errors import DiskFull, NotSupported, Refused
+from phantomdb.base.errors import DiskFull, Refused
 from phantomdb.tools.backup.copying import Copier
 from phantomdb.tools.backup.folder import Folder
 from phantomdb.tools.backup.storage import file_errors
@@ -22,7 +22,6 @@ def test_an_exceeded_quota_counts_as_a_full_disk(number):
     ("failing", "answers", "hold_s", "words"),
     [
         ("done", [None], 7_200, None),
-        ("done", [NotSupported("an older release")], 7_200, None),
         ("done", [Refused("no")], 7_200, "has not recorded"),
         ("hold", [1, Refused("no")], 7_200, "was not set to 7200 s"),
         ("holds", [Refused("no")], 7_200, "was not set to 7200 s"),

@@ -136,23 +136,15 @@ async def test_no_files_are_verified_in_a_group_that_never_had_a_dispute(followe
     assert await follower.purged(Record()) == [3, 4]
 
 
-async def test_a_sender_that_dies_is_not_taken_for_an_older_release(follower):
+async def test_a_sender_that_dies_is_not_trusted(follower):
     replicas = follower.healer(Record()).disputed
 
     async def die(*_):
-        replicas.reads_calls = lambda _: False
         raise Refused("the link is down")
 
     follower.call = die
     with pytest.raises(Refused, match="link is down"):
         await replicas.verify_sender(follower.groups[3], 2)
-
-
-async def test_a_leader_of_an_older_release_is_asked_nothing(follower):
-    replicas = follower.healer(Record(judged_at={"3": 9})).disputed
-    replicas.reads_calls = lambda _: False
-    follower.answers = {}
-    assert not await replicas.verify_sender(follower.groups[3], 2)
 
 
 async def test_a_node_without_a_copy_is_no_substitute_for_a_damaged_leader(

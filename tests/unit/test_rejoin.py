@@ -59,7 +59,7 @@ async def test_a_restart_and_its_rejoin_count_as_one_repair(tmp_path, earlier):
     assert len(started(tmp_path).record.repairs) == earlier + 1
 
 
-async def test_members_that_would_ignore_the_former_id_are_not_asked(tmp_path, joiner):
+async def test_a_node_whose_record_lacks_its_id_does_not_ask_to_rejoin(tmp_path, joiner):
     with pytest.raises(Corrupted) as raised:
         await started(tmp_path, node=0).rejoin(DAMAGE, OWN, None)
     assert "older release" in raised.value.hint

@@ -13,7 +13,6 @@ from kit.steady import settled
 from upgrade import record_moved_rows
 from upgrade.archives import unpack
 from upgrade.record_corrections import DEFINITIONS, FOLDER, HEAD
-from upgrade.test_mixed_functions import START
 
 from phantomdb.base.groups import ROWS_GROUP
 
@@ -30,6 +29,15 @@ LOOKUPS = {
 }
 #: Removes the causes of both failures.
 REPAIR = "DELETE FROM clashing WHERE k = 2; DROP TABLE IF EXISTS spy"
+#: Runs a node that starts no migration while the file in its first argument exists.
+START = """
+import pathlib, sys
+from phantomdb.cli import main
+from phantomdb.control.corrections.migration import Migration
+hold, is_in_charge = pathlib.Path(sys.argv.pop(1)), Migration._is_in_charge
+Migration._is_in_charge = lambda self: not hold.exists() and is_in_charge(self)
+main()
+"""
 IS_REBUILT = "SELECT relname, oid <> old_oid FROM recorded_indexes JOIN pg_class USING (relname)"
 
 
@@ -54,12 +62,12 @@ def check_lookup(db, index, query):
 
 @contextmanager
 def before_the_migration(folder, tmp_path):
-    """Open a session in a recorded cluster, whose last node has not been upgraded yet."""
+    """Start a recorded cluster. Yield it, and a function that lets its migration begin."""
     unpack(folder / "nodes.tar.xz", tmp_path)
-    (is_old := tmp_path / "old").touch()
-    command = (sys.executable, "-P", "-c", START, str(is_old), "start")
-    with running_cluster(tmp_path, command=command) as cluster, session(cluster.nodes[0]) as db:
-        yield db
+    (hold := tmp_path / "hold").touch()
+    command = (sys.executable, "-P", "-c", START, str(hold), "start")
+    with running_cluster(tmp_path, command=command) as cluster:
+        yield cluster, hold.unlink
 
 
 def check_migrated(node):
@@ -131,7 +139,7 @@ def test_partitions_lose_the_entries_that_moved_rows_have_left(tmp_path):
 
 @pytest.mark.slow
 def test_an_index_serves_no_query_until_it_is_rebuilt(tmp_path):
-    with before_the_migration(FOLDER, tmp_path) as db:
+    with before_the_migration(FOLDER, tmp_path) as (cluster, _), session(cluster.nodes[0]) as db:
         for index, query in LOOKUPS.items():
             select = f"SELECT k FROM {query}"
             # A repeated statement gets a kept plan.
@@ -149,34 +157,30 @@ def test_an_index_serves_no_query_until_it_is_rebuilt(tmp_path):
 
 @pytest.mark.slow
 def test_no_query_meets_the_entries_of_moved_rows(tmp_path):
-    with before_the_migration(record_moved_rows.FOLDER, tmp_path) as db:
+    with (
+        before_the_migration(record_moved_rows.FOLDER, tmp_path) as (cluster, _),
+        session(cluster.nodes[0]) as db,
+    ):
         for condition in ("tags && '{tag 3}'", "rank = 3", "id + rank = 6"):
             assert db.execute(f"SELECT state FROM jobs WHERE {condition}").fetchall() == [(1,)]
 
 
 @pytest.mark.slow
-def test_the_migration_waits_for_the_last_node_and_outlasts_its_leader(tmp_path):
-    unpack(FOLDER / "nodes.tar.xz", tmp_path)
-    (is_old := tmp_path / "old").touch()
-    command = (sys.executable, "-P", "-c", START, str(is_old), "start")
-    with running_cluster(tmp_path, command=command) as cluster:
-        first, _, old = cluster.nodes
-        old.stop()
-        with session(first) as db:
+def test_the_migration_outlasts_its_leader(tmp_path):
+    with before_the_migration(FOLDER, tmp_path) as (cluster, begin):
+        with session(cluster.nodes[0]) as db:
             settled(lambda: db.execute(REPAIR))
-            # An older leader could fill this index, or write to it.
-            settled(lambda: db.execute(f"CREATE INDEX new_mixed ON clashing ({HEAD})"))
+            settled(lambda: db.execute(f"CREATE INDEX new_index ON clashing ({HEAD})"))
             assert not any(dict(db.execute(IS_REBUILT)).values())
 
         # An open write keeps the migration from finishing under its first leader. Others go on.
-        leader = leader_of(cluster, ROWS_GROUP, without=[old])
+        leader = leader_of(cluster, ROWS_GROUP)
+        other = next(it for it in cluster.nodes if it is not leader)
         with session(leader) as writer:
             writer.execute("BEGIN; INSERT INTO parted VALUES (3, 'x')")
-            is_old.unlink()
-            old.start()
-            old.wait_ready()
+            begin()
             wait_logged(cluster, 'rebuilding index "stale_part_')
-            with session(old) as db:
+            with session(other) as db:
                 settled(lambda: db.execute("INSERT INTO parted VALUES (4, 'foo')"))
             assert not logged(cluster, "all indexes")
             leader.kill()
@@ -184,25 +188,18 @@ def test_the_migration_waits_for_the_last_node_and_outlasts_its_leader(tmp_path)
         wait_logged(cluster, "all indexes")
         rebuilt = logged(cluster, "rebuilt")
         assert len(rebuilt) == len(set(rebuilt))
-        assert logged(cluster, 'rebuilt index "new_mixed"')
-        check_migrated(old)
-        with session(old) as db:
+        assert not logged(cluster, 'rebuilt index "new_index"')
+        check_migrated(other)
+        with session(other) as db:
             check_lookup(db, "stale_part_substring_idx", f"parted WHERE {HEAD} = 'foo'")
 
 
 @pytest.mark.slow
 def test_a_rebuild_is_retried_soon_if_its_table_is_renamed_meanwhile(tmp_path):
-    unpack(FOLDER / "nodes.tar.xz", tmp_path)
-    (is_old := tmp_path / "old").touch()
-    command = (sys.executable, "-P", "-c", START, str(is_old), "start")
-    with running_cluster(tmp_path, command=command) as cluster:
-        old = cluster.nodes[-1]
-        old.stop()
-        with session(leader_of(cluster, ROWS_GROUP, without=[old])) as db:
+    with before_the_migration(FOLDER, tmp_path) as (cluster, begin):
+        with session(leader_of(cluster, ROWS_GROUP)) as db:
             db.execute("BEGIN; ALTER TABLE words RENAME TO renamed")
-            is_old.unlink()
-            old.start()
-            old.wait_ready()
+            begin()
             wait_logged(cluster, 'rebuilding index "stale ')
             db.execute("COMMIT")
 

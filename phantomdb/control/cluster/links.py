@@ -29,8 +29,8 @@ from phantomdb.base.errors import IdentityTaken
 from phantomdb.base.settings import Limits
 from phantomdb.base.world import Address, Random
 from phantomdb.control.cluster.dialling import Dialler, LinkRefused
-from phantomdb.control.cluster.membership import Membership
-from phantomdb.core import FEATURES, Node, Reactor, Stream, messages
+from phantomdb.control.cluster.membership import Membership, too_old
+from phantomdb.core import FEATURES, REQUIRED_FEATURES, Node, Reactor, Stream, messages
 from phantomdb.core.events import Answered, LinkDown, LinkUp
 from phantomdb.core.messages import Hello, MalformedMessage, Message, Refusal
 from phantomdb.core.messages.detours import DIRECT, Splice
@@ -133,10 +133,6 @@ class Links:
     def connected(self) -> frozenset[int]:
         """Peers that are linked."""
         return frozenset(number for number, peer in self._peers.items() if peer.up is not None)
-
-    def reading(self, feature: int) -> frozenset[int]:
-        """Return the connected peers that support a feature."""
-        return frozenset(it for it in self.connected if self._node.announced[it] & feature)
 
     def routes(self, silent_s: float) -> dict[int, int]:
         """Return the relay, or `DIRECT`, of each link that has not been silent for so long."""
@@ -416,6 +412,9 @@ class Links:
         if low > high:
             spoken = f"{messages.PROTOCOL_MIN} to {messages.PROTOCOL_MAX}"
             return Refusal("WRONG_VERSION", f"this node speaks protocol {spoken}")
+        if REQUIRED_FEATURES & ~hello.features:
+            release = f"release {hello.software}"
+            return Refusal("WRONG_VERSION", too_old(f"node {hello.node}", release))
         if hello.stream not in STREAMS:
             return Refusal("WRONG_VERSION", f"there is no stream {hello.stream}")
         if (nodes := self._membership.nodes).is_removed(hello.node):
@@ -448,7 +447,6 @@ class Links:
         newest, its_life = self._lives.get(peer, (0, b""))
         if incarnation < newest:
             return f"node {peer} was started {newest} times, and this is start {incarnation}"
-        # An older release sends no `life`, so its copies cannot be detected.
-        if incarnation == newest and its_life and life not in (b"", its_life):
+        if incarnation == newest and its_life and life != its_life:
             return f"node {peer} was copied before its start {incarnation}"
         return ""

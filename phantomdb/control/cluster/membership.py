@@ -22,16 +22,12 @@ from phantomdb.base.world import Address
 from phantomdb.control.catalog.keys import NODE_LIST, NODES, Key
 from phantomdb.control.cluster.formation import Self
 from phantomdb.control.cluster.nodes import NodeEntry, NodeList, NodeState
-from phantomdb.core import FEATURES, Node, messages
+from phantomdb.core import FEATURES, REQUIRED_FEATURES, Node, messages
 from phantomdb.core.messages import Form, MalformedMessage
 from phantomdb.core.messages.membership import NodeListUpdate
 from phantomdb.core.rows import RowSpan, RowWrite
 
 logger = logging.getLogger("phantomdb.cluster.membership")
-
-
-class NotUpgraded(Refused):
-    """A member runs a release that does not know the list of nodes."""
 
 
 class Removed(Refused):
@@ -58,6 +54,15 @@ def stored_list(node: Node) -> NodeList:
         return NodeList.founding(form)
     entries = tuple(NodeEntry(n, b"", name, at) for n, (name, at) in sorted(node.members.items()))
     return NodeList(0, entries, entries[-1].id + 1)
+
+
+def too_old(name: str, release: str) -> str:
+    """Return why a node that lacks a required feature is refused, with the upgrade step."""
+    oldest = messages.PREVIOUS_RELEASE
+    return (
+        f"{name} runs {release}, but a rolling upgrade starts from release {oldest}. "
+        f"Upgrade all nodes to {oldest} first, or stop all of them and start them with one release."
+    )
 
 
 async def _allow_removal(_node: int) -> None:
@@ -112,8 +117,7 @@ class Membership:
     async def update(self, wanted: NodeList, writes: Sequence[RowWrite] = ()) -> NodeList:
         """Commit the successor of the version that `wanted` was made from, along with `writes`.
 
-        Raises `Conflict` if that version is no longer the latest, `NotUpgraded`, and as
-        `Node.write_rows` does.
+        Raises `Conflict` if that version is no longer the latest, and as `Node.write_rows` does.
         """
         entries = tuple(replace(it, features=self.features_of(it)) for it in wanted.entries)
         if wanted.version == 0:
@@ -121,11 +125,6 @@ class Membership:
             moved = {it.id: str(self.peer_address(it.id) or it.address) for it in entries}
             entries = tuple(replace(it, address=moved[it.id]) for it in entries)
         nodes = replace(wanted, version=wanted.version + 1, entries=entries)
-        if older := [it.name for it in nodes.live.values() if not it.features & messages.MEMBERS]:
-            raise NotUpgraded(
-                f"the cluster cannot change its nodes while {older[0]} has not been upgraded",
-                hint="Finish the upgrade, and have all members linked once.",
-            )
         latest, row_version = await self._read_row()
         if latest.version != wanted.version:
             raise Conflict("the list of nodes has changed meanwhile")
@@ -186,11 +185,11 @@ class Membership:
         return entry.features | self._node.announced.get(entry.id, 0)
 
     def common_features(self) -> int:
-        """Return the features that all members have."""
+        """Return the features that all members have, or must have before they can be linked."""
         common = FEATURES
         for entry in self.nodes.live.values():
             common &= self.features_of(entry)
-        return common
+        return common | REQUIRED_FEATURES
 
     def has_feature(self, feature: int) -> bool:
         """Whether all members have a feature."""
@@ -229,8 +228,7 @@ class Membership:
         while own := (nodes := await self.read()).live.get(self._node.id):
             state = NodeState.UP if own.state == NodeState.JOINING else own.state
             wanted = replace(own, state=state, labels=own.labels if labels is None else labels)
-            # Write the list for the first time only if necessary: older releases then refuse the
-            # data.
+            # The formation stands for the list until an entry changes.
             if nodes.version or wanted != own:
                 wanted = replace(wanted, address=self.own.peer, features=FEATURES)
             if wanted == own:

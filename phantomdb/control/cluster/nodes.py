@@ -15,7 +15,7 @@ import cbor2
 from phantomdb.base.errors import LimitExceeded
 from phantomdb.base.settings import NODES_MAX
 from phantomdb.base.world import Address
-from phantomdb.core.messages import MEMBERS, Form, MalformedMessage
+from phantomdb.core.messages import Form, MalformedMessage
 
 #: A replica's id has 16 bits for its node.
 ID_MAX = (1 << 16) - 1
@@ -23,8 +23,6 @@ ID_MAX = (1 << 16) - 1
 _PID_NODES = 1_024
 #: How many removed nodes stay listed, so that their names can be shown.
 _REMOVED_KEPT = 32
-#: The features of every release that knows the list.
-_FEATURES_MIN = 2 * MEMBERS - 1
 #: The first voters of a new cluster that has at least this many nodes. A smaller one has one.
 _FOUNDERS = 3
 
@@ -72,12 +70,10 @@ class NodeList:
         """Return the first list of a cluster. Nodes that are not founders join like any other."""
         listed = form.listed()
         founders = founder_count(len(listed))
-        # Older releases form only clusters in which every node is a founder.
-        features = _FEATURES_MIN if len(listed) > founders else 0
         entries = []
         for it in listed:
             state = NodeState.UP if it.node <= founders else NodeState.JOINING
-            entries.append(NodeEntry(it.node, it.uuid, it.name, it.peer, state, {}, features))
+            entries.append(NodeEntry(it.node, it.uuid, it.name, it.peer, state))
         return cls(0, tuple(entries), len(listed) + 1)
 
     @property

@@ -43,20 +43,18 @@ class Reported:
 
     leader: int
     led: LedGroup
-    #: The committed members; `None` from older releases, which send none of the following.
-    members: Members | None = None
+    #: The committed members.
+    members: Members
     #: The members that have caught up.
-    ready: frozenset[int] = frozenset()
+    ready: frozenset[int]
     #: Bytes of all entries that the leader has applied.
-    position: int | None = None
+    position: int
     #: Bytes of snapshots that it has sent so far.
-    sent_bytes: int = 0
+    sent_bytes: int
 
     @property
-    def actual(self) -> Actual | None:
+    def actual(self) -> Actual:
         """The group's state, as placement sees it."""
-        if self.members is None:
-            return None
         voters, learners = frozenset(self.members.voters), frozenset(self.members.learners)
         return Actual(self.leader, voters, learners, self.ready)
 
@@ -147,7 +145,7 @@ class Reports:
         if old and (old is new or new.led.term < old.led.term):
             return False
         # A new leader may not know yet that the last change was committed.
-        if old and old.members and (new.members is None or new.members.is_before(old.members)):
+        if old and new.members.is_before(old.members):
             new = replace(new, members=old.members)
         self.groups[new.led.group] = new
         return not old or (old.leader, old.members, old.ready) != (
@@ -195,8 +193,8 @@ def _entry_of(group: GroupStatus) -> GroupEntry:
 
 
 def _entries_of(report: GroupReport) -> list[GroupEntry]:
-    if not report.details:
-        return [(progress, None) for progress in report.groups]
+    if not report.groups:
+        return []
     try:
         details = cbor2.loads(report.details)
     except (cbor2.CBORDecodeError, RecursionError) as error:
@@ -207,8 +205,6 @@ def _entries_of(report: GroupReport) -> list[GroupEntry]:
 def _parse(leader: int, entry: GroupEntry) -> Reported:
     progress, details = entry
     [led] = GroupReport([progress]).led()
-    if details is None:
-        return Reported(leader, led)
     members, ready, position, sent_bytes, *_ = details
     if not all(type(it) is int and 0 <= it < 1 << 63 for it in (position, sent_bytes, *ready)):
         raise ValueError("a group report has a number out of range")

@@ -69,7 +69,6 @@ class Usage:
     @classmethod
     def from_wire(cls, numbers: Sequence[int]) -> Self | None:
         """Read the result of `to_wire`. Returns `None` if the node has reported no figures."""
-        numbers = [*numbers, 0]  # Older releases report no load.
         if len(numbers) < len(Metric):
             return None
         cpu, disk, connections, statements, load, *_ = numbers

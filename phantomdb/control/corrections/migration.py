@@ -1,4 +1,4 @@
-"""Runs the migration on the leader of the local tables, once all members have release level 1.
+"""Runs the migration on the leader of the local tables.
 
 A rebuilt index has a mark in its table's descriptor, and recomputing a column again changes
 nothing. A new leader therefore needs only the catalog to continue. When no work is left, a system
@@ -9,9 +9,9 @@ Until then, every node finds the outdated indexes itself, and keeps its queries 
 
 import logging
 import math
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 import trio
 
@@ -21,17 +21,14 @@ from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.troubles import Troubles
 from phantomdb.base.world import Random
 from phantomdb.control.catalog import keys
-from phantomdb.control.catalog.alter import Truncate
 from phantomdb.control.catalog.decisions import Change, Decision
 from phantomdb.control.catalog.descriptors import Descriptor, Index, Table, decode_any
-from phantomdb.control.catalog.publishing import without_publishing_hints
 from phantomdb.control.catalog.roles.descriptor import Database
 from phantomdb.control.catalog.routines.descriptor import Routine
 from phantomdb.control.catalog.statements.reindex import Reindex
 from phantomdb.control.corrections import columns, stale
 from phantomdb.control.corrections.indexes import Rebuilder, with_marks
 from phantomdb.core import Node
-from phantomdb.core.messages import LEVEL_1
 from phantomdb.core.rows import RowSpan, RowWrite
 from phantomdb.core.sql import SqlSession
 
@@ -84,10 +81,8 @@ async def _cleared_indexes(objects: Sequence[Descriptor]) -> list[int]:
 class Migration:
     """Brings the indexes and generated columns of earlier releases up to date."""
 
-    def __init__(self, node: Node, has_feature: Callable[[int], bool], random: Random) -> None:
-        """`has_feature` returns whether all members have a feature."""
+    def __init__(self, node: Node, random: Random) -> None:
         self._node = node
-        self._has_feature = has_feature
         self._rebuilder = Rebuilder(random)
         self._finished: set[_Task] = set()
         #: The time of each failed task's next attempt, and the delay that led to it.
@@ -102,16 +97,10 @@ class Migration:
 
     def decide(self, change: Change, numbers: Sequence[int]) -> Decision:
         """Decide any schema change of this node's sessions. Raises as the change does."""
-        if isinstance(change, Truncate) and self._has_feature(LEVEL_1):
-            # The first publication may be created before this transaction commits.
-            change = replace(change, leaves_hint=True)
         decision = self._rebuilder.substitute(change).decide(numbers)
         if decision.template:
             return decision  # Copied indexes are as current as their originals.
         built = [*numbers, *change.indexes] if isinstance(change, Reindex) else numbers
-        if not self._has_feature(LEVEL_1):
-            # A new index gets no mark, because an older leader may compute its entries.
-            return without_publishing_hints(decision)
         return with_marks(decision, built)
 
     async def run(self) -> None:
@@ -139,7 +128,7 @@ class Migration:
         return bool(rows)
 
     def _is_in_charge(self) -> bool:
-        return ROWS_GROUP in self._node.led() and self._has_feature(LEVEL_1)
+        return ROWS_GROUP in self._node.led()
 
     async def _round(self) -> None:
         """Attempt the tasks that are due, or wait for one. Record the end if none is left."""

@@ -10,7 +10,6 @@ from itertools import count
 import trio
 
 from phantomdb.base.errors import (
-    AbsentFeature,
     NoLeader,
     PhantomError,
     Refused,
@@ -29,7 +28,6 @@ from phantomdb.control.publications.slots import Slots
 from phantomdb.control.sharding.rebalancing.functions import Result
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.core.changes import seconds
-from phantomdb.core.messages import LEVEL_1
 from phantomdb.core.profile import check_setting
 from phantomdb.core.session_events import (
     CallWanted,
@@ -209,7 +207,7 @@ class SlotService:
                 await self.journal.read()
         elif self.slots.needs_read:
             await self._refresh()
-        elif self.survey.membership.has_feature(LEVEL_1):
+        else:
             with trio.move_on_after(_NO_QUORUM_S), suppress(PhantomError):
                 await self._refresh()
         if not (slots := self.slots.known):
@@ -236,8 +234,6 @@ class SlotService:
         self.node.answer_positions(session, wanted.event, end, rows)
 
     async def _holder(self, database: str, role: str, pid: int | None) -> Holder:
-        if not self.survey.membership.has_feature(LEVEL_1):
-            raise AbsentFeature("replication slots are not supported until all nodes are upgraded")
         with await self.node.connect() as db:
             rows = (await db.execute(_CALLER, database, role)).rows
         if not rows or not rows[0][1]:

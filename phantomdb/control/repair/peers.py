@@ -40,7 +40,7 @@ class Peers:
     """Both sides of the calls, on one node."""
 
     def __init__(self, node: Node, linked: Callable[[], Collection[int]]) -> None:
-        """`linked` returns the responsive peers that read the messages."""
+        """`linked` returns the responsive peers."""
         self.node = node
         self._linked = linked
         self.procedures: dict[str, Callable[..., Awaitable[list[Any]]]] = {}
@@ -64,7 +64,7 @@ class Peers:
         if node == self.node.id:
             return await self.procedures[name](*arguments)
         if not await self._wait_for_link(node, self._answered_at.get(node, -math.inf)):
-            raise Refused(f"{self.name_of(node)} is unreachable, or runs an older release")
+            raise Refused(f"{self.name_of(node)} is unreachable")
 
         limit_s = LONG_CALL_S if name in _LONG_PROCEDURES else CALL_S
         with self._calls.start([node]) as call, trio.move_on_after(limit_s):

@@ -31,7 +31,7 @@ class Record:
     labels: dict[str, str] = field(default_factory=dict)
     #: The addresses of the other nodes; empty unless they have a majority without this one.
     peers: list[str] = field(default_factory=list)
-    #: The only id that a rejoin may remove; 0 until all members' releases check that.
+    #: The only id that a rejoin may remove; 0 if an older release has not recorded it.
     node: int = 0
     #: The UUID, in hexadecimal, under which an unfinished rejoin may have been admitted.
     next_uuid: str = ""

@@ -4,7 +4,6 @@ The leader logs a *rejection* for each. Raft lets no replica pass its own reject
 wins no election and passes no barrier until a snapshot has replaced its rows.
 """
 
-from collections.abc import Callable
 from contextlib import suppress
 
 import trio
@@ -68,8 +67,6 @@ class DisputedReplicas:
         self._peers = peers
         self._roster = roster
         self._stored = stored
-        #: Returns whether a linked peer's release has the procedures of repairs.
-        self.reads_calls: Callable[[int], bool] = lambda _: True
         #: By group: the sender and term whose files were verified, and until when that holds.
         self._verified: dict[int, tuple[tuple[int, int], float]] = {}
         for group in stored.record.disputed:
@@ -139,8 +136,8 @@ class DisputedReplicas:
         is_disputed = str(group) in self._stored.record.disputed
         if is_disputed and not await self._has_ended(status):
             raise Refused(DISPUTED)
-        # An empty replica has nothing to lose, and none is rejected beside an older release.
-        if not (is_disputed or (status.applied and self.reads_calls(sender))):
+        # An empty replica has nothing to lose.
+        if not (is_disputed or status.applied):
             return False
         is_repair = group in self._watched()
         if is_repair:

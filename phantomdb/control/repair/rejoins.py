@@ -81,8 +81,7 @@ class Rejoins:
         sources = []
         for group, placement in placements.items():
             reported = self._survey.reports.groups.get(group)
-            members = reported.members if reported else None
-            holders = members or placement
+            holders = reported.members if reported else placement
             if node not in holders.nodes:
                 continue
             whole = [it for it in holders.voters if it in damaged and group not in damaged[it]]

@@ -83,7 +83,7 @@ class Monitor:
             if entry.state is NodeState.UP and seen.state not in ("running", "degraded"):
                 return f"{entry.name} is {seen.state}"
             if entry.state is NodeState.UP and seen.usage is None:
-                return f"{entry.name} reports no usage; it may run an older release"
+                return f"{entry.name} has reported no usage yet"
         if survey.configured.known.is_paused:
             return "maintenance mode is on"
         if moves.is_paused:

@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.control.cluster.journal import Entry
 from phantomdb.control.cluster.nodes import NodeState
-from phantomdb.control.cluster.usage import Metric
 from phantomdb.control.scaling import policies
 from phantomdb.control.scaling.controller import Controller
 from phantomdb.control.scaling.monitor import Monitor
@@ -18,7 +17,6 @@ from phantomdb.control.scaling.policies import Policy
 from phantomdb.control.scaling.state import Action, Scaling, Stage
 from phantomdb.control.scaling.store import ScalingStore, decision
 from phantomdb.control.sharding.rebalancing.operations import Operations as Rebalancing
-from phantomdb.core.messages import LEVEL_1
 from phantomdb.core.rows import RowWrite
 
 
@@ -56,9 +54,6 @@ class Operations:
         """Create or replace a policy, which also resumes it. Raises `UsageError`."""
         state, seen = await self.store.read()
         policies.check(policy, state.policies.values())
-        if policy.metric is Metric.LOAD and not self.monitor.survey.membership.has_feature(LEVEL_1):
-            message = "the metric load needs a newer release on some member"
-            raise Refused(message, hint="Upgrade and start all nodes first.")
         new = _resumed(replace(state, policies=state.policies | {policy.name: policy}), policy.name)
         what = (
             f"set to {policy.mode}, {policy.metric} at {policy.metric.describe(policy.target)} "

@@ -23,7 +23,7 @@ from phantomdb.control.catalog.keys import SHARD_RANGES
 from phantomdb.control.catalog.sharding import shards_of
 from phantomdb.control.sharding import colocation, planner, splits
 from phantomdb.control.sharding.leaders import preferred_leader
-from phantomdb.control.sharding.placement import COPIES, Condition, Hosts, Placement
+from phantomdb.control.sharding.placement import Condition, Hosts, Placement
 from phantomdb.control.sharding.store import PlacementStore
 from phantomdb.core import Node
 from phantomdb.core.rows import RowWrite
@@ -52,10 +52,6 @@ class ClusterFacts(Protocol):
 
     def hosts(self) -> Hosts:
         """Return all nodes that are members or hold a copy."""
-        ...
-
-    def can_move_copies(self) -> bool:
-        """Whether every member's release can hold only some of the groups."""
         ...
 
     def leaders(self) -> dict[int, int]:
@@ -172,11 +168,6 @@ class ShardGroups:
         return replace(request, homes=(*request.homes, *self._reserved.keys() - set(request.homes)))
 
     def _founded(self, groups: range, copies: int, hosts: Hosts) -> list[Placement]:
-        if not self._cluster.can_move_copies():
-            if copies != COPIES:
-                message = "phantom.shard_copies needs a newer release on some member"
-                raise Refused(message, hint="Upgrade and start all nodes first.")
-            return [Placement.founded(it, self._node.founders, groups.start) for it in groups]
         existing, policy = list(self._store.placements.values()), self._store.state.policy
         placed = planner.found(groups, copies, hosts, existing, policy)
         if not placed:

@@ -1,7 +1,7 @@
 """The read of changes, which backups and change feeds share.
 
 A read is served by the group's leader, once no commit at or below its timestamp is outstanding. It
-fails with 72000 if versions may have been collected, and with 0A000 until all members are upgraded.
+fails with 72000 if versions may have been collected.
 The encoding is in `rust_core/node/src/core/effects/changes.rs`.
 """
 

@@ -17,6 +17,10 @@ from phantomdb.base.world import Address
 #: batched result rows, 5 multi-statement transactions, and 6 sequences.
 PROTOCOL_MAX = 6
 PROTOCOL_MIN = 6
+#: The oldest release whose nodes can share a cluster with this one.
+PREVIOUS_RELEASE = "0.3.0"
+#: This release's level, as a bit of the feature word (`rust_core/base/src/release.rs`).
+LEVEL_2 = 1 << 61
 #: The largest valid control message.
 MESSAGE_BYTES_MAX = 1 << 20
 
@@ -179,9 +183,9 @@ class Hello(Message):
 
     The dialling side draws `link`, which both streams of a link share. Each process draws `life` at
     startup, so two values with one `incarnation` reveal two processes with one identity. `address`
-    is the sender's current peer address, or empty. `features` has a bit for each capability of its
-    release; a capability is used only once all members have announced it. `via` is the node
-    that relays the stream, or 0.
+    is the sender's current peer address, or empty. `features` has its release level, whose
+    additions are used only once all members have announced it. `via` is the node that relays the
+    stream, or 0.
     """
 
     protocol_min: int
@@ -218,8 +222,8 @@ class Refusal(Message):
     detail: str
 
 
-#: One group in a `GroupReport`: its item of `groups`, and that of `details` if there are any.
-GroupEntry = tuple[Any, list[Any] | None]
+#: One group in a `GroupReport`: its item of `groups`, and that of `details`.
+GroupEntry = tuple[Any, list[Any]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -237,7 +241,7 @@ class GroupReport(Message):
     """A leader's groups, each as [group, term, commit, [[node, applied]..]].
 
     `details` is CBOR with [members, caught-up nodes, position, snapshot bytes sent] for each of
-    them. Older releases send none.
+    them.
     """
 
     groups: list[Any]
@@ -283,27 +287,13 @@ class DiskReport(Message):
     sql_limit: int = 0
 
 
-#: The feature of releases that read the messages below (`rust_core/replication/src/features.rs`).
-AVAILABILITY = 4_096
-#: The feature of releases whose nodes join and leave, and whose groups change their members.
-MEMBERS = 32_768
-#: The feature of releases that keep the placement policy. Retention holds came with the same one.
-POLICY = 1_048_576
-#: The feature of releases that found shards again, and that report their sessions and statements.
-RECOVERY = 134_217_728
-#: Release level 1, as a feature (`rust_core/base/src/release.rs`).
-LEVEL_1 = 1 << 60
-#: Release level 2.
-LEVEL_2 = 1 << 61
-
-
 @message(tag=10)
 class NodeReport(Message):
     """A node's phase (`starting`, `serving` or `stopping`) and replication progress.
 
     `position` is the bytes of entries applied. The lag is meaningful only once `has_caught_up`.
     `read_port` is the port of `--listen-pg-read`, or 0. `linked` are the nodes that it hears from,
-    itself included. `usage` is `Usage.to_wire`. Older releases send neither.
+    itself included. `usage` is `Usage.to_wire`.
     """
 
     phase: str

@@ -1,7 +1,4 @@
-"""Control messages that gather sessions and statement statistics (`control.cluster.activity`).
-
-They need the feature `RECOVERY`.
-"""
+"""Control messages that gather sessions and statement statistics (`control.cluster.activity`)."""
 
 from phantomdb.core.messages import Message, message
 

@@ -4,11 +4,6 @@ from collections.abc import Sequence
 
 from phantomdb.core.messages import Message, message
 
-#: The feature of releases that read these messages (`rust_core/replication/src/features.rs`).
-CACHE = 131_072
-#: The feature of releases that read streams, long fields and ranks. The core does not know it.
-STREAMS = 1 << 32
-
 
 def _check_values(values: Sequence[object]) -> None:
     if not all(type(value) in (int, bytes) for value in values):

@@ -2,9 +2,6 @@
 
 from phantomdb.core.messages import Message, message
 
-#: The feature of releases that read these messages (`rust_core/replication/src/features.rs`).
-CATALOG_BARRIERS = 16_777_216
-
 
 @message(tag=52)
 class CatalogWanted(Message):

@@ -2,8 +2,6 @@
 
 from phantomdb.core.messages import Message, message
 
-#: The feature of releases that read these messages (`rust_core/replication/src/features.rs`).
-DETOURS = 1 << 53
 #: Stands for the relay of a link that has none. No node has this ID.
 DIRECT = 0
 

@@ -1,4 +1,4 @@
-"""Control messages that verify and repair replicas (`control.repair`). They need `LEVEL_1`."""
+"""Control messages that verify and repair replicas (`control.repair`)."""
 
 from typing import Any
 

@@ -2,11 +2,6 @@
 
 from phantomdb.core.messages import Message, message
 
-#: The feature of releases that read this message (`rust_core/replication/src/features.rs`).
-SEARCH = 262_144
-#: The feature of releases that read documents with `routing`. The core does not know it.
-ROUTING = 1 << 42
-
 
 @message(tag=60)
 class SearchPart(Message):

@@ -59,7 +59,7 @@ def _described(seen: ClusterHealth) -> Response:
     for member in described["members"]:
         lag = "unknown" if member["lag"] is None else member["lag"]
         member.update(lag=lag, receive_lag=lag, replay_lag=lag)
-    # The first release's name for the cluster's id; `scope` is Patroni's.
+    # `scope` is Patroni's name for the cluster's id.
     described["cluster"] = described["scope"]
     if described["survivable_failures"] is None:
         del described["survivable_failures"]

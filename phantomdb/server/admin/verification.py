@@ -231,6 +231,6 @@ class Verifier:
             local = self._peers.node.find_group(group)
             return local.committed.nodes if local else ()
         reported = self._survey.reports.groups.get(group)
-        if reported and reported.members:
+        if reported:
             return reported.members.voters
         return tuple(self._survey.store.placements[group].voters)

@@ -46,9 +46,7 @@ from phantomdb.control.transactions.prepared.service import PreparedTransactions
 from phantomdb.control.transactions.service import TransactionService
 from phantomdb.core import Node, Reactor
 from phantomdb.core.events import LinkDown, LinkUp
-from phantomdb.core.messages import LEVEL_1, RECOVERY, NodeReport
-from phantomdb.core.messages.catalog import CATALOG_BARRIERS
-from phantomdb.core.messages.search import SEARCH
+from phantomdb.core.messages import NodeReport
 from phantomdb.server.admin.changes.recent import read_recent
 from phantomdb.server.node.arrival import Arrival
 from phantomdb.server.node.events import Events, ListenerEvents
@@ -112,7 +110,7 @@ class Parts:
         )
         self._analyzer = Analyzer(node, settings.auto_analyze_s)
         self.trends = Trends(node, self.membership.own.name)
-        self._migration = Migration(node, self.membership.has_feature, world.random)
+        self._migration = Migration(node, world.random)
         self._transactions = TransactionService(node)
         self._prepared = PreparedTransactions(node)
         self._snapshots = Snapshots(
@@ -148,10 +146,10 @@ class Parts:
         self.health.reported.prepared = lambda: self._prepared.known
         self.health.impaired_links = self._detours.impaired
         #: Serves other nodes' searches while this node has no serving process.
-        self._search_peers = Peers(node, partial(self.links.reading, SEARCH), world.random)
+        self._search_peers = Peers(node, lambda: self.links.connected, world.random)
         self.serving = self._make_serving(listening, Layouts(survey, roster), survey)
         self.scaling = self._make_scaling(survey, world)
-        self._activity = activity.Peers(node, partial(self.links.reading, RECOVERY))
+        self._activity = activity.Peers(node, lambda: self.links.connected)
         self.sessions = Sessions(self._activity)
         self._make_logical_replication(listening, survey)
 
@@ -245,9 +243,7 @@ class Parts:
         node, health = self.node, self.health
         metrics = health.search_metrics
         Replicas(node, layouts.lag_ms, metrics, listening.search_address).serve(self._search_peers)
-        serving = Supervisor(
-            node, listening, self.links, layouts, metrics, self.membership.has_feature
-        )
+        serving = Supervisor(node, listening, self.links, layouts, metrics)
         serving.on_call["changes"] = partial(read_recent, survey)
         health.cache_stats, health.serving_stats = serving.cache_stats, serving.stats
         return serving
@@ -276,14 +272,14 @@ class Parts:
             CitusActivity(self._activity),
             self._prepared,
         )
-        functions.add(SubscriptionCalls(self._subscriptions, self.membership.has_feature).handlers)
+        functions.add(SubscriptionCalls(self._subscriptions).handlers)
         functions.add(self._slots.handlers)
         control.on_repair_message = partial(self.repairs.peers.on_message, nursery)
         control.on_load_report = self.shards.loads.heard
         control.on_link_report = self._detours.on_report
         control.on_activity_message = partial(self._activity.on_message, nursery)
         control.on_search_message = partial(self._search_peers.on_message, nursery)
-        prefixes = PrefixBarrier(self.node, nursery, partial(self.links.reading, CATALOG_BARRIERS))
+        prefixes = PrefixBarrier(self.node, nursery, lambda: self.links.connected)
         control.on_catalog_message = prefixes.on_message
         return Events(
             listeners,
@@ -323,7 +319,7 @@ class Parts:
         nursery.start_soon(self.links.run)
         nursery.start_soon(self._detours.run)
         nursery.start_soon(self._reports.run, lambda: self.links.connected)
-        nursery.start_soon(self.shards.loads.run, partial(self.links.reading, LEVEL_1))
+        nursery.start_soon(self.shards.loads.run, lambda: self.links.connected)
         nursery.start_soon(self.scaling.monitor.run)
         self.shards.start_replicas(nursery)
         house = Housekeeper(self.membership, self._orphaned_schemas)

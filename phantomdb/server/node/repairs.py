@@ -4,7 +4,6 @@ from functools import partial
 
 import trio
 
-from phantomdb.base.errors import Refused
 from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.world import Random
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
@@ -21,13 +20,11 @@ from phantomdb.control.repair.rejoins import Rejoins
 from phantomdb.control.repair.scrub import Scrub
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.core.integrity import Integrity
-from phantomdb.core.messages import LEVEL_1
 from phantomdb.server.admin.verification import Verifier
 from phantomdb.server.node.housekeeping import Housekeeper
 
 #: The interval at which a changed record is written.
 RECORD_S = 2.0
-_OLDER_RELEASE = "some members run an older release"
 
 
 class RepairServices:
@@ -54,7 +51,6 @@ class RepairServices:
         self.peers = Peers(node, self._responsive)
         self.healer = Healer(self.peers, roster, self._faults, self._stored, random)
         self.healer.hindrance = self._hindrance
-        self.healer.disputed.reads_calls = lambda peer: peer in links.reading(LEVEL_1)
         self.rejoins = Rejoins(self.peers, survey, roster, self._hindrance)
         self._scrub = Scrub(self.peers, record, scrub_interval_s)
         self.verifier = Verifier(self.peers, survey)
@@ -106,20 +102,15 @@ class RepairServices:
         }
 
     def _responsive(self) -> list[int]:
-        linked = self._links.reading(LEVEL_1)
-        return [it for it in linked if self._roster.member(it).state not in AWAY]
+        return [it for it in self._links.connected if self._roster.member(it).state not in AWAY]
 
     def _hindrance(self) -> str:
-        if not self._survey.membership.has_feature(LEVEL_1):
-            return _OLDER_RELEASE
         return "maintenance mode is on" if self._survey.configured.known.is_paused else ""
 
     async def _on_hindrance(self) -> list[object]:
         return [self._hindrance()]
 
     async def _reject(self, group: int, absent: list[int]) -> list[object]:
-        if not self._survey.membership.has_feature(LEVEL_1):
-            raise Refused(_OLDER_RELEASE)
         return [await reject(self._node, group, absent)]
 
     async def _update_record(self) -> None:
@@ -131,8 +122,7 @@ class RepairServices:
         is_needed = system and 2 * len(set(system.voters) - {node.id}) <= len(system.voters)
         others = [membership.peer_address(it) for it in membership.nodes.live if it != node.id]
         record.cluster = node.cluster
-        if membership.has_feature(LEVEL_1):
-            record.node = node.id
+        record.node = node.id
         record.is_repairing = False
         record.name = membership.own.name
         record.labels = dict(own.labels) if own else {}

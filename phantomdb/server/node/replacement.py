@@ -149,7 +149,7 @@ class Replacement:
         if not record.peers:
             raise Corrupted(damage.message, hint=_RUNBOOK)
         if not record.node:
-            why = "some members may run an older release"
+            why = "an older release has not recorded this node's id"
             raise Corrupted(damage.message, hint=f"It is not repaired: {why}. {_RUNBOOK}")
         has_begun = record.is_repairing or record.is_admitted
         if not has_begun and blames_disk(record.repairs, RealWorld.unix_s()):

@@ -147,7 +147,7 @@ class ShardServices:
             own = {group.id: group for group in node.status()}
             for group, reported in list(self._survey.reports.groups.items()):
                 members, local = reported.members, own.get(group)
-                if members and members.replica_of(node.id) != (local.replica if local else 0):
+                if members.replica_of(node.id) != (local.replica if local else 0):
                     try:
                         await node.follow_members(group, members)
                     except Refused:

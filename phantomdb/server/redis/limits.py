@@ -6,9 +6,9 @@ DATABASES = 16
 INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
 #: A key, or a channel. Zero bytes count twice in a row's key of 8 KiB.
 KEY_BYTES_MAX = 4_000
-#: A value, field or member must fit a log entry of 4 MiB, which every release accepts.
+#: A value, field or member must fit a log entry of 4 MiB.
 VALUE_BYTES_MAX = 4_000_000
-#: A string may be longer from release level 1 on. Its DUMP still fits an argument of 16 MiB.
+#: A string may be longer. Its DUMP still fits an argument of 16 MiB.
 STRING_BYTES_MAX = 16_000_000
 ARGUMENTS_MAX = 65_536
 PATTERN_BYTES_MAX = 1_024

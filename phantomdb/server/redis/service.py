@@ -69,13 +69,11 @@ class CacheService:
         *,
         address: tuple[str, int],
         is_restart: bool,
-        is_upgraded: Callable[[], bool],
-        has_level: Callable[[], bool],
         read_changes: ReadChanges,
     ) -> None:
-        """`linked` returns the connected peers that read the cache's control messages.
+        """`linked` returns the connected peers.
 
-        `address` is the listener's, for clients. `is_upgraded` is as in `Store`.
+        `address` is the listener's, for clients.
         """
         self._node = node
         self._nursery: trio.Nursery | None = None
@@ -87,14 +85,7 @@ class CacheService:
         tables = Tables(pool)
         # Clients may still hold misses from before a restart.
         misses = Misses(trio.current_time() + FILL_S * is_restart)
-        store = Store(
-            tables,
-            Bindings(pool, misses, is_upgraded),
-            random,
-            self._publish_event,
-            is_upgraded,
-            has_level,
-        )
+        store = Store(tables, Bindings(pool, misses), random, self._publish_event)
 
         maintenance = Maintenance(node.resp, pool, store, peers)
         runner, scripts = Runner(node, store, waiters), Library(pool, tables, peers)

@@ -56,6 +56,7 @@ class Pin:
     def node_of(self, index: Index, group: int) -> int:
         """Return the node that keeps a shard's state, or 0."""
         nodes = self.nodes or {}
+        # An id from release 0.3.0 may name a shard by its group alone.
         return nodes.get((group, index.oid)) or nodes.get((group,), 0)
 
     def for_core(self) -> Json:

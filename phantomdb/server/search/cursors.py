@@ -59,11 +59,7 @@ class PointInTime:
         """Return the point in time that a search with `pin` has opened."""
         tables = tuple((it.name, it.oid) for it in indexes)
         filters = {it.name: list(it.filters) for it in indexes if it.filters}
-        nodes = result.nodes
-        groups = [group for it in indexes for group in it.groups]
-        if len(set(groups)) == len(groups):  # Earlier releases read only this form of the id.
-            nodes = {shard[:1]: node for shard, node in nodes.items()}
-        return cls(replace(pin, nodes=nodes), tables, filters)
+        return cls(replace(pin, nodes=result.nodes), tables, filters)
 
     def encode(self) -> str:
         """Return its id."""

@@ -60,17 +60,12 @@ _LETTERS: dict[str, tuple[str, ...]] = {
     "SSS": ("%f", _digits("fraction", "3"), _FRACTION),
     **dict.fromkeys(("Z", "ZZ"), ("%z", f"(?P<offset>{_HOURS}{_MINUTES})", _OFFSET)),
     "XX": ("%z", f"(?P<offset>Z|{_HOURS}{_MINUTES})", _OFFSET),
-    "X" * 3: ("%:z", f"(?P<offset>Z|{_HOURS}:{_MINUTES})", _OFFSET),
-}
-#: A node below release level 1 cannot open a mapping with these.
-_LETTERS_OF_LEVEL_1 = {
-    "ZZZZZ": _LETTERS["X" * 3],
+    **dict.fromkeys(("X" * 3, "ZZZZZ"), ("%:z", f"(?P<offset>Z|{_HOURS}:{_MINUTES})", _OFFSET)),
     **{
         "S" * width: (f"%{width}f", _digits("fraction", str(width)), _FRACTION)
         for width in (1, 2, 4, 5, 6, 7, 8, 9)
     },
 }
-_LETTERS |= _LETTERS_OF_LEVEL_1
 
 
 def _named(*, is_strict: bool) -> dict[str, tuple[str, str]]:
@@ -141,15 +136,6 @@ def check_readable(source: str) -> None:
             raise illegal(f"Invalid format: [{part}]: over {VARIANTS_MAX} ways to omit sections")
         if not any(it.exact for it in found):
             raise illegal(f"Invalid format: [{part}]: it repeats or skips a part of the date")
-
-
-def needs_level_1(source: str) -> bool:
-    """Whether earlier releases refuse a format."""
-    # They know no name that has a leading 8, or spaces around it.
-    has_padded_name = any(
-        it not in _NAMED and it.removeprefix("8").strip() in _NAMED for it in source.split("||")
-    )
-    return has_padded_name or any(it in _LETTERS_OF_LEVEL_1 for it in _symbols(source))
 
 
 def _symbols(java: str) -> Iterator[str]:

@@ -12,7 +12,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 from functools import cache
 
-from phantomdb.base.errors import NotSupported, PhantomError
+from phantomdb.base.errors import PhantomError
 from phantomdb.base.retries import TRANSIENT_ADMIN
 from phantomdb.feed import Gap, Source
 from phantomdb.tools.backup.files import DataFile, DataWriter
@@ -214,8 +214,6 @@ class Copier:
         try:
             report = {"kind": kind, "time_us": end.time_us}
             self._source.connection.json("PUT", "/v1/backup/done", report)
-        except NotSupported:
-            pass  # A node of an earlier release lacks the route.
         except PhantomError as error:
             self._warn_once(
                 f"the backup is complete, but the cluster has not recorded it: {error.message}"

@@ -19,8 +19,6 @@ _DEFAULTS = """
 _SCHEMA_ITEMS = """
     SELECT item::text, pg_get_userbyid(nspowner)::text
     FROM pg_namespace, unnest(nspacl) item WHERE nspname = $1"""
-#: An earlier release may lack the setting.
-_TURN_OFF = "SELECT set_config($1, 'off', true) WHERE current_setting($1, true) = 'on'"
 _OWNER = "SELECT pg_get_userbyid(relowner)::text FROM pg_class WHERE oid = to_regclass($1)"
 
 
@@ -81,7 +79,7 @@ class Staging:
 
     def _create_schemas(self) -> None:
         with self.target.session() as db, db.transaction():
-            db.execute(_TURN_OFF, ["citus.enable_schema_based_sharding"])
+            db.execute("SET LOCAL citus.enable_schema_based_sharding = off")
             for schema in self._schemas.values():
                 db.execute(f"CREATE SCHEMA {schema}")
                 added = grants.of_others(db.execute(_SCHEMA_ITEMS, [schema]))

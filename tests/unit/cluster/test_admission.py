@@ -20,7 +20,7 @@ from phantomdb.control.cluster.joining.discovery import ADDRESSES_MAX, Discovery
 from phantomdb.control.cluster.joining.joiner import Joiner, has_cluster
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.nodes import NodeList, NodeState
-from phantomdb.core import FEATURES, messages
+from phantomdb.core import FEATURES, REQUIRED_FEATURES, messages
 from phantomdb.core.messages import Form, MalformedMessage
 from phantomdb.core.messages.membership import Beacon, Join, NodeListUpdate
 from phantomdb.core.rows import Row
@@ -136,17 +136,30 @@ async def test_a_joiner_waits_for_a_quorum_and_says_so(autojump_clock: MockClock
     assert (welcome.node, node.missing) == (4, {})
 
 
-async def test_no_node_joins_before_all_members_are_upgraded(autojump_clock: MockClock) -> None:
+@pytest.mark.parametrize("stored", [0, 1])
+async def test_a_joiner_needs_the_required_features_whatever_is_stored_for_a_member(
+    stored: int, autojump_clock: MockClock
+) -> None:
     cluster = Founded()
-    cluster.announced[3] = 0
-    assert await waits(joiner(cluster)) == {"h1:1": "has never been linked to n3"}
-    cluster.announced[3] = messages.MEMBERS - 1
-    with pytest.raises(Refused, match="n3 has not been upgraded") as refused:
-        await joiner(cluster).run()
-    assert (refused.value.sqlstate, cluster.rows) == ("55000", [])
-    cluster.away = {3}
-    await joiner(cluster, name="n3", replaces=True).run()
-    assert cluster.names["n3"] == 4, "a dead node need not be upgraded to be replaced"
+    cluster.announced[3] = stored
+    with pytest.raises(Refused, match=r"n4 runs a release before 0\.3\.0.* Upgrade all nodes"):
+        await joiner(cluster, features=REQUIRED_FEATURES - 1).run()
+    assert cluster.rows == []
+    await joiner(cluster, features=REQUIRED_FEATURES).run()
+    assert cluster.names["n4"] == 4
+
+
+async def test_level_2_waits_for_the_last_member_and_is_then_required_of_joiners(
+    autojump_clock: MockClock,
+) -> None:
+    cluster = Founded()
+    membership = cluster.members[Address("h1", 1)].membership
+    cluster.announced[3] = REQUIRED_FEATURES
+    assert not membership.has_feature(messages.LEVEL_2)
+    cluster.announced[3] = FEATURES
+    assert membership.has_feature(messages.LEVEL_2)
+    with pytest.raises(Refused, match="n4 lacks features that the cluster uses"):
+        await joiner(cluster, features=REQUIRED_FEATURES).run()
 
 
 async def test_only_a_node_that_is_gone_and_not_needed_is_replaced(
@@ -273,7 +286,7 @@ async def test_a_founder_writes_the_list_only_for_its_labels(autojump_clock: Moc
     cluster = Founded()
     membership = cluster.members[Address("h1", 1)].membership
     await membership.register(None)
-    assert cluster.rows == [], "older releases can still open its directory"
+    assert cluster.rows == []
     for labels, kept in (({"zone": "a"}, {"zone": "a"}), (None, {"zone": "a"}), ({}, {})):
         await membership.register(labels)
         assert membership.nodes.live[1].labels == kept

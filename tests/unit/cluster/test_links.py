@@ -22,7 +22,7 @@ from phantomdb.control.cluster.greetings import Greetings, MemberServices
 from phantomdb.control.cluster.links import STREAMS, AddressSources, Links
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.nodes import NodeEntry, NodeState
-from phantomdb.core import FEATURES, messages
+from phantomdb.core import FEATURES, REQUIRED_FEATURES, messages
 from phantomdb.core.events import FirstMessage, LinkDown, LinkUp
 from phantomdb.core.messages import Hello, MalformedMessage, Message, Refusal
 from phantomdb.core.messages.detours import Splice, Spliced
@@ -36,7 +36,8 @@ def hello(node: int, stream: int = 0, **fields: Any) -> Hello:
     """Return a peer's handshake message."""
     cluster = CLUSTER.to_bytes(8, "big")
     low, high = messages.PROTOCOL_MIN, messages.PROTOCOL_MAX
-    return replace(Hello(low, high, "0.1", cluster, node, 1, NAME, stream, 1, LIFE), **fields)
+    said = Hello(low, high, "0.3.0", cluster, node, 1, NAME, stream, 1, LIFE, "", REQUIRED_FEATURES)
+    return replace(said, **fields)
 
 
 class Fixture:
@@ -127,12 +128,12 @@ def fixture() -> Fixture:
 
 
 async def test_two_streams_with_the_same_link_name_form_a_link(fixture: Fixture) -> None:
-    assert fixture.greet(hello(1, 1, features=5)) is None
-    assert fixture.greet(hello(1, 0, features=5)) is None
+    assert fixture.greet(hello(1, 1)) is None
+    assert fixture.greet(hello(1, 0)) is None
     said = fixture.core.said.copy()
     assert fixture.adopted() == [(1, 1, 1), (2, 1, 0)]
     for command, _, peer, link, stream, answer in said:
-        assert (command, peer, link) == ("adopt", (1, 1, 5), NAME)
+        assert (command, peer, link) == ("adopt", (1, 1, REQUIRED_FEATURES), NAME)
         own = messages.decode(answer)
         assert isinstance(own, Hello)
         assert (own.node, own.link, own.stream, own.features) == (2, NAME, stream, FEATURES)
@@ -157,6 +158,18 @@ def test_a_bad_hello_is_refused(fixture: Fixture, fields: dict[str, Any], code: 
     answer = fixture.greet(replace(hello(1), **fields))
     assert isinstance(answer, Refusal)
     assert answer.code == code
+    assert fixture.adopted() == []
+
+
+def test_a_peer_that_lacks_any_required_feature_is_told_how_to_upgrade(fixture: Fixture) -> None:
+    bits = [1 << it for it in range(64) if REQUIRED_FEATURES >> it & 1]
+    assert len(bits) == 49
+    for features in (0, *(FEATURES & ~bit for bit in bits)):
+        answer = fixture.greet(hello(1, software="0.2.0", features=features))
+        assert isinstance(answer, Refusal)
+        assert answer.code == "WRONG_VERSION"
+        assert "node 1 runs release 0.2.0" in answer.detail
+        assert "Upgrade all nodes to 0.3.0 first, or stop all" in answer.detail
     assert fixture.adopted() == []
 
 
@@ -277,6 +290,14 @@ async def up(fixture: Fixture) -> bytes:
     await wait_all_tasks_blocked()
     assert fixture.links.connected == {3}
     return first.link
+
+
+async def test_a_dialled_peer_that_lacks_a_required_feature_is_refused(
+    dialling: Fixture, autojump_clock: MockClock, caplog: pytest.LogCaptureFixture
+) -> None:
+    await dialling.answer(hello(3, software="0.2.0", features=REQUIRED_FEATURES - 1))
+    assert "WRONG_VERSION: node 3 runs release 0.2.0" in caplog.text
+    assert dialling.adopted() == []
 
 
 async def test_a_link_that_fails_is_dialled_again(

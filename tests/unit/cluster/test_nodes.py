@@ -8,7 +8,7 @@ import pytest
 from phantomdb.base.errors import LimitExceeded
 from phantomdb.control.cluster.joining.admission import JoinRefused, check_joiner, decide
 from phantomdb.control.cluster.nodes import ID_MAX, NodeEntry, NodeList, NodeState
-from phantomdb.core import FEATURES, messages
+from phantomdb.core import FEATURES, REQUIRED_FEATURES, messages
 from phantomdb.core.messages import Form, MalformedMessage
 from phantomdb.core.messages.membership import Join
 
@@ -123,10 +123,11 @@ def test_a_request_is_refused_with_its_reason(size: int, fields: dict, code: str
 
 def test_a_joiner_proves_its_name_and_has_the_features_in_use() -> None:
     check_joiner(JOIN, "n4", FEATURES)
-    check_joiner(replace(JOIN, features=3), None, 1)
+    check_joiner(replace(JOIN, features=REQUIRED_FEATURES), None, REQUIRED_FEATURES)
     for join, certified, why in (
         (JOIN, "n5", "the certificate is for n5"),
-        (replace(JOIN, features=FEATURES - 4), None, r"lacks features .*0x4"),
+        (replace(JOIN, features=FEATURES - 4), None, "n4 runs a release before"),
+        (replace(JOIN, features=REQUIRED_FEATURES), None, r"lacks features .*0x2000000000000000"),
         (replace(JOIN, protocol_max=1), None, "speaks protocol"),
     ):
         with pytest.raises(JoinRefused, match=why):

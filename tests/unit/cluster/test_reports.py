@@ -8,14 +8,14 @@ import cbor2
 import pytest
 import trio
 import trio.testing
-from kit.status import a_group
+from kit.status import a_group, a_report
 
 from phantomdb.control.cluster.control import Control
 from phantomdb.control.cluster.disks import Disks
 from phantomdb.control.cluster.reports import REPORT_S, STALE_S, Reports
 from phantomdb.core import GroupStatus, MemberStatus, messages
 from phantomdb.core.events import ControlReceived
-from phantomdb.core.messages import DiskReport, GroupReport, LedGroup, Probe
+from phantomdb.core.messages import DiskReport, Probe
 
 REPLICAS = (
     MemberStatus(1, 9, 9, too_far_behind=False),
@@ -95,8 +95,8 @@ async def test_a_node_that_leads_nothing_reports_only_its_disk(
 
 async def test_a_group_without_a_local_replica_follows_its_newest_leader(mock_clock) -> None:
     reports, everyone = Hearing(Core(2, FOLLOWED)).reports, frozenset({1, 3})
-    reports.heard(3, GroupReport.of([LedGroup(99, 6, 9, {3: 9})]))
-    reports.heard(1, GroupReport.of([LedGroup(99, 5, 8, {1: 8})]))
+    reports.heard(3, a_report([[99, 6, 9, [[3, 9]]]]))
+    reports.heard(1, a_report([[99, 5, 8, [[1, 8]]]]))
     assert reports.replicas(99) == (6, 9, {3: 9})
     assert reports.leaders(everyone) == {2: 1, 99: 3}
     assert reports.leaders(frozenset({1})) == {2: 1}

@@ -7,7 +7,7 @@ from typing import Any, ClassVar
 
 import pytest
 import trio.testing
-from kit.status import a_group
+from kit.status import a_group, a_report
 
 from phantomdb.base.settings import Network
 from phantomdb.base.world import Address
@@ -20,7 +20,8 @@ from phantomdb.control.cluster.reports import Reported, Reports
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.core import GroupStatus
 from phantomdb.core.events import DiskChanged
-from phantomdb.core.messages import DiskReport, GroupReport, LedGroup, NodeReport
+from phantomdb.core.messages import DiskReport, LedGroup, NodeReport
+from phantomdb.core.status import Members
 from phantomdb.server.admin import patroni
 from phantomdb.server.admin.health import DiskSizes, MemberHealth, ReplicaHealth, SqlMemory
 from phantomdb.server.node.health import NodeHealth, Starting
@@ -89,12 +90,18 @@ class HealthRig:
         self.disk_log.changed(disk)
 
 
+def group_2(term: int, commit: int, position: int) -> Reported:
+    """Return group 2 as node 2 reports it."""
+    led = LedGroup(2, term, commit, {})
+    return Reported(2, led, Members.founding([1, 2]), frozenset(), position, 0)
+
+
 async def test_a_follower_shows_the_report_of_the_current_leader() -> None:
     rig = HealthRig()
-    rig.reports.heard(2, GroupReport([[2, 5, 10, [[1, 8], [2, 10]]]]))
+    rig.reports.heard(2, a_report([[2, 5, 10, [[1, 8], [2, 10]]]]))
     both = (ReplicaHealth("n1", 8, 2), ReplicaHealth("n2", 10, 0))
     assert rig.replicas() == both
-    rig.reports.heard(2, GroupReport([[2, 4, 99, [[1, 99]]]]))
+    rig.reports.heard(2, a_report([[2, 4, 99, [[1, 99]]]]))
     assert rig.replicas() == both, "a report of an older term is none"
 
 
@@ -108,7 +115,7 @@ OUT_OF_RANGE = [[[2, 5, 10**5_000, [[1, 8]]]], [[2, 5, 10, [[1, -1]]]]]
 async def test_a_malformed_report_is_refused_and_not_shown(report: list[Any]) -> None:
     rig = HealthRig()
     with pytest.raises((TypeError, ValueError)):
-        rig.reports.heard(2, GroupReport(report))
+        rig.reports.heard(2, a_report(report))
     assert rig.replicas() == (ReplicaHealth("n1", 8, 1),)
 
 
@@ -117,10 +124,8 @@ async def test_a_lag_is_unknown_until_a_node_has_caught_up_and_grows_while_it_do
 ) -> None:
     rig = HealthRig()
 
-    def lag_after(
-        term: int, commit: int, position: int | None = None
-    ) -> tuple[int | None, int | None]:
-        rig.roster.on_group_reports([Reported(2, LedGroup(2, term, commit, {}), position=position)])
+    def lag_after(term: int, commit: int, position: int = 0) -> tuple[int | None, int | None]:
+        rig.roster.on_group_reports([group_2(term, commit, position)])
         mock_clock.jump(1)
         rig.roster.send_report("serving")
         return rig.members()[0].lag, rig.members()[0].lag_ms
@@ -128,7 +133,7 @@ async def test_a_lag_is_unknown_until_a_node_has_caught_up_and_grows_while_it_do
     rig.roster.heard(2, replace(REPORT, position=700))
     assert lag_after(4, 8) == (None, None), "a deposed leader knows nothing"
     assert lag_after(5, 8) == (0, 1_000)
-    assert lag_after(5, 9) == (700, 2_000)
+    assert lag_after(5, 9, position=30) == (30, 2_000)
     assert lag_after(5, 9, position=40) == (40, 3_000), "only the groups of this node count"
     mock_clock.jump(SILENT_S)
     assert rig.members()[1].state == "silent"
@@ -189,7 +194,7 @@ async def test_a_node_that_starts_shows_itself_alone() -> None:
 async def test_a_new_group_does_not_make_a_node_lag() -> None:
     core = StubbornNode()
     roster = HealthRig(core).roster
-    roster.on_group_reports([Reported(2, LedGroup(2, 5, 8, {}))])
+    roster.on_group_reports([group_2(5, 8, 0)])
     roster.send_report("serving")
     assert roster.own.lag is not None
     groups = [*core.status(), a_group(3, leader=0, term=0, commit=0, applied=0)]

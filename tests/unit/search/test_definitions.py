@@ -1,8 +1,7 @@
-"""Mappings and templates name their parts that need a release level, and have bounded costs."""
+"""Mappings and templates have bounded costs."""
 
 from unittest.mock import AsyncMock, Mock
 
-import pytest
 import trio.testing
 
 from phantomdb.core.search import Mapping
@@ -11,41 +10,6 @@ from phantomdb.server.search.indexes import writer
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.templates import INDEX, LEGACY, Templates, read_template
 from phantomdb.server.search.rest.templates import _simulate
-
-
-@pytest.mark.parametrize("is_dynamic", [False, True])
-@pytest.mark.parametrize(
-    ("format_", "is_new"),
-    [
-        ("HH:mm:ss.SSSSSS", True),
-        ("yyyy-MM-dd || epoch_millis", True),
-        ("8date_time", True),
-        ("HH:mm:ss.SSS'S'||epoch_millis", False),
-        ("8yyyy-MM-dd || yyyy", False),
-    ],
-)
-def test_a_date_format_needs_level_1_if_earlier_releases_refuse_it(format_, is_new, is_dynamic):
-    field = {"type": "date", "format": format_}
-    dynamic = {"dynamic_templates": [{"dates": {"mapping": field}}]}
-    mappings = dynamic if is_dynamic else {"properties": {"at": field}}
-    assert any(Definition.empty({}).with_mappings(mappings).parts_of_level_1()) == is_new
-
-
-@pytest.mark.parametrize(
-    "field",
-    [
-        {"type": "wildcard"},
-        {"type": "keyword", "fields": {"text": {"type": "match_only_text"}}},
-        {"properties": {"inner": {"type": "text", "fielddata": True}}},
-        {"type": "binary", "doc_values": True},
-    ],
-)
-def test_the_types_and_options_of_log_templates_need_level_1(field):
-    for mappings in (
-        {"properties": {"a": field}},
-        {"dynamic_templates": [{"a": {"mapping": field}}]},
-    ):
-        assert any(Definition.empty({}).with_mappings(mappings).parts_of_level_1())
 
 
 def test_one_walk_of_a_document_measures_all_of_its_vectors(monkeypatch):

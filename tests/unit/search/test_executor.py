@@ -236,7 +236,7 @@ class TestOneRequestForEachNode:
         nodes.errors[1] = Disconnected("gone")
         await self.check(nodes)
 
-    async def test_an_older_release_is_asked_for_each_shard_and_then_no_longer_for_all(self):
+    async def test_a_node_that_cannot_merge_is_asked_for_each_shard_from_then_on(self):
         nodes = Scripted(self.SHARDS, [[1]] * 4)
         for topic in ("search_all", "search_many"):
             nodes.errors[topic] = by_sqlstate("0A000", f"nothing serves {topic}")

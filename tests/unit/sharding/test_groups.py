@@ -7,7 +7,7 @@ import pytest
 import trio
 from kit.placements import hosts_of
 
-from phantomdb.base.errors import Conflict, NoLeader, Refused, UnknownOutcome
+from phantomdb.base.errors import Conflict, NoLeader, UnknownOutcome
 from phantomdb.control.catalog.distribution.tables import Colocation, ShardRequest
 from phantomdb.control.catalog.keys import SHARD_RANGES
 from phantomdb.control.sharding.groups import ShardGroups
@@ -23,7 +23,6 @@ class FakeNode:
     def __init__(self, nodes=1):
         self.founders = tuple(range(1, min(nodes, 3) + 1))
         self.nodes = nodes
-        self.is_upgraded = True
         self.rows, self.versions = {}, count(1)
         self.founded, self.led, self.campaigns = {}, {}, []
         #: What the next writes meet: ranges that are stored first, and the error.
@@ -33,9 +32,6 @@ class FakeNode:
 
     def hosts(self):
         return hosts_of(self.nodes)
-
-    def can_move_copies(self):
-        return self.is_upgraded
 
     def leaders(self):
         return self.led
@@ -137,15 +133,6 @@ async def test_a_node_founds_only_its_own_groups(autojump_clock):
     await node.place(ShardRequest(10, 23, "default"))
     assert len(node.founded) == 6
     assert all(1 in founders and len(founders) == 3 for founders in node.founded.values())
-
-
-async def test_other_numbers_of_copies_wait_for_the_upgrade(autojump_clock):
-    del autojump_clock
-    node = FakeNode(3)
-    node.is_upgraded = False
-    with pytest.raises(Refused, match="newer release"):
-        await node.groups.place(ShardRequest(2, 23, "default", copies=1))
-    assert await node.place(ShardRequest(2, 23, "default")) == (2, 3)
 
 
 async def test_shards_without_leaders_fail_the_statement(monkeypatch, autojump_clock):

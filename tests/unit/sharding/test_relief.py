@@ -163,8 +163,7 @@ async def test_no_node_is_hot_while_a_load_is_unknown(mock_clock):
     assert not Survey.hot_nodes(survey)
 
 
-def test_the_usage_of_an_older_release_has_no_load():
-    assert Usage.from_wire([100, 200, 300, 400]) == Usage(1, 2, 3, 4, 0)
+def test_the_load_is_reported_with_the_usage():
     assert Usage.from_wire(Usage(1, 2, 3, 4, 5).to_wire()).load == 5
 
 

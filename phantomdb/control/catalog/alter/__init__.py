@@ -132,8 +132,6 @@ class Truncate:
     restarts: bool = False
     #: Whether a subscription applies it. Its worker then checks the foreign keys.
     is_replicated: bool = False
-    #: Whether the tables get the hint for logical decoding, which needs release level 1.
-    leaves_hint: bool = False
 
     def _emptied(self) -> list[Table]:
         """Return the named tables, their partitions, and with CASCADE the referencing tables."""
@@ -186,7 +184,8 @@ class Truncate:
                 indexes=tuple(replace(it, storage_id=next(unused)) for it in table.indexes),
                 sequence=table.sequence and replace(table.sequence, restart=None),
             )
-            if self.leaves_hint and not table.sequence:
+            # The first publication may be created before this transaction commits.
+            if not table.sequence:
                 new = with_truncation(new, cascades=self.cascades, restarts=self.restarts)
             tables[table.oid] = new
         named = {it.oid for table in self.existing if table for it in draft.tree(table)}

@@ -30,7 +30,7 @@ class Shares:
     """The nodes' answers, by their names."""
 
     answers: dict[str, bytes]
-    #: The members that are unreachable, late, or run a release without these messages.
+    #: The members that are unreachable or late.
     missing: list[str]
 
 
@@ -38,7 +38,7 @@ class Peers:
     """Both sides of the requests, on one node."""
 
     def __init__(self, node: Node, linked: Callable[[], Collection[int]]) -> None:
-        """`linked` returns the connected peers that read the messages."""
+        """`linked` returns the connected peers."""
         self.node = node
         self._linked = linked
         #: Returns this node's share of each topic, given a role.
@@ -67,7 +67,7 @@ class Peers:
         return Shares(answers, [name for name in names.values() if name not in answers])
 
     def is_linked(self, name: str) -> bool:
-        """Whether the member with a name is connected, and reads the requests."""
+        """Whether the member with a name is connected."""
         return any(
             name == it for node, (it, _) in self.node.members.items() if node in self._linked()
         )

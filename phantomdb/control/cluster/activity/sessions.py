@@ -60,10 +60,7 @@ class Sessions:
         for wait in await self._node.lock_waits():
             blockers.setdefault(wait.pid, set()).update(wait.blockers)
         sessions = [
-            # A node of an older release reports no progress.
-            {"progress": None}
-            | it
-            | {"node": node, "blockers": sorted(blockers.get(it["pid"], ()))}
+            it | {"node": node, "blockers": sorted(blockers.get(it["pid"], ()))}
             for node, share in shares.answers.items()
             for it in cbor2.loads(share)
         ]

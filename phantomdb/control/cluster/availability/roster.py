@@ -98,7 +98,7 @@ class Roster:
         self._reports: dict[int, tuple[NodeReport, float]] = {}
         self._meters: defaultdict[int, LagMeter] = defaultdict(LagMeter)
         #: The position of each group's leader, as it last reported.
-        self._positions: dict[int, int | None] = {}
+        self._positions: dict[int, int] = {}
         #: The groups that were measured for the last report, and when that was.
         self._numbers: set[int] = set()
         self._reported_at = 0.0
@@ -152,14 +152,9 @@ class Roster:
                 self._meters[group.id].heard(group.applied, now)
         return groups
 
-    def _lag_bytes(self, groups: Sequence[GroupStatus], position: int) -> int:
-        behind = [
-            (it, self._positions.get(it.id)) for it in groups if self._meters[it.id].is_behind
-        ]
-        if any(reported is None for _, reported in behind):
-            # An older release reports one position for all groups, and every node has them all.
-            return max([0, *(report.position - position for report, _ in self._reports.values())])
-        return sum(max(0, (reported or 0) - group.position) for group, reported in behind)
+    def _lag_bytes(self, groups: Sequence[GroupStatus]) -> int:
+        behind = (it for it in groups if self._meters[it.id].is_behind)
+        return sum(max(0, self._positions.get(it.id, 0) - it.position) for it in behind)
 
     def send_report(self, phase: str) -> None:
         """Measure this node's lag, and send its report to the others."""
@@ -172,11 +167,11 @@ class Roster:
             phase=phase,
             position=position,
             has_caught_up=None not in lags,
-            lag_bytes=self._lag_bytes(groups, position),
+            lag_bytes=self._lag_bytes(groups),
             lag_ms=round(1_000 * max(lag or 0 for lag in lags)),
             linked=[it.node for it in self.members() if it.state not in AWAY],
         )
-        for peer in self._links.reading(messages.AVAILABILITY):
+        for peer in self._links.connected:
             self._node.send_control(peer, messages.encode(self._own))
 
     def note_absences(self) -> None:

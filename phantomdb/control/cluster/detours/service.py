@@ -17,7 +17,7 @@ from phantomdb.control.cluster.dialling import Dialler
 from phantomdb.control.cluster.links import Links
 from phantomdb.core import Node, messages
 from phantomdb.core.messages import MalformedMessage
-from phantomdb.core.messages.detours import DETOURS, DIRECT, LinkProbe, LinkReport
+from phantomdb.core.messages.detours import DIRECT, LinkProbe, LinkReport
 from phantomdb.core.ticks import sleep_to_tick
 
 #: The interval between checks, and between probes.
@@ -89,7 +89,7 @@ class Detours:
                 now, own = trio.current_time(), self._current_reports()[self._node.id]
                 if own != sent or now - sent_at >= _REPEAT_S:
                     sent, sent_at = own, now
-                    for peer in self._links.reading(DETOURS):
+                    for peer in self._links.connected:
                         self._node.send_control(peer, messages.encode(own))
                 down = self._heard_members() - own.routes.keys()
                 self._down_since = {peer: self._down_since.get(peer, now) for peer in down}
@@ -100,8 +100,7 @@ class Detours:
 
     def _current_reports(self) -> dict[int, LinkReport]:
         """Return this node's report, and those of the peers whose links work."""
-        able, now = self._links.reading(DETOURS), trio.current_time()
-        routes = {peer: via for peer, via in self.routes().items() if peer in able}
+        routes, now = self.routes(), trio.current_time()
         down = [peer for peer, since in self._down_since.items() if now - since >= SHOWN_AFTER_S]
         reports = {peer: report for peer, report in self._reports.items() if peer in routes}
         return reports | {self._node.id: LinkReport(routes, sorted(down - routes.keys()))}
@@ -113,7 +112,7 @@ class Detours:
 
     def _watched_members(self) -> set[int]:
         """Return the members whose links may need repair: those that are heard or still linked."""
-        return self._heard_members() | (self._node.members.keys() & self._links.reading(DETOURS))
+        return self._heard_members() | (self._node.members.keys() & self._links.connected)
 
     async def _repair(self, peer: int) -> None:
         """Probe and dial a peer until its link is direct and works, or is no longer watched."""

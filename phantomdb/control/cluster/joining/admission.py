@@ -12,9 +12,9 @@ import trio
 
 from phantomdb.base.errors import Conflict, LimitExceeded, NoLeader, PhantomError, Refused
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
-from phantomdb.control.cluster.membership import Membership, NotUpgraded
+from phantomdb.control.cluster.membership import Membership, too_old
 from phantomdb.control.cluster.nodes import NodeEntry, NodeList, NodeState
-from phantomdb.core import Node, messages
+from phantomdb.core import REQUIRED_FEATURES, Node, messages
 from phantomdb.core.messages import Refusal
 from phantomdb.core.messages.membership import Join, Welcome
 
@@ -44,6 +44,10 @@ def check_joiner(join: Join, certified: str | None, features: int) -> None:
     ):
         spoken = f"{messages.PROTOCOL_MIN} to {messages.PROTOCOL_MAX}"
         raise JoinRefused("WRONG_VERSION", f"the cluster speaks protocol {spoken}")
+    if REQUIRED_FEATURES & ~join.features:
+        # A request to join has no version number.
+        release = f"a release before {messages.PREVIOUS_RELEASE}"
+        raise JoinRefused("WRONG_VERSION", too_old(join.name, release))
     if missing := features & ~join.features:
         why = f"{join.name} lacks features that the cluster uses ({missing:#x})"
         raise JoinRefused("WRONG_VERSION", why)
@@ -127,7 +131,7 @@ class Admission:
         if nodes is not seen:
             await self._check_displaced(seen, join)
             proposed.set()
-            nodes = await self._commit(nodes)
+            nodes = await self._membership.update(nodes)
         node = self._node
         return Welcome(
             node.cluster.to_bytes(8, "big"),
@@ -161,14 +165,3 @@ class Admission:
             raise
         except Refused as error:
             raise JoinRefused("NEEDED", f"{error.message}. {error.hint}".strip()) from error
-
-    async def _commit(self, nodes: NodeList) -> NodeList:
-        try:
-            return await self._membership.update(nodes)
-        except NotUpgraded as error:
-            # A founder that was never linked has announced nothing, not an older release.
-            live = nodes.live.values()
-            if silent := [it.name for it in live if not self._membership.features_of(it)]:
-                why = f"has never been linked to {', '.join(silent)}"
-                raise JoinRefused("NOT_READY", why) from error
-            raise JoinRefused("NOT_UPGRADED", error.message) from error

@@ -27,7 +27,6 @@ _HINTS = {
     "COPIED": "Start a new node with an empty data directory.",
     "WRONG_NAME": "Give the node a certificate for its own name.",
     "WRONG_VERSION": "Install the release that the cluster runs.",
-    "NOT_UPGRADED": "Finish the upgrade, then start this node again.",
     "FULL": "Remove a node first.",
 }
 
@@ -138,7 +137,7 @@ class Joiner:
         answer = await try_asking(self._ask, address, join, timeout_s=ADMIT_S + 1)
         self._may_be_admitted |= not isinstance(answer, Refusal) or answer.code == "IN_DOUBT"
         if isinstance(answer, str):
-            return "does not answer requests to join; it may run an older release"
+            return "does not answer requests to join"
         passing = ("NOT_READY", "NEEDED", "IN_DOUBT") if self._rejoins else ("NOT_READY",)
         if isinstance(answer, Refusal) and answer.code in passing:
             return answer.detail

@@ -26,7 +26,7 @@ class PrefixBarrier:
     def __init__(
         self, node: Node, nursery: trio.Nursery, linked: Callable[[], Collection[int]]
     ) -> None:
-        """`linked` returns the connected peers that read the barrier's messages."""
+        """`linked` returns the connected peers."""
         self._node = node
         self._nursery = nursery
         self._linked = linked

@@ -19,7 +19,6 @@ from phantomdb.control.sharding import jobs, planner, safety
 from phantomdb.control.sharding.jobs import ClusterState
 from phantomdb.control.sharding.placement import Condition, Placement, has_quorum
 from phantomdb.control.sharding.rebalancing.survey import Survey
-from phantomdb.core import messages
 from phantomdb.core.changes import Changes
 
 #: A group's replica ids skip this many additions, since its last member list may be unknown.
@@ -46,10 +45,6 @@ class Loss:
 
 async def assess(survey: Survey, groups: Collection[int]) -> Loss:
     """Return the cost of abandoning these groups. Raises `Refused` or `UsageError`."""
-    if not survey.membership.has_feature(messages.RECOVERY):
-        hint = "Every member must have run this release. Use `phantomdb recover` instead."
-        raise CannotAbandon("some member's release cannot recreate a shard", hint=hint)
-
     # Find the tables in each shard group.
     await survey.node.barrier(ROWS_GROUP)
     found = [
@@ -141,7 +136,7 @@ def _founded_again(survey: Survey, loss: Loss, now: int) -> dict[int, Placement]
     kept = [it for it in cluster.placements.values() if it.group not in loss.tables]
     for group in loss.tables:
         old, reported = cluster.placements[group], survey.reports.groups.get(group)
-        additions = reported.members.additions if reported and reported.members else 0
+        additions = reported.members.additions if reported else 0
         additions = max(additions, old.additions) + _SKIPPED_ADDITIONS
         if additions > _ADDITIONS_MAX - _SKIPPED_ADDITIONS:
             raise CannotAbandon(f"group {group} has no replica ids left", hint="Restore a backup.")

@@ -71,7 +71,7 @@ class Controller:
         # Every node notes the changes, so that a new leader does not start the wait again.
         is_settled = self._is_settled(survey.hosts())
         hot, remote = self._due_by_load()
-        if survey.node.group(SYSTEM_GROUP).leader != survey.node.id or not survey.can_move_copies():
+        if survey.node.group(SYSTEM_GROUP).leader != survey.node.id:
             return
         state, is_held = survey.store.state, survey.configured.known.is_paused
         labelled = survey.membership.nodes.version

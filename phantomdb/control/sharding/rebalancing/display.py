@@ -158,7 +158,7 @@ def _awaited(survey: Survey, job: Job) -> str | None:
     for group in job.previous:
         placement, reported = survey.store.placements[group], survey.reports.groups.get(group)
         wanted = TargetMembers(frozenset(placement.voters), frozenset(placement.learners))
-        if group not in leaders or reported is None or reported.actual is None:
+        if group not in leaders or reported is None:
             reasons.append(f"group {group} waits for a leader")
         elif nodes := awaited(wanted, reported.actual):
             reasons.append(f"group {group} waits for {' and '.join(map(state_of, sorted(nodes)))}")

@@ -129,7 +129,7 @@ class Loads:
         return reported is not None and reported.led.term == term
 
     def current(self, group: int) -> Load | None:
-        """Return a group's load, unless its leader is new, is silent, or runs an older release."""
+        """Return a group's load, unless its leader is new or silent."""
         if group not in self._heard:
             return None
         term, heard_at = self._heard[group]

@@ -22,7 +22,6 @@ from phantomdb.control.sharding.planner import Kind, Move, Rules
 from phantomdb.control.sharding.policy import Policy, Survive
 from phantomdb.control.sharding.rebalancing.controller import decision_of
 from phantomdb.control.sharding.rebalancing.survey import Survey
-from phantomdb.core import messages
 from phantomdb.core.rows import RowWrite
 
 #: Attempts at a request that conflicts with a running job's writes.
@@ -46,9 +45,6 @@ class Operations:
 
     async def _attempt[T](self, act: Callable[[Rebalancing, ClusterState], Awaitable[T]]) -> T:
         """Run `act` on the latest state, and again whenever its write conflicts."""
-        if not self.survey.can_move_copies():
-            message = "shards cannot move while some member runs an older release"
-            raise Refused(message, hint="Upgrade and start all nodes first.")
         for _ in range(_TRIES):
             cluster = await self.survey.look()
             with suppress(Conflict):
@@ -140,10 +136,6 @@ class Operations:
         """Change the given parts of the policy, and start the moves. Raises `PolicyRefused`."""
 
         async def act(state: Rebalancing, cluster: ClusterState) -> None:
-            feature = messages.LEVEL_1 if survive is Survive.TWO_NODES else messages.POLICY
-            if not self.survey.membership.has_feature(feature):
-                message = "placement rules need a newer release on some member"
-                raise PolicyRefused(message, hint="Upgrade and start all nodes first.")
             # Only the changed part is checked, so that an unmet rule never blocks relaxing another.
             if obstacles := Policy(survive or Survive.NODE, prefer or "").obstacles(cluster.hosts):
                 hint = "Nodes get their location from `phantomdb start --labels region=R,zone=Z`."

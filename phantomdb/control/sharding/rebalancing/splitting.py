@@ -20,7 +20,6 @@ from phantomdb.control.sharding.split_policy import (
     large_shards,
     unplaceable_groups,
 )
-from phantomdb.core import messages
 from phantomdb.core.messages import DiskReport
 
 #: The interval between looks at the shards.
@@ -84,10 +83,8 @@ class Splitter:
 
     def _may_split(self) -> bool:
         survey, state = self._survey, self._survey.store.state
-        return (
-            survey.node.group(SYSTEM_GROUP).leader == survey.node.id
-            and survey.membership.has_feature(messages.LEVEL_1)
-            and not (state.running or state.is_paused or survey.configured.known.is_paused)
+        return survey.node.group(SYSTEM_GROUP).leader == survey.node.id and not (
+            state.running or state.is_paused or survey.configured.known.is_paused
         )
 
     def _has_room(self, proposal: Proposal) -> bool:

@@ -27,7 +27,7 @@ from phantomdb.control.sharding.placement import Condition, Host, Hosts
 from phantomdb.control.sharding.policy import catalog_copies, spare_voters
 from phantomdb.control.sharding.rebalancing.loads import Loads
 from phantomdb.control.sharding.store import PlacementStore
-from phantomdb.core import Node, messages
+from phantomdb.core import Node
 from phantomdb.core.profile import check_setting
 from phantomdb.core.rows import RowWrite
 
@@ -103,7 +103,7 @@ class Survey:
         spare = []
         for group in (SYSTEM_GROUP, ROWS_GROUP, *self.used):
             reported = self.reports.groups.get(group)
-            if reported is None or reported.members is None:
+            if reported is None:
                 return None
             spare.append(spare_voters(reported.members.voters, working))
         return max(0, min(spare))
@@ -119,7 +119,6 @@ class Survey:
             group
             for group in sorted({SYSTEM_GROUP, ROWS_GROUP, *shards})
             if (reported := groups.get(group))
-            and reported.members
             and any(map(nodes.is_removed, reported.members.voters))
         ]
 
@@ -129,14 +128,9 @@ class Survey:
             return set()
         return NodeLoads(self.hosts(), self.store.placements.values(), self.loads.last).above(HOT)
 
-    def can_move_copies(self) -> bool:
-        """Whether every member's release can change a group's members."""
-        return self.membership.has_feature(messages.MEMBERS)
-
     def damage(self) -> dict[int, frozenset[int]]:
-        """Return the damaged groups by node, once every member's release repairs them."""
-        members = self._roster.members() if self.membership.has_feature(messages.LEVEL_1) else []
-        return {it.node: it.damaged_groups for it in members}
+        """Return the damaged groups by node."""
+        return {it.node: it.damaged_groups for it in self._roster.members()}
 
     def leaders(self) -> dict[int, int]:
         """Return the leader of each group that has a known one."""
@@ -223,7 +217,6 @@ class Survey:
         await self.store.refresh()
         await self.membership.read()
         actual = {group: it.actual for group, it in self.reports.groups.items()}
-        # A move stores this count with the voters, so a primary of an older release keeps them.
         hosts, placements = self.hosts(), dict(self.store.placements)
         copies = catalog_copies((it for it in placements.values() if it.group in sizes), hosts)
         placements[SYSTEM_GROUP] = replace(placements[SYSTEM_GROUP], copies=copies)
@@ -231,7 +224,7 @@ class Survey:
             self.node.now().isoformat(timespec="milliseconds"),
             hosts,
             placements,
-            {group: it for group, it in actual.items() if it is not None},
+            actual,
             dict(sizes),
             self.excused(),
             self.store.state.policy,
@@ -261,7 +254,7 @@ class Survey:
         if group <= ROWS_GROUP:
             return list(self.node.members)
         reported, placement = self.reports.groups.get(group), self.store.placements.get(group)
-        if reported is None or reported.members is None:
+        if reported is None:
             return sorted(placement.nodes) if placement else list(self.node.members)
         kept = set(placement.learners if placement else ()).intersection(reported.members.learners)
         return sorted({*reported.members.voters, *kept})

@@ -142,7 +142,6 @@ async def read_changes(call: Call) -> Response:
     else:
         oids = await resolve(node, taken(body, "database", ""), names)
     changes = Changes(node.reactor)
-    # It is in the query, which earlier releases ignore. They refuse unknown keys of the body.
     by_number = parse_qs(call.request.query).get("columns") == ["numbered"]
     tables = await follow(changes, names, oids, (after, upto), by_number=by_number)
     if call.caller.is_restricted and await has_row_security(changes, tables, node.hlc()):

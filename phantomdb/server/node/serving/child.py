@@ -2,7 +2,6 @@
 
 import gc
 import logging
-import math
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -14,7 +13,7 @@ import trio
 from phantomdb.base.errors import NotSupported
 from phantomdb.core import messages, pacing
 from phantomdb.core.events import ControlReceived, SearchRequest
-from phantomdb.core.messages.cache import STREAMS, CacheAnswer, CacheRequest
+from phantomdb.core.messages.cache import CacheAnswer, CacheRequest
 from phantomdb.core.messages.search import SearchPart
 from phantomdb.core.remote import (
     VERSION,
@@ -99,20 +98,6 @@ def serve(events: system.Frames, queries: system.Frames, control: system.Frames)
         system.start_timer(0, timer.tick)
 
 
-class Features:
-    """The features that all members have. Only a missing one is asked for again, which blocks."""
-
-    def __init__(self, ask: Callable[[int], bool]) -> None:
-        self._ask = ask
-        self._known: set[int] = set()
-
-    def has(self, feature: int) -> bool:
-        """Whether all members have a feature. No older node can join after that."""
-        if feature not in self._known and self._ask(feature):
-            self._known.add(feature)
-        return feature in self._known
-
-
 class Child:
     """The services of one serving process."""
 
@@ -134,12 +119,9 @@ class Child:
             reactor, setup.identity, lambda: layout.get().members, world.clock.wall_ns
         )
         node.resp.has_shortcut = setup.has_shortcut
-        #: The linked nodes whose releases have search, and the cache.
-        self._searching = self._caching = frozenset[int]()
-        self._has_feature = Features(partial(ask_node, "has_feature")).has
-        self._is_upgraded, self._asked_at = False, -math.inf
+        self._linked = frozenset[int]()
         self._metrics = SearchMetrics()
-        self._peers = Peers(node, lambda: self._searching, world.random, setup.rank)
+        self._peers = Peers(node, lambda: self._linked, world.random, setup.rank)
         replicas = Replicas(node, layout.lag_ms, self._metrics, setup.search_address)
         replicas.serve(self._peers, merges=True)
         self._topology = Topology(node.id, layout, self._peers, replicas)
@@ -161,7 +143,6 @@ class Child:
             self._peers,
             self._metrics,
             self._world.random,
-            self._has_feature,
             guesses=Guesses() if is_only_one else SharedGuesses(partial(ask_node, "guess")),
         )
         return NodeSearch(self._node, service, self._metrics, self._nursery)
@@ -171,20 +152,11 @@ class Child:
         return CacheService(
             self._node,
             self._world.random,
-            lambda: () if setup.rank else self._caching,
+            lambda: () if setup.rank else self._linked,
             address=(setup.resp_host, setup.resp_port),
             is_restart=self._node.incarnation > 1 or setup.number > setup.process_count,
-            is_upgraded=self._has_streams,
-            has_level=partial(self._has_feature, messages.LEVEL_1),
             read_changes=partial(self._calls.call, "changes"),
         )
-
-    def _has_streams(self) -> bool:
-        """Whether all members have `STREAMS`. Most commands ask, so a no is kept for a while."""
-        if not self._is_upgraded and trio.current_time() >= self._asked_at + REPORT_S:
-            self._is_upgraded = self._has_feature(STREAMS)
-            self._asked_at = trio.current_time()
-        return self._is_upgraded
 
     async def run(self) -> None:
         """Start the services, and tell the node that they are ready."""
@@ -259,9 +231,8 @@ class Child:
         elif isinstance(message, CacheRequest | CacheAnswer) and self._cache is not None:
             self._cache.peers.on_message(peer, message)
 
-    def _on_links(self, searching: list[int], caching: list[int], changed: int) -> None:
-        self._searching, self._caching = frozenset(searching), frozenset(caching)
-        self._asked_at = -math.inf
+    def _on_links(self, linked: list[int], changed: int) -> None:
+        self._linked = frozenset(linked)
         self._layout.invalidate()
         self._peers.on_link_changed(changed)
 

@@ -40,5 +40,5 @@ class Layouts:
         return GroupLayout(
             holders,
             sorted(placement.nodes) if placement else holders,
-            sorted(reported.members.voters) if reported and reported.members else (),
+            sorted(reported.members.voters) if reported else (),
         )

@@ -17,8 +17,6 @@ from phantomdb.base.errors import Refused
 from phantomdb.base.world import Address
 from phantomdb.control.cluster.links import Links
 from phantomdb.core import Node
-from phantomdb.core.messages.cache import CACHE
-from phantomdb.core.messages.search import SEARCH
 from phantomdb.core.remote import VERSION, Route
 from phantomdb.server.admin.login import Guesses
 from phantomdb.server.admin.search_metrics import SearchMetrics
@@ -105,10 +103,7 @@ class Supervisor:
         links: Links,
         layouts: Layouts,
         search_metrics: SearchMetrics,
-        has_feature: Callable[[int], bool],
     ) -> None:
-        """`has_feature` tests whether all members have announced a feature."""
-        self._has_feature = has_feature
         self._node = node
         self._listening = listening
         self._links = links
@@ -164,8 +159,7 @@ class Supervisor:
     def on_link_changed(self, peer: int) -> None:
         """Tell the process which nodes are linked, after a link to `peer` has come or gone."""
         for child in self._current:
-            searching, caching = (sorted(self._links.reading(it)) for it in (SEARCH, CACHE))
-            child.calls.note("links", searching, caching, peer)
+            child.calls.note("links", sorted(self._links.connected), peer)
 
     def cache_stats(self) -> dict[str, int]:
         """Return the metrics of the Redis listener, as of the last report; none without one."""
@@ -280,7 +274,6 @@ class Supervisor:
         calls.on_note |= {
             "setup": lambda: answers.append(self._setup(child.number, child.rank)),
             "layout": lambda known: answers.append(self._layouts.current(known)),
-            "has_feature": lambda feature: answers.append(self._has_feature(feature)),
             "guess": lambda host, is_right: answers.append(
                 self._search_guesses.admit(host, trio.current_time(), is_right=is_right)
             ),

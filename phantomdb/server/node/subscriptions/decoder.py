@@ -8,7 +8,6 @@ from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.publications.rounds import Rounds, sweep
 from phantomdb.control.publications.service import SlotService
-from phantomdb.core.messages import LEVEL_1
 from phantomdb.server.node.subscriptions.child import Child
 
 logger = logging.getLogger("phantomdb.publications")
@@ -85,7 +84,7 @@ class DecoderSupervisor:
     async def sweep(self) -> None:
         """After a pause, remove the leftovers of messages, snapshots and a former primary."""
         await trio.sleep(_SWEEP_S)
-        if self._is_primary() and self._service.survey.membership.has_feature(LEVEL_1):
+        if self._is_primary():
             applied = self._node.group(ROWS_GROUP).applied
             if applied != self._swept_index:
                 await self._service.journal.read()

@@ -5,12 +5,10 @@ from contextlib import asynccontextmanager
 
 import cbor2
 
-from phantomdb.base.errors import NotSupported
 from phantomdb.control.planning.session.numbers import ObjectNumbers
 from phantomdb.control.sharding.rebalancing.functions import Result
 from phantomdb.control.subscriptions.statements import Statement
 from phantomdb.control.subscriptions.views import view_rows
-from phantomdb.core.messages import LEVEL_1
 from phantomdb.core.session_events import CallWanted
 from phantomdb.core.sql import SqlSession
 from phantomdb.server.node.subscriptions.child import Child
@@ -23,12 +21,10 @@ _STATEMENT_S = 60.0
 class SubscriptionCalls:
     """The handlers of those calls."""
 
-    def __init__(self, supervisor: Supervisor, has_feature: Callable[[int], bool]) -> None:
-        """`has_feature` tests whether all members have announced a feature."""
+    def __init__(self, supervisor: Supervisor) -> None:
         self._node = supervisor.node
         self._name = supervisor.name
         self._store = supervisor.store
-        self._has_feature = has_feature
         self._numbers = ObjectNumbers(self._node)
         #: The handlers, by the names in `rust_core/statements/src/statement/cluster_calls.rs`.
         self.handlers: dict[str, Callable[[CallWanted], Awaitable[Result]]] = {
@@ -47,8 +43,6 @@ class SubscriptionCalls:
             yield db, found.rows[0][0]
 
     async def _run(self, call: CallWanted) -> Result:
-        if not self._has_feature(LEVEL_1):
-            raise NotSupported(f"{call.function} is not supported until all nodes are upgraded")
         [(kind, node)] = cbor2.loads(bytes.fromhex(call.arguments["tree"])).items()
         async with self._session(call.database) as (db, database), Child(self._name) as child:
             statement = Statement(

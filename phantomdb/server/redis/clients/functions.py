@@ -24,7 +24,6 @@ async def _load(client: Client, args: Args) -> Reply:
     for option in options:
         if option.lower() != b"replace":
             raise ReplyError(f"ERR Unknown option given: {shown(option)}")
-    client.server.store.require_level("functions")
     registry = client.server.scripts.registry
     library = await registry.compile(code)
     await registry.store([library], replaces=bool(options))
@@ -90,7 +89,6 @@ async def _restore(client: Client, args: Args) -> Reply:
         raise ReplyError(
             "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
         )
-    client.server.store.require_level("functions")
     registry = client.server.scripts.registry
     libraries = []
     with Spending(client.new_budget(writes=True)):

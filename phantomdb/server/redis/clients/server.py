@@ -183,8 +183,6 @@ async def _config_set(client: Client, args: Args) -> Reply:
             values[name] = PARSERS[name](value)
         except ValueError as error:
             raise ReplyError(f"{failed}{error}") from error
-    if not all(name.startswith("maxmemory") for name in values):
-        client.server.store.require_upgrade("settings other than those of eviction")
     await _check_events(client.server, values.get("notify-keyspace-events", ""))
     await client.server.maintenance.change(values)
     return OK
@@ -192,8 +190,6 @@ async def _config_set(client: Client, args: Args) -> Reply:
 
 async def _check_events(server: Server, flags: str) -> None:
     """Refuse keyspace notifications that some node would not publish."""
-    if set(flags) - set("xeKE"):
-        server.store.require_level("events other than x and e")
     # An open connection cannot be taken off the shortcut. Later ones never get it.
     is_new = "del" in events.enabled_by(flags) - server.store.published_events
     if is_new and (count := await server.maintenance.shortcut_users.count_in_cluster()):

@@ -16,7 +16,6 @@ from phantomdb.server.redis.limits import (
 )
 from phantomdb.server.redis.patterns import Matcher, matcher
 from phantomdb.server.redis.replies import ReplyError
-from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import PAGE_ROWS
 
 NOT_INTEGER = "value is not an integer or out of range"
@@ -126,19 +125,14 @@ def check_length(length: int, most: int = VALUE_BYTES_MAX) -> None:
         raise ReplyError(f"ERR string exceeds maximum allowed size ({most} bytes)")
 
 
-def check_string(db: Keyspace, length: int) -> None:
+def check_string(length: int) -> None:
     """Refuse the length of a key's string if it does not fit a row."""
-    if length > VALUE_BYTES_MAX:
-        check_length(length, STRING_BYTES_MAX)
-        db.store.require_level(f"strings of over {VALUE_BYTES_MAX} bytes")
+    check_length(length, STRING_BYTES_MAX)
 
 
-def check_fields(db: Keyspace, key: bytes, fields: Sequence[bytes]) -> None:
+def check_fields(fields: Sequence[bytes]) -> None:
     """Refuse fields or members that do not fit a row."""
-    longest = max(map(len, fields), default=0)
-    if len(key) + longest > KEY_BYTES_MAX:
-        check_length(longest)
-        db.store.require_upgrade(f"a key and a field or member of over {KEY_BYTES_MAX} bytes")
+    check_length(max(map(len, fields), default=0))
 
 
 def check_names(names: Sequence[bytes]) -> None:

@@ -37,7 +37,7 @@ def _padded(db: Keyspace, key: bytes, bits: int) -> bytearray:
     value, length = db.string(key) or b"", -(-bits // 8)
     if bits > 8 * STRING_BYTES_MAX:
         raise ReplyError(f"ERR {_BAD_OFFSET}: a string has at most {8 * STRING_BYTES_MAX} bits")
-    check_string(db, length)
+    check_string(length)
     return bytearray(value.ljust(length, b"\0"))
 
 

@@ -116,7 +116,7 @@ async def _with_rows(db: Keyspace, command: Command[Keyspace], words: Args) -> R
         raise Restart(Access.SNAPSHOT)
     # After these two, the other keys cannot fail any more.
     await db.load(call[0] for call in others)
-    check_string(db, max(map(len, args)))
+    check_string(max(map(len, args)))
     of_rows = await rows.run(db, name, [it for it, b in zip(calls, is_bound, strict=True) if b])
     of_others = [await _on_keys(db, command, call[:1], call) for call in others]
     if name == "mget":

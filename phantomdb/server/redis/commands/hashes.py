@@ -41,7 +41,7 @@ async def _hset(db: Keyspace, args: Args, *, command: str = "hset", event: str =
         added = sum(map(items.put, fields, values, strict=True))
         db.notify(event, key)
         return added if command == "hset" else OK
-    check_fields(db, key, names)
+    check_fields(names)
     check_values(values)
     if max(map(len, names)) > KEY_BYTES_MAX:
         check_length(

@@ -42,7 +42,7 @@ async def _put(items: Items, fields: Sequence[bytes]) -> int:
 @TABLE.add("sadd", -3, GROW)
 async def _sadd(db: Keyspace, args: Args) -> Reply:
     items = db.items(args[0], Kind.SET)
-    check_fields(db, args[0], args[1:])
+    check_fields(args[1:])
     fields = await fields_of(args[1:])
     found = await items.get_many(fields)
     missing = [it for it, old in zip(fields, found, strict=True) if old is None]
@@ -89,7 +89,7 @@ async def _smove(db: Keyspace, args: Args) -> Reply:
     if await source.get(field_of(member)) is None:
         return 0
     if key != to_key:
-        check_fields(db, to_key, [member])
+        check_fields([member])
         await _srem(db, [key, member])
         await _sadd(db, [to_key, member])
     return 1
@@ -157,7 +157,7 @@ async def _combine(db: Keyspace, args: Args, *, operation: str) -> Reply:
 @TABLE.add("sdiffstore", -3, GROW, ALL_KEYS, operation="diff")
 async def _combine_and_store(db: Keyspace, args: Args, *, operation: str) -> Reply:
     result = await _combined(db, args[1:], operation)
-    check_fields(db, args[0], await members_of(result))
+    check_fields(await members_of(result))
     items = db.replace_with_result(args[0], Kind.SET, len(result), f"s{operation}store")
     return await _put(items, [field for field, _ in result])
 

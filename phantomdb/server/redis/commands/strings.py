@@ -93,7 +93,7 @@ async def _set(db: Keyspace, args: Args) -> Reply:
     options = parse_options(args[2:], (*_CONDITIONS, b"get", b"keepttl"))
     expires = db[key].expires if b"keepttl" in options else _expiry(db, options, "set")
     old = db.string(key) if b"get" in options else None
-    check_string(db, len(value))
+    check_string(len(value))
     if (b"nx" if db[key].exists else b"xx") in options:
         return old
     _store(db, key, value, expires, keeps_ttl=b"keepttl" in options)
@@ -105,7 +105,7 @@ async def _set(db: Keyspace, args: Args) -> Reply:
 async def _setex(db: Keyspace, args: Args, *, unit: bytes, command: str) -> Reply:
     key, time, value = args
     expires = _expiry(db, {unit: time}, command)
-    check_string(db, len(value))
+    check_string(len(value))
     _store(db, key, value, expires)
     return OK
 
@@ -126,7 +126,7 @@ async def _mset(db: Keyspace, args: Args, *, if_missing: bool) -> Reply:
     if len(args) % 2:
         raise wrong_arity("msetnx" if if_missing else "mset")
     keys, values = args[::2], args[1::2]
-    check_string(db, max(map(len, values)))
+    check_string(max(map(len, values)))
     if if_missing and any(db[key].exists for key in keys):
         return 0
     async for some in Slices(zip(keys, values, strict=True)):
@@ -160,7 +160,7 @@ async def _getex(db: Keyspace, args: Args) -> Reply:
 @TABLE.add("append", 3, GROW)
 async def _append(db: Keyspace, args: Args) -> Reply:
     value = (db.string(args[0]) or b"") + args[1]
-    check_string(db, len(value))
+    check_string(len(value))
     update(db, args[0], value)
     db.notify("append", args[0])
     return len(value)
@@ -189,7 +189,7 @@ async def _setrange(db: Keyspace, args: Args) -> Reply:
         raise ReplyError("ERR offset is out of range")
     value = db.string(key) or b""
     if patch:
-        check_string(db, offset + len(patch))
+        check_string(offset + len(patch))
         value = value[:offset].ljust(offset, b"\0") + patch + value[offset + len(patch) :]
         update(db, key, value)
         db.notify("setrange", key)

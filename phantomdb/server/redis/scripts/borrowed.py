@@ -56,8 +56,6 @@ class _BorrowedStore(Store):
     def __init__(self, conditions: Conditions, random: Random, touched: list[bytes]) -> None:
         self.bindings = _NoBindings()
         self.random = random
-        self.is_upgraded = lambda: conditions.is_upgraded
-        self.has_level = lambda: conditions.has_level
         self.touch = touched.extend if conditions.tracks_uses else None
         self.counts = Counts()
         self.is_full = conditions.is_full

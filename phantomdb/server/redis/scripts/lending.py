@@ -13,8 +13,6 @@ def conditions_of(databases: Databases) -> Conditions:
     return Conditions(
         writes=databases.transaction.writes,
         is_full=store.is_full,
-        is_upgraded=store.is_upgraded(),
-        has_level=store.has_level(),
         tracks_uses=store.touch is not None,
         published_events=store.published_events,
         prefixes=(*store.bindings.bound, *store.bindings.followed),

@@ -74,8 +74,6 @@ class Conditions(NamedTuple):
 
     writes: bool
     is_full: bool
-    is_upgraded: bool
-    has_level: bool
     tracks_uses: bool
     published_events: frozenset[str]
     #: The prefixes of the keys of database 0 that belong to tables.

@@ -13,7 +13,7 @@ connections must have seen the same state of the row.
 import math
 import zlib
 from collections import OrderedDict
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 import trio
 
@@ -102,9 +102,7 @@ class Misses:
 class Bindings:
     """The current prefixes."""
 
-    def __init__(self, pool: Pool, misses: Misses, is_upgraded: Callable[[], bool]) -> None:
-        """`is_upgraded` returns whether all members have `phantom.lock_token()`."""
-        self._is_upgraded = is_upgraded
+    def __init__(self, pool: Pool, misses: Misses) -> None:
         self._pool = pool
         self._misses = misses
         self.bound: dict[bytes, Binding] = {}
@@ -159,10 +157,8 @@ class Bindings:
     async def _state(self, entry: Entry) -> RowState:
         if entry.row_version is None:
             return None
-        # An older leader can only tell whether the row is locked now.
-        probe = ("phantom.lock_token()",) if self._is_upgraded() else ("0", "FOR SHARE NOWAIT")
         try:
-            rows = await self._select(entry.key, *probe)
+            rows = await self._select(entry.key, "phantom.lock_token()")
         except PhantomError as error:
             if error.sqlstate in LOCK_TIMEOUT or error.sqlstate in CONFLICT:
                 return None
@@ -178,10 +174,8 @@ class Bindings:
             raise
         return rows[0][0] if rows else None
 
-    async def _select(self, key: bytes, column: str, locking: str = "") -> list[list[int]]:
+    async def _select(self, key: bytes, column: str) -> list[list[int]]:
         binding, primary_key = self.row_of(key)
-        text = (
-            f"SELECT {column} FROM {table_of(binding)} "
-            f"WHERE {quote_identifier(binding.key_column)} = $1 {locking}"
-        )
+        key_column = quote_identifier(binding.key_column)
+        text = f"SELECT {column} FROM {table_of(binding)} WHERE {key_column} = $1"
         return integer_rows(await self._pool.query(text, primary_key))

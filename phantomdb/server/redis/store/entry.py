@@ -137,23 +137,13 @@ class Items:
     """The items of one collection."""
 
     def __init__(
-        self,
-        entry: Entry,
-        transaction: Transaction,
-        number: int,
-        draw: Callable[[], int],
-        *,
-        is_upgraded: bool,
+        self, entry: Entry, transaction: Transaction, number: int, draw: Callable[[], int]
     ) -> None:
-        """`number` is the database, and `draw` returns a generation if the items move.
-
-        Unless `is_upgraded`, the collection gets no long fields or ranks that it does not have.
-        """
+        """`number` is the database, and `draw` returns a generation if the items move."""
         self.entry = entry
         self._transaction = transaction
         self._number = number
         self._draw = draw
-        self._is_upgraded = is_upgraded
         #: `None` for a small collection.
         self.rows: ItemRows | None = None
         #: `None` except for a large sorted set.
@@ -327,7 +317,7 @@ class Items:
         changed, self._changed = self._changed, {}
         if not changed:
             return
-        if self._is_upgraded and not rows.prefix_bytes and self._has_long(changed):
+        if not rows.prefix_bytes and self._has_long(changed):
             await rows.allow_long_fields()
             entry.head = rows.prefix_bytes
         ranked: list[tuple[bytes, int]] = []
@@ -338,7 +328,7 @@ class Items:
                 changes = ((it, (it in known) - had_row) for it, had_row in some)
                 ranked += [(rows.stored(it), by) for it, by in changes if by and it[:1] == ORDER]
         members = entry.count // 2
-        needs_root = self._is_upgraded and members > BUCKET_ROWS_MAX
+        needs_root = members > BUCKET_ROWS_MAX
         if self._ranks and (ranked if self._ranks.has_root else needs_root):
             entry.value = await self._ranks.update(ranked, members)
 

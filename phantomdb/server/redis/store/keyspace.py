@@ -118,10 +118,6 @@ class Store:
     random: Random
     #: Publishes a keyspace notification, given the database, its name and keys.
     on_event: Callable[[int, str, list[bytes]], None]
-    #: Returns whether all nodes can read streams, long fields and ranks.
-    is_upgraded: Callable[[], bool]
-    #: Returns whether all members have release level 1.
-    has_level: Callable[[], bool]
     #: Records the use of keys, by their IDs, while the policy of eviction needs that.
     touch: Callable[[list[bytes]], None] | None = None
     counts: Counts = field(default_factory=Counts)
@@ -133,16 +129,6 @@ class Store:
     def draw(self) -> int:
         """Return a new version or generation."""
         return int.from_bytes(self.random.randbytes(8)) >> 1 | 1
-
-    def require_upgrade(self, subject: str) -> None:
-        """Refuse to store something that a node of an earlier release would misread."""
-        if not self.is_upgraded():
-            raise ReplyError(f"ERR {subject} need a newer release on every node of the cluster")
-
-    def require_level(self, subject: str) -> None:
-        """Refuse something that a node below release level 1 lacks."""
-        if not self.has_level():
-            raise ReplyError(f"ERR {subject} need a newer release on every node of the cluster")
 
 
 class Caller(Protocol):
@@ -310,10 +296,7 @@ class Keyspace:
             raise wrong_type()
         entry.kind = kind
         if entry.items is None:
-            is_upgraded = self.store.is_upgraded()
-            entry.items = Items(
-                entry, self.transaction, self.number, self.store.draw, is_upgraded=is_upgraded
-            )
+            entry.items = Items(entry, self.transaction, self.number, self.store.draw)
         if not entry.count and self.transaction.writes and kind in _AWAITED:
             self.databases.filled.setdefault((self.number, key), False)
         self._opened.append(entry.items)

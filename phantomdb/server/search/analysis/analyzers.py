@@ -32,11 +32,6 @@ def _is_normalizing(step: Json) -> bool:
     return step["type"] in _NORMALIZING or step == GERMAN_SPELLING
 
 
-def needs_level_1(spec: Json) -> bool:
-    """Whether a node below release level 1 cannot read an analyzer."""
-    return any(it["type"] in ("shingles", "rewrites") for it in spec["filters"])
-
-
 @dataclass(frozen=True, eq=False)
 class Analyzer:
     """An analyzer. `for_core` is what a request calls it: its name, or else its `spec`."""

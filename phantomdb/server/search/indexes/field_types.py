@@ -2,7 +2,7 @@
 
 from phantomdb.server.search import values
 from phantomdb.server.search.analysis.analyzers import Analysis
-from phantomdb.server.search.date_patterns import check_readable, needs_level_1
+from phantomdb.server.search.date_patterns import check_readable
 from phantomdb.server.search.dates import DEFAULT_FORMAT, date_format
 from phantomdb.server.search.errors import bad_mapping, illegal
 from phantomdb.server.search.values import Json
@@ -79,22 +79,6 @@ _FLAGS = (
 )
 _SIMILARITIES = ("cosine", "l2_norm", "dot_product", "max_inner_product")
 _SPACES = {"l2": "l2_norm", "cosinesimil": "cosine", "innerproduct": "max_inner_product"}
-#: What a field of a mapping without `format` may have, for releases that know no other.
-_FIRST_TYPES = ("text", "keyword", "long", "double", "float", "boolean", "date")
-_FIRST_KEYS = frozenset(
-    (
-        "path",
-        "type",
-        "min",
-        "max",
-        "analyzer",
-        "search_analyzer",
-        "ignore_above",
-        "null_value",
-        "formats",
-        "patterns",
-    )
-)
 
 
 def core_type(kind: str) -> str:
@@ -131,18 +115,6 @@ def read_parameter(key: str, value: object) -> object:
 def awaits_dimensions(mapping: Json) -> bool:
     """Whether a field gets its `dims` from its first vector. Until then, the core lacks it."""
     return mapping.get("type") == "dense_vector" and "dims" not in mapping
-
-
-def parameter_of_level_1(mapping: Json) -> str | None:
-    """Return a parameter of a field that a node below release level 1 would misread or refuse."""
-    kind = str(mapping.get("type"))
-    is_new = {
-        "type": kind in (*UNSCORED, "half_float", "date_nanos"),
-        "format": kind == "date" and needs_level_1(str(mapping.get("format", ""))),
-        "doc_values": kind == "binary" and "doc_values" in mapping,
-        "fielddata": str(mapping.get("fielddata")).lower() == "true",
-    }
-    return next(filter(is_new.get, is_new), None)
 
 
 def vector_options(mapping: Json) -> Json:
@@ -194,8 +166,3 @@ def for_core(path: str, mapping: Json, analysis: Analysis) -> Json:
     if kind in _BITS:
         own |= {"min": -(1 << _BITS[kind] - 1), "max": (1 << _BITS[kind] - 1) - 1}
     return {"path": path, "type": core_type(kind), **own}
-
-
-def is_of_first_format(field: Json) -> bool:
-    """Whether every release reads a field of `for_core` rightly."""
-    return field["type"] in _FIRST_TYPES and field.keys() <= _FIRST_KEYS

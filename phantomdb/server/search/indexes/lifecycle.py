@@ -11,10 +11,8 @@ from phantomdb.base.quoting import quote_identifier, quote_literal
 from phantomdb.base.retries import CONFLICT
 from phantomdb.base.world import Random
 from phantomdb.control.catalog.search_names import META_SCHEMA, SCHEMA
-from phantomdb.core.messages import LEVEL_1
-from phantomdb.core.messages.search import ROUTING
 from phantomdb.core.sql.pool import SUPERUSER
-from phantomdb.server.search.errors import SearchError, illegal, no_index
+from phantomdb.server.search.errors import SearchError, no_index
 from phantomdb.server.search.indexes import alias_callers, aliases, sharing, versions
 from phantomdb.server.search.indexes.catalog import Catalog, Index, table_name
 from phantomdb.server.search.indexes.mapping import Definition
@@ -82,12 +80,9 @@ class Lifecycle:
         catalog: Catalog,
         sessions: Sessions,
         random: Random,
-        has_feature: Callable[[int], bool],
         now_ms: Callable[[], int],
         has_quorum: Callable[[int], bool],
     ) -> None:
-        """`has_feature` tests whether all members have announced a feature."""
-        self._has_feature = has_feature
         self._now_ms = now_ms
         self._has_quorum = has_quorum
         self._catalog = catalog
@@ -102,26 +97,12 @@ class Lifecycle:
         return {name: it.definition for name, it in self._catalog.indexes.items()}
 
     def _neighbour_for(self, new: Definition) -> Index | None:
-        found = sharing.choose_neighbour(new, self._catalog.indexes.values(), self._has_quorum)
-        # A node of an earlier release cannot keep a point in time on indexes that share a group.
-        return found if found and self._has_feature(LEVEL_1) else None
-
-    def require_level(self, subject: str) -> None:
-        """Raise a 400 while a node of an earlier release could not read something."""
-        if not self._has_feature(LEVEL_1):
-            raise illegal(f"{subject} needs a newer release on some nodes; upgrade them first")
-
-    def check_readable(self, definition: Definition | None) -> None:
-        """Raise a 400 while a node of an earlier release could not read a definition."""
-        if definition and not self._has_feature(LEVEL_1):
-            for subject in definition.parts_of_level_1():
-                self.require_level(subject)
+        return sharing.choose_neighbour(new, self._catalog.indexes.values(), self._has_quorum)
 
     async def define(self, name: str, parts: Json) -> Definition:
         """Return the definition that a new index would get. Raises a 400."""
         check_name("index", name)
         definition = (await self.templates.load()).define(name, parts)
-        self.check_readable(definition)
         await self._catalog.confirm()
         if name in self._catalog.aliases:
             raise bad_name("index", name, "already exists as alias")
@@ -132,8 +113,6 @@ class Lifecycle:
 
     async def _counting(self, name: str) -> list[str]:
         """Return the statements of `versions` for a table, once their function exists."""
-        if not self._has_feature(LEVEL_1):
-            return []
         for attempt in range(ATTEMPTS + 1):
             try:
                 await self._schemas.ensure(META_SCHEMA)
@@ -149,7 +128,7 @@ class Lifecycle:
         """Give an index of an earlier release the trigger that its conditional writes rely on."""
         for attempt in range(ATTEMPTS + 1):
             index = self._catalog.indexes.get(name)
-            if index is None or not index.predates_counting or not self._has_feature(LEVEL_1):
+            if index is None or not index.predates_counting:
                 return
             try:
                 await self._sessions.execute_all(SUPERUSER, await self._counting(name))
@@ -235,12 +214,6 @@ class Lifecycle:
         await self.change_all(role, plan)
         return self._catalog.get(name)
 
-    async def add_routing(self, name: str) -> None:
-        """Let an index take routed documents. Raises a 400 while a node could not read them."""
-        if not self._has_feature(ROUTING):
-            raise illegal("[routing] needs a newer release on some nodes; upgrade them first")
-        await self.change(SUPERUSER, name, Definition.with_routing)
-
     async def change_all(self, role: str, plan: Plan) -> None:
         """Apply a plan to the newest definitions, all of it or nothing."""
         async with self._changing:
@@ -269,8 +242,6 @@ class Lifecycle:
         self, role: str, changes: Mapping[Index, Definition | None], further: Sequence[str] = ()
     ) -> None:
         """Compare and set. The commit conflicts with any change that the statements missed."""
-        for definition in changes.values():
-            self.check_readable(definition)
         texts = [text for index, new in changes.items() for text in _changing(index, new)]
         async with AsyncExitStack() as stack:
             for index, new in changes.items():

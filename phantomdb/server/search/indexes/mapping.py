@@ -1,8 +1,8 @@
 """An index's mapping and settings, as the table option `phantom.search_mapping` stores them. Pure.
 
     mappings, settings          what the API shows
-    settings.aliases            the aliases; an older release keeps only this key's unknown members
-    format                      2, as the first member, if an older release would misread the rest
+    settings.aliases            the aliases
+    format                      2, as the first member; older mappings may lack it
     fields, objects, ignored,   what the core reads (`rust_core/index/src/search/mapping`)
     nested, analyzers
     names                       the name of each of `fields`, such as `title.keyword`; those of
@@ -23,8 +23,7 @@ from functools import cached_property
 from typing import Any
 
 from phantomdb.server.search import geo, values
-from phantomdb.server.search.analysis.analyzers import Analyzer, analysis_of, needs_level_1
-from phantomdb.server.search.analysis.light_stemmers import LIGHT
+from phantomdb.server.search.analysis.analyzers import Analyzer, analysis_of
 from phantomdb.server.search.dates import DEFAULT_FORMAT, NS_PER_MS, DateFormat, date_format
 from phantomdb.server.search.errors import SearchError, bad_mapping, illegal, misfit, unsupported
 from phantomdb.server.search.indexes import dynamic, field_types, routing
@@ -365,14 +364,11 @@ class Definition:
         _check_places({name: it for name, _, it in found}, nested)
         keys = "analyzer", "search_analyzer"
         analyzers = self.analysis.specs({it[k] for it in fields.values() for k in keys if k in it})
-        is_first = (
-            not nested
-            and not analyzers
-            and all(map(field_types.is_of_first_format, fields.values()))
-        )
         return Definition(
             {
-                **({} if is_first else {"format": 2, "nested": nested, "analyzers": analyzers}),
+                "format": 2,
+                "nested": nested,
+                "analyzers": analyzers,
                 "fields": list(fields.values()),
                 "objects": [name for name, is_enabled in objects if is_enabled],
                 "ignored": [name for name, is_enabled in objects if not is_enabled],
@@ -426,26 +422,6 @@ class Definition:
             if name in self.unsized_vectors
         }
         return self.with_mappings({"properties": sized}) if sized else self
-
-    def parts_of_level_1(self) -> Iterator[str]:
-        """Name its parts that a node below release level 1 would misread."""
-        for name in self.unsized_vectors:
-            yield f"the vector field [{name}] without [dims]"
-        for name, (_, it) in self.properties.items():
-            if key := field_types.parameter_of_level_1(it):
-                yield f"the [{key}] of [{name}]"
-        normalizers = {it.name: it.normalizer.spec for it in self.fields.values() if it.normalizer}
-        for name, spec in (*self.stored_analyzers.items(), *normalizers.items()):
-            if needs_level_1(spec):
-                yield f"a token filter of [{name}]"
-        for named in self.mappings.get("dynamic_templates", ()):
-            [(name, template)] = named.items()
-            for key in filter(None, map(field_types.parameter_of_level_1, dynamic.parts(template))):
-                yield f"the [{key}] of the dynamic template [{name}]"
-            for part in dynamic.parts(template):
-                for used in map(str, (part.get("analyzer"), part.get("search_analyzer"))):
-                    if used in LIGHT and not self.analysis.defines(used):
-                        yield f"the analyzer [{used}] of the dynamic template [{name}]"
 
     def with_values(self, unmapped: Mapping[str, Scalar]) -> Definition:
         """Return it with a field for each wanted path."""

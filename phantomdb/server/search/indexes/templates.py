@@ -18,7 +18,7 @@ from phantomdb.server.search.indexes.settings import DEFAULTS, read_settings
 from phantomdb.server.search.values import Json
 
 INDEX, COMPONENT, LEGACY = "index_template", "component_template", "template"
-#: These are stored with the templates. Release 50ec0068 reads only the first kind.
+#: These are stored with the templates.
 PIPELINE, POLICY, SETTINGS = "search_pipeline", "lifecycle_policy", "cluster_settings"
 PARTS = ("settings", "mappings", "aliases")
 #: The patterns of a template, and its components.

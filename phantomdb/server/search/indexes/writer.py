@@ -35,7 +35,7 @@ from phantomdb.server.search.indexes.sessions import Sessions
 from phantomdb.server.search.query.fetching import leaves_of
 from phantomdb.server.search.values import Scalar
 
-#: The largest document. Every release accepts a row of 4 MiB.
+#: The largest document, which must fit a row of 4 MiB.
 DOCUMENT_BYTES_MAX = 4_000_000
 #: The statements of one request that run at once.
 _CONCURRENCY = 8
@@ -107,8 +107,6 @@ class Writer:
             return
         await self.lifecycle.count_sql_writes(name)
         index = self.catalog.get(name)
-        if index.predates_counting:
-            return  # Some node still runs an earlier release.
         for write in writes:
             if write.if_seq_no is None:
                 continue
@@ -124,7 +122,7 @@ class Writer:
         if routed and not index.definition.routing_fields:
             try:
                 await self.authorize(index)
-                await self.lifecycle.add_routing(name)
+                await self.lifecycle.change(SUPERUSER, name, Definition.with_routing)
             except (SearchError, PhantomError) as error:
                 _fail(routed, translated(error))
 

@@ -174,7 +174,6 @@ class SortKey:
                 raise misfit("the sort mode [median] does not apply to nested objects")
             reduction["nested"] = [_nested_level(*it, compiler) for it in self.nested]
         own = {"field": field.position, "desc": self.is_descending, "max": self.mode == "max"}
-        # An older node would ignore the new members, but refuses the new name.
         return {"by": f"reduced_{by}" if reduction else by, **own, **reduction}
 
 

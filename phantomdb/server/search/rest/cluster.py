@@ -106,7 +106,6 @@ async def _put_settings(call: Call) -> Json:
         raise unsupported("[transient]", "use [persistent]")
     if not (changes := cluster_settings.read_changes(body.get("persistent", {}))):
         raise invalid("no settings to update")
-    call.services.lifecycle.require_level("a setting of the cluster")
     call.begin_writing()
     await call.services.settings.change(call.role, changes)
     return {"acknowledged": True, "persistent": _shown(call, changes), "transient": {}}

@@ -56,7 +56,6 @@ async def _put_policy(call: Call) -> Json:
         version = old.of[POLICY].get(call.name, {}).get("version", 0) + 1
         return old.with_entry(POLICY, call.name, {"version": version, **entry})
 
-    call.services.lifecycle.require_level("a lifecycle policy")
     call.begin_writing()
     await call.services.lifecycle.templates.change(call.role, edit)
     return {"acknowledged": True}

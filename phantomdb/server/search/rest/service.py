@@ -8,7 +8,6 @@ import io
 import logging
 import math
 import zlib
-from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
 from functools import partial
 from http import HTTPStatus
@@ -93,7 +92,6 @@ class SearchService:
         peers: Peers,
         metrics: SearchMetrics,
         random: Random,
-        has_feature: Callable[[int], bool],
         *,
         guesses: Guesses,
     ) -> None:
@@ -104,7 +102,7 @@ class SearchService:
         executor = QueryExecutor(topology, metrics)
         coordinator = Coordinator(executor, metrics, now_ms)
         cursors = Cursors(node.id, peers, coordinator, catalog, random)
-        lifecycle = Lifecycle(catalog, sessions, random, has_feature, now_ms, topology.has_quorum)
+        lifecycle = Lifecycle(catalog, sessions, random, now_ms, topology.has_quorum)
         rollovers = Rollovers(catalog, lifecycle, executor, topology, now_ms)
         settings = ClusterSettings(lifecycle.templates)
         self.enforcer = Enforcer(

@@ -59,9 +59,7 @@ async def _put(kind: str, call: Call) -> Json:
     def edit(old: Templates) -> Templates:
         if call.flag("create") and call.name in old.of[kind]:
             raise illegal(f"{kind} [{call.name}] already exists")
-        new = old.with_template(kind, call.name, template)
-        call.services.lifecycle.check_readable(new.definition_of(template))
-        return new
+        return old.with_template(kind, call.name, template)
 
     call.begin_writing()
     await call.services.lifecycle.templates.change(call.role, edit)

@@ -30,7 +30,7 @@ class ShardReply:
     hits: list[ShardHit]
     #: The state of each aggregation; `None` for a shard that is counted in another's reply.
     aggs: list[Any] | None
-    #: How many of the shards had no segment within the query's ranges. Older releases send none.
+    #: How many of the shards had no segment within the query's ranges.
     skipped: int = 0
 
     @classmethod

@@ -107,13 +107,13 @@ async def _read_nodes(body: Body, *, has_listpacks: bool) -> Args:
     return words
 
 
-async def _check_words(db: Keyspace, key: bytes, kind: Kind, words: Args) -> None:
+async def _check_words(kind: Kind, words: Args) -> None:
     """Refuse a value that `_store_words` could not store."""
     width = 2 if kind in (Kind.HASH, Kind.ZSET) else 1
     if not words or len(words) % width:
         raise bad_format()
     if kind is Kind.STRING:
-        check_string(db, len(words[0]))
+        check_string(len(words[0]))
         return
     check_values(words)
     if kind is Kind.LIST:
@@ -121,7 +121,7 @@ async def _check_words(db: Keyspace, key: bytes, kind: Kind, words: Args) -> Non
     names = words[::width]
     if len(set(names)) < len(names):
         raise bad_format()
-    check_fields(db, key, names)
+    check_fields(names)
     async for some in Slices(zip(names, words[width - 1 :: width], strict=True)):
         for name, value in some:
             if kind is Kind.ZSET:
@@ -186,11 +186,10 @@ async def _restore(db: Keyspace, args: Args) -> Reply:
     body = await Body.of(args[2])
     stream = None
     if (number := body.number()) in (_OLD_STREAM, _TYPES[Kind.STREAM]):
-        db.store.require_upgrade("streams")
         stream = await DumpedStream.decode(body, has_totals=number != _OLD_STREAM)
     else:
         kind, words = await _read_words(body, number)
-        await _check_words(db, key, kind, words)
+        await _check_words(kind, words)
 
     if expires is not None and expires <= db.now_ms:
         db.delete(key)

@@ -65,7 +65,7 @@ async def zadd(db: Keyspace, args: Args) -> Reply:
     names = rest[1::2]
     given = [double(text) async for some in Slices(rest[::2]) for text in some]
     members = SortedSet(db, args[0])
-    check_fields(db, args[0], names)
+    check_fields(names)
     scores = dict(zip(names, await members.scores(names), strict=True))
     count, score = 0, None
     is_changed = False

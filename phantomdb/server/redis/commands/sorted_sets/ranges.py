@@ -100,7 +100,7 @@ async def _name_bound(members: SortedSet, text: bytes, *, after: bytes) -> bytes
 
 async def store(db: Keyspace, key: bytes, members: list[Scored], event: str) -> int:
     """Replace a key with a sorted set, and return its size."""
-    check_fields(db, key, [name for name, _ in members])
+    check_fields([name for name, _ in members])
     db.replace_with_result(key, Kind.ZSET, len(members), event)
     stored = SortedSet(db, key)
     async for some in Slices(members, 256):

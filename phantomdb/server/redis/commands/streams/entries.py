@@ -127,10 +127,8 @@ async def _xadd(db: Keyspace, args: Args) -> Reply:
         raise ReplyError("ERR The ID specified in XADD must be greater than 0-0")
 
     stream = await Stream.open(db, args[0])
-    if not stream.exists:
-        if not creates:
-            return None
-        db.store.require_upgrade("streams")
+    if not stream.exists and not creates:
+        return None
     check_entry(words)
 
     # Choose an ID above the stream's last one.

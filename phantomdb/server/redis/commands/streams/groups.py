@@ -58,8 +58,6 @@ async def _create(db: Keyspace, args: Args) -> Reply:
     stream = await (Stream.open(db, key) if makes_stream else _existing(db, key))
     delivered_id = stream.header.last_id if position == b"$" else parse_id(position)
     check_names([name])
-    if not stream.exists:
-        db.store.require_upgrade("streams")
     if await stream.group(name):
         raise ReplyError("BUSYGROUP Consumer Group name already exists")
     stream.save_group(Group(name, stream.new_serial(), delivered_id, read))
