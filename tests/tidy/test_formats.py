@@ -1,7 +1,9 @@
-"""The page on formats lists every feature bit and every descriptor format of the code."""
+"""The page on formats has the feature words and every descriptor format of the code."""
 
 import re
 from pathlib import Path
+
+from phantomdb.core import FEATURES, REQUIRED_FEATURES
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "internals" / "formats.md").read_text()
@@ -12,10 +14,10 @@ def numbers(pattern, texts):
     return {int(found) for text in texts for found in re.findall(pattern, text, re.MULTILINE)}
 
 
-def test_every_feature_bit_is_listed():
-    declared = numbers(r"^/// Feature bit.*\n(?:///.*\n)*.*const \w+: u64 = ([\d_]+);", RUST)
-    section = PAGE.partition("\n## Features\n")[2].partition("\n## ")[0]
-    assert numbers(r"^\| (\d+) \|", [section]) == declared | {1}
+def test_the_feature_words_are_those_of_the_core():
+    shown = re.findall(r"`0x(\w+)`, which is `(\w+)`", PAGE)
+    words = {name: int(word, 16) for word, name in shown}
+    assert words == {"FEATURES": FEATURES, "REQUIRED_FEATURES": REQUIRED_FEATURES}
 
 
 def test_every_descriptor_format_is_listed():
