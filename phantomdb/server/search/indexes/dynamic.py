@@ -4,7 +4,6 @@ The first of the mapping's `dynamic_templates` that matches decides. Without one
 from the value.
 """
 
-from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
@@ -35,16 +34,6 @@ def read_templates(given: object) -> list[Json]:
                     values.choice(it, key, _KINDS)
                 values.text(it, key)
     return listed
-
-
-def parts(template: Json) -> Iterator[Json]:
-    """Yield a template's mapping, and those of its properties and multi-fields."""
-    pending = [template["mapping"]]
-    while pending:
-        yield (mapping := pending.pop())
-        for inner in (mapping.get("properties"), mapping.get("fields")):
-            if isinstance(inner, dict):
-                pending += [it for it in inner.values() if isinstance(it, dict)]
 
 
 def of_value(mappings: Json, path: str, value: Scalar) -> Json:
