@@ -10,7 +10,7 @@ METHODS_MAX = 160
 #: The largest types. Lower a figure when its type shrinks, and never raise it.
 LARGEST = {
     "binder::Binder": 366,
-    "node::Sessions": 139,
+    "node::Sessions": 138,
     "txn::GroupLeader": 147,
     "wire::PgSession": 148,
 }
