@@ -68,9 +68,6 @@ class Ends:
         self.detours = Detours(node, self, self, lambda: Network.LAN)
         self.detours.on_report(3, LinkReport({1: DIRECT, 2: DIRECT}, []))
 
-    def reading(self, _feature):
-        return self.connected
-
     def routes(self, _silent_s):
         is_silent = self.is_stale or (self.is_cut if self.via == DIRECT else self.is_third_silent)
         return ({} if self.is_third_silent else {3: DIRECT}) | ({} if is_silent else {2: self.via})

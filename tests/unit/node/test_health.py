@@ -48,6 +48,9 @@ class StubbornNode:
 
     find_group = group
 
+    def send_control(self, _peer: int, _message: bytes) -> None:
+        pass
+
     def status(self) -> list[GroupStatus]:
         return [a_group(2, leader=2, term=5, commit=9, applied=8)]
 
@@ -66,7 +69,7 @@ class HealthRig:
         self.disks = Disks(node)
         self.disk_log = DiskLog(self.disks)
         self.reports = Reports(node, self.disks)
-        links: Any = SimpleNamespace(connected={2}, reading=lambda _: ())
+        links: Any = SimpleNamespace(connected={2})
         self.roster = Roster(node, self.disks, links, REPORT)
         membership, configured = Membership(node, OWN), Configured(node)
         self.health = NodeHealth(

@@ -13,7 +13,6 @@ from phantomdb.core.remote import CoreConnection, RemoteReactor
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.console.pages import PAGES
 from phantomdb.server.console.service import PAGE_NAMES
-from phantomdb.server.node.serving.child import Features
 from phantomdb.server.node.serving.counts import Counts, Report
 from phantomdb.server.node.serving.system import Frames
 from phantomdb.server.node.serving.timer import StretchTimer
@@ -246,9 +245,3 @@ def test_only_reads_are_cancelled(line, expected):
 
 def test_the_control_plane_knows_every_page():
     assert set(PAGE_NAMES) == PAGES.keys()
-
-
-def test_the_node_is_asked_for_a_feature_only_until_all_members_have_it():
-    answers = [False, True, False]
-    features = Features(lambda _: answers.pop(0))
-    assert [features.has(it) for it in (1, 1, 1, 1, 2)] == [False, True, True, True, False]

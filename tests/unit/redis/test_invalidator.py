@@ -30,7 +30,7 @@ class Client:
 
 
 def invalidator_of(changes):
-    return Invalidator(changes, Bindings(None, None, None), lambda _: Client(), None)
+    return Invalidator(changes, Bindings(None, None), lambda _: Client(), None)
 
 
 async def test_clients_share_rounds_and_a_node_without_them_reads_nothing(autojump_clock):

@@ -33,11 +33,17 @@ def test_a_year_of_daily_indexes_spreads_evenly_over_few_groups(shards):
     assert choose_neighbour(definition, indexes, lambda group: group != 0) is None
 
 
-@pytest.mark.parametrize(("group", "listed"), [(4, [[3, 1], [4, 2]]), (3, [[3, 7, 1], [3, 8, 2]])])
-def test_an_id_names_the_tables_only_if_they_share_a_group(group, listed):
+@pytest.mark.parametrize("group", [3, 4])
+def test_an_id_keeps_the_node_of_each_shard(group):
     nodes = {(3, 7): 1, (group, 8): 2}
     indexes = [Index(str(oid), oid, 1, range(it, it + 1), defined(1), None) for it, oid in nodes]
     text = PointInTime.opened(Pin("pin", 1), indexes, Result({}, [], nodes)).encode()
-    assert json.loads(base64.urlsafe_b64decode(text))[2] == listed
     pin = PointInTime.decode(text).pin
     assert [call.node for it in indexes for call in shard_calls(it, {}, pin=pin)] == [1, 2]
+
+
+def test_an_id_of_the_previous_release_may_name_only_groups():
+    fields = ["pin", 1, [[3, 2]], [["logs", 7]]]
+    pin = PointInTime.decode(base64.urlsafe_b64encode(json.dumps(fields).encode()).decode()).pin
+    index = Index("logs", 7, 1, range(3, 4), defined(1), None)
+    assert [call.node for call in shard_calls(index, {}, pin=pin)] == [2]
