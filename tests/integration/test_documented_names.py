@@ -15,7 +15,6 @@ PAGE = (Path(__file__).parents[2] / "docs" / "reference" / "http.md").read_text(
 #: The keys that the table of routes shows, and that an idle cluster has.
 ROUTE_KEYS = {
     "/v1/sessions": "sessions missing",
-    "/v1/rebalance": "draining",
     "/v1/rebalance/plan": "nodes moves",
     "/v1/regions": "survive prefer unmet misplaced regions links",
     "/v1/whoami": "role login",
