@@ -15,7 +15,6 @@
 
 use std::fmt;
 use std::ops::Range;
-use std::str::FromStr;
 
 use phantom_base::{Random, SeededRandom};
 

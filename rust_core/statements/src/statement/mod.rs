@@ -204,7 +204,6 @@ pub struct LockingCursor {
 
 /// A query that is ready to run or send, with its dependencies and any point plan.
 #[derive(Clone, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct Planned {
     /// The query.
     pub query: Arc<Query>,
