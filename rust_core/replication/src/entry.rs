@@ -214,12 +214,7 @@ impl NewEntry {
     /// A transaction's run, whose rows become intents at `at`.
     pub fn run(txn: TxnId, at: Timestamp, run: &Run) -> Self {
         let parts = [&header(EntryKind::Run, 0)[..], &txn, &at.0.to_le_bytes(), &run.0];
-        Self {
-            kind: EntryKind::Run,
-            bytes: parts.concat().into(),
-            is_removal: false,
-            is_lazy: false,
-        }
+        Self { bytes: parts.concat().into(), is_removal: false, is_lazy: false }
     }
 
     fn of_kind(
