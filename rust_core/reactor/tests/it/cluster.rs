@@ -79,6 +79,7 @@ pub struct Host {
     sockets: SimSockets,
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Cluster {
     machines: Machines<Up>,
     pub hosts: Vec<Host>,

@@ -99,9 +99,16 @@ pub(super) struct SpaceWatch {
 
 impl SpaceWatch {
     /// Takes the first measurement. `said` overrides the reserve derived from the disk's size.
-    pub fn open(fs: Arc<dyn Vfs>, said: Option<u64>, runtime: &Runtime) -> io::Result<Self> {
+    pub fn open(
+        fs: Arc<dyn Vfs>,
+        said: Option<u64>,
+        runtime: &Runtime,
+    ) -> phantom_lsm::Result<Self> {
         let unknown = DiskReport { free_space: FreeSpace::Enough, free: 0, total: 0, reserve: 0 };
-        let report = unknown.after(fs.space()?, said);
+        let space = fs
+            .space()
+            .map_err(|error| phantom_lsm::Error::io("read the disk's free space", &error))?;
+        let report = unknown.after(space, said);
         Ok(Self {
             fs,
             said,

@@ -286,8 +286,7 @@ impl Replication {
         random: Box<dyn Random>,
     ) -> Result<Self> {
         let engine = open_engine(Arc::clone(&fs), dir, &settings, &runtime, &clock)?;
-        let watch = SpaceWatch::open(fs, settings.disk_reserve, &runtime)
-            .map_err(|e| phantom_lsm::Error::io("read the disk's free space", &e))?;
+        let watch = SpaceWatch::open(fs, settings.disk_reserve, &runtime)?;
         let log = Arc::clone(engine.log());
         let formation = own_formation(&log, settings.cluster)?;
         let incarnation = count_start(&log)?;
