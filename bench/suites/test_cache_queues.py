@@ -1,4 +1,4 @@
-"""The processor time of job queues, beside release 50ec0068 and Redis with `appendfsync always`.
+"""The processor time of job queues, beside release 0.2.0 and Redis with `appendfsync always`.
 
     PHANTOMDB_BENCH_BEFORE=RELEASE_VENV/bin/python pytest -s bench/suites/test_cache_queues.py
 

@@ -1,4 +1,4 @@
-"""The processor time of a log viewer's page, beside release 50ec0068 and OpenSearch.
+"""The processor time of a log viewer's page, beside release 0.2.0 and OpenSearch.
 
     PHANTOMDB_BENCH_BEFORE=RELEASE_VENV/bin/python pytest -s bench/suites/test_search_logs.py
 

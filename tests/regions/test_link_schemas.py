@@ -26,7 +26,7 @@ from phantomdb.regions import store
 pytestmark = pytest.mark.slow
 
 NUMBERS = itertools.count()
-#: The table of positions as release 487e69d7 made it.
+#: The table of positions as release 0.1.2 made it.
 OLD_LINKS = """
     CREATE TABLE phantom_region.links (
         name text PRIMARY KEY, cluster text NOT NULL, other_cluster text NOT NULL,

@@ -6,7 +6,7 @@
 /// The positions in the feature word of level 1, level 2, and so on. Every peer sets all other bits.
 const POSITIONS: [u8; 16] = [60, 61, 62, 63, 22, 23, 25, 29, 30, 31, 33, 34, 35, 36, 40, 43];
 
-/// The number of a release, counted from 50ec0068, which has level 0.
+/// The number of a release, counted from 0.2.0, which has level 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ReleaseLevel(pub usize);
 
