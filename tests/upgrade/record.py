@@ -18,10 +18,11 @@ sys.path.append(str(HERE.parent))
 from kit.cluster import running_cluster, wait_caught_up  # noqa: E402
 from upgrade import stored_logic, stored_services, surfaces, workload  # noqa: E402
 
-from phantomdb.tools.processes import Cluster, NodeProcess  # noqa: E402
+from phantomdb.client.admin import Admin  # noqa: E402
+from phantomdb.tools.processes import STOP_S, Cluster, NodeProcess  # noqa: E402
 
-#: Its memtable, of 12 MiB, holds one round of `workload.OBJECTS`, but not the filler as well.
-MEMORY_BYTES = 128 << 20
+#: Its memtable, of 24 MiB, holds all that follows the filler.
+MEMORY_BYTES = 256 << 20
 
 
 def psql_command(node: NodeProcess) -> list[str]:
@@ -43,15 +44,28 @@ def write_round(node: NodeProcess, name: str) -> None:
     stored_logic.write_stream(node, name)
 
 
+def table_bytes(node: NodeProcess) -> bytes:
+    """Return the contents of a node's table files."""
+    return b"".join(path.read_bytes() for path in (node.directory / "tables").iterdir())
+
+
+def flush(cluster: Cluster) -> None:
+    """Write until each node has flushed the first round, which leaves its memtable nearly empty."""
+    psql(cluster.nodes[0], workload.FILLER)
+    for node in cluster.nodes:
+        while b"flushed" not in table_bytes(node):
+            psql(node, "UPDATE filler SET v = repeat('g', 500000) WHERE k = 1")
+
+
 def write(cluster: Cluster) -> dict[str, list[str]]:
     """Write the workload, through each node in turn; return the release's own answers."""
     first, second, third = cluster.nodes
     write_round(first, "flushed")
-    psql(second, workload.FILLER)
-    write_round(third, "logged")
-    psql(first, workload.CHANGES)
+    flush(cluster)
     psql(second, stored_services.OBJECTS)
     stored_services.write_listeners(second)
+    write_round(third, "logged")
+    psql(first, workload.CHANGES)
     queries = workload.ALL_QUERIES + stored_logic.QUERIES + stored_services.QUERIES
     return {query: psql(first, query).splitlines() for query in queries}
 
@@ -69,14 +83,15 @@ def end(cluster: Cluster, kind: str) -> None:
             for node in cluster.nodes:
                 node.kill()
         else:
-            assert cluster.end() == [0, 0, 0]
+            # During a grace period, garbage collection would flush the second round.
+            for node in cluster.nodes:
+                Admin(node.admin).ask("POST", "/sigterm", {"grace_s": 0})
+            assert [node.wait_stopped(STOP_S) for node in cluster.nodes] == [0, 0, 0]
 
 
-def check_placement(directory: Path) -> None:
-    """Check that the first round of the workload is in table files and the second is not."""
-    tables = b"".join(path.read_bytes() for path in (directory / "tables").iterdir())
-    assert b"flushed" in tables, f"{directory}: nothing was flushed"
-    assert b"logged" not in tables, f"{directory}: the second round was flushed"
+def check_placement(node: NodeProcess) -> None:
+    """Check that the second round of the workload is only in the log."""
+    assert b"logged" not in table_bytes(node), f"{node.name}: the second round was flushed"
 
 
 def archive(cluster: Cluster, file: Path) -> None:
@@ -84,7 +99,7 @@ def archive(cluster: Cluster, file: Path) -> None:
     filters = [{"id": lzma.FILTER_LZMA2, "preset": 6, "dict_size": 64 << 20}]
     with lzma.open(file, "wb", filters=filters) as out, tarfile.open(fileobj=out, mode="w") as tar:
         for node in cluster.nodes:
-            check_placement(node.directory)
+            check_placement(node)
             tar.add(node.directory, node.name)
 
 

@@ -14,7 +14,7 @@ OBJECTS = """
 CREATE SCHEMA services;
 SET search_path = services;
 CREATE COLLATION caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
-CREATE TABLE places (name text COLLATE caseless PRIMARY KEY, opens timetz, seat int,
+CREATE TABLE places (name text COLLATE caseless UNIQUE, opens timetz, seat int,
     UNIQUE (seat) DEFERRABLE INITIALLY DEFERRED);
 INSERT INTO places VALUES ('Oslo', '09:00+01', 1), ('bergen', '10:30-03', 2);
 CREATE TABLE ports (depth int) INHERITS (places);
@@ -50,7 +50,8 @@ QUERIES = [
     "SELECT length(body), md5(body) FROM services.blobs",
     "SELECT count(*), sum(id) FROM services.tenants",
     "SELECT count(*) FROM pg_dist_shard WHERE logicalrelid = 'services.tenants'::regclass",
-    "SELECT id, (SELECT count(*) FROM citus_schemas) FROM housed.visits",
+    "SELECT id FROM housed.visits",
+    "SELECT count(*) FROM citus_schemas",
     "SELECT pubname, tablename FROM pg_publication_tables",
     "SELECT subname, subenabled FROM pg_subscription",
 ]
