@@ -4,10 +4,13 @@ import sys
 from contextlib import contextmanager
 
 import pytest
+from kit import availability
 from kit.cluster import running_cluster, session, wait_until
 from kit.steady import settled
 from kit.waiting import result
+from psycopg.errors import ObjectNotInPrerequisiteState
 
+from phantomdb.client.admin import Admin
 from phantomdb.core import REQUIRED_FEATURES
 
 #: Runs a node. While the file in its first argument exists, n3 announces the word in that file.
@@ -34,6 +37,15 @@ def mixed_cluster(directory):
         yield cluster, word
 
 
+def make_primary(cluster, node):
+    primary, *_ = availability.settled(cluster.nodes)
+    if primary is not node:
+        Admin(primary.admin).ask(
+            "POST", "/switchover", {"leader": primary.name, "candidate": node.name}
+        )
+    assert availability.settled(cluster.nodes)[0] is node
+
+
 @pytest.mark.slow
 def test_a_mixed_cluster_serves_and_level_2_waits_for_the_last_node(tmp_path):
     with mixed_cluster(tmp_path) as (cluster, word), session(cluster.nodes[0]) as db:
@@ -57,6 +69,28 @@ def test_a_mixed_cluster_serves_and_level_2_waits_for_the_last_node(tmp_path):
         old.start()
         old.wait_ready()
         wait_until(first, "the sessions of all nodes are listed", lists_sessions_of_old)
+
+
+def test_only_an_old_primary_refuses_changes_of_a_table_with_an_unvalidated_constraint(tmp_path):
+    unvalidated = (
+        "CREATE {0} TABLE {1} (k int); ALTER TABLE {1} ADD CONSTRAINT c CHECK (k > 0) NOT VALID"
+    )
+    with mixed_cluster(tmp_path) as (cluster, _), session(cluster.nodes[0]) as db:
+        _, second, old = cluster.nodes
+
+        make_primary(cluster, old)
+        for kind, name in ("", "kept"), ("", "dropped"), ("TEMPORARY", "own"):
+            db.execute(unvalidated.format(kind, name))
+        for refused in "TRUNCATE kept", "ALTER TABLE kept VALIDATE CONSTRAINT c":
+            with pytest.raises(ObjectNotInPrerequisiteState, match=r"primary runs release 0\.3"):
+                db.execute(refused)
+        for accepted in "DROP TABLE dropped", "TRUNCATE own", "DISCARD ALL":
+            db.execute(accepted)
+
+        make_primary(cluster, second)
+        db.execute("TRUNCATE kept")
+        db.execute("ALTER TABLE kept VALIDATE CONSTRAINT c")
+        assert result(db, "SELECT convalidated FROM pg_constraint WHERE conname = 'c'") == [(True,)]
 
 
 @pytest.mark.slow

@@ -118,7 +118,7 @@ pub enum Body {
     /// The receiver needs entries that the leader has released. A receiver that holds the last of
     /// them answers with `Accepted`.
     TooFarBehind {
-        /// The last released entry. Older releases neither send nor read its term, which is then 0.
+        /// The last released entry. Its term is 0 if the frame has none.
         released: Position,
     },
     /// A read-index round: asks the receiver to confirm the sender's leadership.

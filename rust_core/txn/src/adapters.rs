@@ -3,6 +3,7 @@
 
 use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Set, Term, Timestamp};
 use phantom_lsm::WritePressure;
+use phantom_replication::features::FEATURES;
 use phantom_replication::frame::Section;
 use phantom_replication::{Refused, Replication, Routes};
 
@@ -89,6 +90,15 @@ impl gateway::Leaders for Replication {
 
     fn common_features(&self) -> u64 {
         Self::common_features(self)
+    }
+
+    fn catalog_leader_features(&self) -> u64 {
+        let leader = Leaders::leader(self, GroupId::ROWS);
+        if leader == NodeId::NONE || leader == self.node() {
+            FEATURES
+        } else {
+            self.announced(leader)
+        }
     }
 
     fn has_shards(&self) -> bool {

@@ -46,6 +46,7 @@ struct Copied {
     led_groups: Vec<GroupId>,
     unreachable: Vec<String>,
     common_features: u64,
+    catalog_leader_features: u64,
     has_shards: bool,
     is_installing_catalog: bool,
     /// The node is the primary while its clock is below this.
@@ -103,6 +104,7 @@ impl ClusterView {
             led_groups: replication.led_groups(),
             unreachable: replication.unreachable(),
             common_features: replication.common_features(),
+            catalog_leader_features: replication.catalog_leader_features(),
             has_shards: replication.has_shards(),
             is_installing_catalog: replication.is_installing_catalog(),
             primary_until,
@@ -150,6 +152,10 @@ impl Leaders for ClusterView {
 
     fn common_features(&self) -> u64 {
         self.0.common_features
+    }
+
+    fn catalog_leader_features(&self) -> u64 {
+        self.0.catalog_leader_features
     }
 
     fn position(&self) -> (u64, Timestamp) {

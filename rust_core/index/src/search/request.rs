@@ -123,7 +123,7 @@ pub enum Query {
     },
     Range(Range),
     Match(Match),
-    /// A `Match` with `fuzziness`. Its own name makes an older release refuse it.
+    /// A `Match` with `fuzziness`.
     Fuzzy(Match),
     /// A `Match` whose last word is a prefix.
     BoolPrefix(Match),
@@ -259,7 +259,7 @@ pub enum SortBy {
     #[default]
     Score,
     Id,
-    /// A sort with `nested` or `mode` has the alias, which makes an older release refuse it.
+    /// A sort with `nested` or `mode` is sent under the alias.
     #[serde(alias = "reduced_field")]
     Field,
     /// The distance of a field's points from `origin`.

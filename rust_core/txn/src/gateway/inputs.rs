@@ -291,6 +291,10 @@ pub trait Leaders {
     fn hlc(&self) -> Timestamp;
     /// The feature word that all members have announced.
     fn common_features(&self) -> u64;
+    /// The feature word of the catalog's leader. While no other node is known to lead, it is this node's.
+    fn catalog_leader_features(&self) -> u64 {
+        self.common_features()
+    }
     /// The total bytes of the entries applied here, and the newest commit timestamp among them.
     fn position(&self) -> (u64, Timestamp);
     /// The voters of a group, if they are known.

@@ -256,7 +256,7 @@ impl Session {
         let rules = new_rules(&catalog, &objects, rebuilt, &filled);
         let validation = Validation::new(&catalog, database);
         if let Some(puts) = bound.and_then(|bound| validation.puts(bound, &objects)) {
-            require(validation::needs(&puts), services)?;
+            validation::check_leader(&puts, services.leaders)?;
             return Ok(Some(change.write(puts, Enforcement { rules, ..Enforcement::default() })));
         }
         self.new_indexes.extend(super::builds::new_indexes(&catalog, &objects));
@@ -275,7 +275,7 @@ impl Session {
         puts.extend(then.guard.as_ref().and_then(|it| it.shared_lock(&catalog)));
         puts.extend(home_lock);
         validation.guard(&mut puts);
-        require(validation::needs(&puts), services)?;
+        validation::check_leader(&puts, services.leaders)?;
         if puts.is_empty() {
             return Ok(Some(ChangeStep::End(change.end())));
         }

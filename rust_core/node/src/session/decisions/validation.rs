@@ -8,11 +8,14 @@
 //! constraint also compares the descriptor itself.
 
 use phantom_base::release::ReleaseLevel;
+use phantom_base::{Error, Result, sqlstate};
 use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::{CatalogSnapshot, Object, Table};
 use phantom_sql::schema::{Action, SchemaChange};
 use phantom_txn::catalog::{OwnObjects, key_number, number_key};
+use phantom_txn::gateway::Leaders;
 use phantom_txn::leader::work::{Expected, RowPut};
+use phantom_types::is_temporary;
 
 use super::rows::{put, schema_value};
 
@@ -22,12 +25,19 @@ pub struct Validation<'a> {
     database: u32,
 }
 
-/// The feature word that all members need before these writes are sent. A leader of 0.3.0 compares descriptors by
-/// their bytes in the oldest format that holds them, so it would never find an expected one.
-pub(super) fn needs(puts: &[RowPut]) -> u64 {
+/// Refuses writes that compare a descriptor while the catalog's leader runs 0.3.0. That release compares the bytes of
+/// the oldest format that holds the table, so it would never find the expected ones.
+pub(super) fn check_leader(puts: &[RowPut], leaders: &dyn Leaders) -> Result<()> {
     let compares =
         |put: &RowPut| is_of_descriptor(put) && matches!(put.expected, Expected::Row(Some(_)));
-    if puts.iter().any(compares) { ReleaseLevel(2).bits() } else { 0 }
+    if puts.iter().any(compares)
+        && ReleaseLevel::of(leaders.catalog_leader_features()) < ReleaseLevel(2)
+    {
+        let message = "cannot validate a constraint, or change a table with a NOT VALID one, while the primary runs release 0.3.0";
+        let error = Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
+        return Err(error.with_hint("Upgrade the primary, or connect to it.").into_refusal());
+    }
+    Ok(())
 }
 
 fn is_of_descriptor(write: &RowPut) -> bool {
@@ -87,15 +97,16 @@ impl<'a> Validation<'a> {
         Some(puts)
     }
 
-    /// Makes the writes of another change fail if a constraint was validated since its decision.
+    /// Makes the writes of another change fail if a constraint was validated since its decision. That cannot
+    /// matter to a drop, nor happen to a temporary table.
     pub fn guard(&self, puts: &mut [RowPut]) {
-        for put in puts.iter_mut().filter(|put| is_of_descriptor(put)) {
+        for put in puts.iter_mut().filter(|put| is_of_descriptor(put) && put.value.is_some()) {
             let old = key_number(&put.key).and_then(|oid| self.catalog.table_by_oid(oid));
             let is_unproven = |table: &Table| {
                 table.checks.iter().any(|it| it.is_not_valid)
                     || table.foreign_keys.iter().any(|it| it.is_not_valid)
             };
-            if let Some(old) = old.filter(|it| is_unproven(it)) {
+            if let Some(old) = old.filter(|it| is_unproven(it) && !is_temporary(&it.schema)) {
                 put.expected = Expected::Row(Some(self.encode(old)));
             }
         }

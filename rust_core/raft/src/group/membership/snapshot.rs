@@ -84,7 +84,7 @@ impl Group {
 
     /// Begins an installation, after which the caller may discard the replica's applied state.
     pub fn begin_install(&mut self, cx: &mut Context<'_>) -> Result<(), Refused> {
-        // A leader of an older release names no term, so its claim cannot be checked.
+        // A claim without a term cannot be checked.
         let lacks_entries = self.lacks.is_some_and(|entry| entry.term != Term(0));
         if self.is_installing || !(lacks_entries || self.is_rejected) {
             return Err(Refused::NeedsNoSnapshot);
