@@ -1,8 +1,8 @@
 """Runs all of tests/sql in a partly upgraded cluster: `python tests/upgrade/roll_sql.py PYTHON`.
 
-PYTHON is the interpreter of the previous release; further arguments name files. The statements go to
-an upgraded node, first while the others lead. So does a call of every cast, operator and function.
-Any may be refused, but none may end in an internal error or stop a node.
+PYTHON is the interpreter of the previous release; further arguments name files. The statements go
+to an upgraded node, first while the others lead. So does a call of every cast, operator and
+function. Any may be refused, but none may end in an internal error or stop a node.
 """
 
 import sys

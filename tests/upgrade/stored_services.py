@@ -20,7 +20,8 @@ INSERT INTO places VALUES ('Oslo', '09:00+01', 1), ('bergen', '10:30-03', 2);
 CREATE TABLE ports (depth int) INHERITS (places);
 INSERT INTO ports VALUES ('Narvik', NULL, 3, 26);
 CREATE STATISTICS seats ON name, seat FROM places;
-CREATE FUNCTION seat_of(wanted text) RETURNS int RETURN (SELECT seat FROM places WHERE name = wanted);
+CREATE FUNCTION seat_of(wanted text) RETURNS int
+    RETURN (SELECT seat FROM places WHERE name = wanted);
 CREATE TABLE blobs (k int PRIMARY KEY, body text);
 INSERT INTO blobs VALUES (1, repeat('ab', 2200000));
 SELECT lo_from_bytea(424242, 'large');
