@@ -93,7 +93,7 @@ impl gateway::Leaders for Replication {
     }
 
     fn catalog_leader_features(&self) -> u64 {
-        let leader = Leaders::leader(self, GroupId::ROWS);
+        let leader = gateway::Leaders::leader(self, GroupId::ROWS);
         if leader == NodeId::NONE || leader == self.node() {
             FEATURES
         } else {
