@@ -1,4 +1,7 @@
-"""Two forms that earlier releases accepted, and PostgreSQL refuses, work only in stored texts."""
+"""Two forms that earlier releases accepted, and PostgreSQL refuses, work only in stored texts.
+
+`tests/upgrade/stored_services.py` has a view with both, which release 0.3.0 stored.
+"""
 
 import psycopg
 import pytest
@@ -11,7 +14,7 @@ FORMS = {
 
 
 @pytest.mark.parametrize("sqlstate", FORMS)
-def test_routines_and_views_keep_a_form_that_statements_may_not_use(node, sqlstate):
+def test_routines_keep_a_form_that_statements_may_not_use(node, sqlstate):
     form = FORMS[sqlstate]
     with fresh_database(node.pg.port) as made, made.connect() as db:
         for statement in (f"SELECT {form}", f"CREATE VIEW v AS SELECT {form} AS holds"):
@@ -19,10 +22,6 @@ def test_routines_and_views_keep_a_form_that_statements_may_not_use(node, sqlsta
                 db.execute(statement)
             assert refused.value.sqlstate == sqlstate
 
-        # A routine's body is the only way left to store a view as those releases did.
-        db.execute(f"""
-            CREATE FUNCTION holds() RETURNS bool LANGUAGE plpgsql AS $$ BEGIN RETURN {form}; END $$;
-            CREATE PROCEDURE define() LANGUAGE plpgsql
-                AS $$ BEGIN CREATE VIEW v AS SELECT {form} AS holds; END $$""")
-        db.execute("CALL define()")
-        assert db.execute("SELECT holds(), holds FROM v").fetchall() == [(True, True)]
+        body = f"BEGIN RETURN {form}; END"
+        db.execute(f"CREATE FUNCTION holds() RETURNS bool LANGUAGE plpgsql AS $$ {body} $$")
+        assert db.execute("SELECT holds()").fetchall() == [(True,)]
