@@ -70,6 +70,12 @@ def write(cluster: Cluster) -> dict[str, list[str]]:
     return {query: psql(first, query).splitlines() for query in queries}
 
 
+def write_former_view(node: NodeProcess) -> dict[str, list[str]]:
+    """Store the view that today's code would refuse; return the release's own answer."""
+    psql(node, stored_services.FORMER_VIEW)
+    return {stored_services.FORMER_QUERY: psql(node, stored_services.FORMER_QUERY).splitlines()}
+
+
 def end(cluster: Cluster, kind: str) -> None:
     """Stop or kill all nodes, with a large transaction open."""
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
@@ -113,7 +119,7 @@ def record_backup(python: str, options: dict, folder: Path) -> None:
     folder.mkdir()
     with TemporaryDirectory() as top, running_cluster(Path(top), **options) as cluster:
         node, backups = cluster.nodes[0], Path(top) / "backups"
-        save(folder / "folder.json", write(cluster))
+        save(folder / "folder.json", write(cluster) | write_former_view(node))
         save(folder / "surfaces.json", surfaces.read(node))
         create = ["backup", "create", backups, "--address", str(node.admin)]
         subprocess.run([python, "-P", "-m", "phantomdb", *create], check=True, timeout=300)
@@ -132,7 +138,7 @@ def main(python: str, name: str) -> None:
             TemporaryDirectory() as top,
             running_cluster(Path(top), memory_bytes=MEMORY_BYTES, **options) as cluster,
         ):
-            answers = write(cluster)
+            answers = write(cluster) | write_former_view(cluster.nodes[0])
             save(folder / f"{kind}-surfaces.json", surfaces.read(cluster.nodes[0]))
             end(cluster, kind)
             archive(cluster, folder / f"{kind}.tar.xz")

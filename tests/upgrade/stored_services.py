@@ -22,8 +22,6 @@ INSERT INTO ports VALUES ('Narvik', NULL, 3, 26);
 CREATE STATISTICS seats ON name, seat FROM places;
 CREATE FUNCTION seat_of(wanted text) RETURNS int
     RETURN (SELECT seat FROM places WHERE name = wanted);
-CREATE VIEW former_syntax AS SELECT (1, 2) = (SELECT ROW(1, 2)) AS is_equal,
-    jsonb_extract_path_text('{"a": [7]}', ARRAY['a', '0']) AS element;
 CREATE TABLE blobs (k int PRIMARY KEY, body text);
 INSERT INTO blobs VALUES (1, repeat('ab', 2200000));
 SELECT lo_from_bytea(424242, 'large');
@@ -49,7 +47,6 @@ PREPARE TRANSACTION 'waiting';
 QUERIES = [
     "SELECT tableoid::regclass, * FROM services.places ORDER BY name",
     "SELECT services.seat_of('OSLO'), lo_get(424242)",
-    "SELECT * FROM services.former_syntax",
     "SELECT stxname, stxkeys FROM pg_statistic_ext",
     "SELECT length(body), md5(body) FROM services.blobs",
     "SELECT count(*), sum(id) FROM services.tenants",
@@ -59,6 +56,11 @@ QUERIES = [
     "SELECT pubname, tablename FROM pg_publication_tables",
     "SELECT subname, subenabled FROM pg_subscription",
 ]
+#: Only releases up to 0.3.0 accept this view.
+FORMER_VIEW = """
+CREATE VIEW services.former_syntax AS SELECT (1, 2) = (SELECT ROW(1, 2)) AS is_equal,
+    jsonb_extract_path_text('{"a": [7]}', ARRAY['a', '0']) AS element"""
+FORMER_QUERY = "SELECT * FROM services.former_syntax"
 LIBRARY = "#!lua name=stored\nredis.register_function('answer', function() return 42 end)"
 TEMPLATE = {"index_patterns": ["logs-*"], "template": {"aliases": {"logs": {}}}}
 CHANGES = """SELECT data FROM pg_logical_slot_get_binary_changes(
