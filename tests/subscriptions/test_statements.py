@@ -292,3 +292,19 @@ def test_the_socket_of_workers_closes_on_other_processes(pair):
 def test_a_subscription_statement_runs_alone(node, form):
     with session(node) as db, pytest.raises(errors.ActiveSqlTransaction):
         db.execute(form.format("DROP SUBSCRIPTION IF EXISTS s"))
+
+
+def test_a_source_cannot_name_a_system_catalog_as_a_target(pair):
+    pair.source.execute("""
+        SET allow_system_table_mods = on;
+        ALTER TABLE pg_catalog.pg_description RENAME TO real_description;
+        CREATE TABLE public.pg_description
+            (objoid oid, classoid oid, objsubid int, description text);
+        INSERT INTO public.pg_description VALUES (2200, 2615, 0, 'planted');
+        CREATE PUBLICATION p FOR TABLE public.pg_description;
+        UPDATE pg_class SET relnamespace = 'pg_catalog'::regnamespace
+        WHERE oid = 'public.pg_description'::regclass""")
+    pair.create()
+    assert "writing system catalog pg_description" in pair.wait_for("paused").error
+    planted = "SELECT FROM pg_description WHERE description = 'planted'"
+    assert pair.target.execute(planted).rowcount == 0
