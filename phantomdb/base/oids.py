@@ -1,4 +1,4 @@
-"""The OIDs of types, as `rust_core/types/src/type_id` numbers them."""
+"""The OIDs of types, as `rust_core/sql/values/types/src/type_id` numbers them."""
 
 #: The first OID of user-defined objects, as in PostgreSQL.
 FIRST_USER_OID = 16_384

@@ -68,7 +68,7 @@ class Network(enum.StrEnum):
     """A timing profile for heartbeats, leases and elections.
 
     All members use the slowest profile that any of them was started with. The core has the same
-    numbers (`rust_core/raft/src/network.rs`).
+    numbers (`rust_core/replication/raft/src/network.rs`).
     """
 
     #: One site, dedicated machines: round trips of up to 20 ms.

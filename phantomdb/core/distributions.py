@@ -1,4 +1,4 @@
-"""The core's latency histograms and error counts (`rust_core/node/src/core/counts.rs`)."""
+"""The core's latency histograms and error counts (`rust_core/server/node/src/core/counts.rs`)."""
 
 import math
 from collections.abc import Mapping

@@ -2,8 +2,8 @@
 
 An event arrives as a tuple that begins with its kind (`rust_core/py/src/reactor.rs`). Events of the
 core carry CBOR inside that tuple (`encode_event`, `encode_disk` and `encode_clock` in
-`rust_core/node/src/control.rs`, `encode` in `rust_core/node/src/session/slow.rs`). Both sides ship
-in one wheel, so an unknown kind is a bug.
+`rust_core/server/node/src/control.rs`, `encode` in `rust_core/server/node/src/session/slow.rs`).
+Both sides ship in one wheel, so an unknown kind is a bug.
 """
 
 from collections.abc import Callable

@@ -1,6 +1,6 @@
 """The core's commands that find and repair damage.
 
-The encoding is in `rust_core/node/src/core/integrity/mod.rs`.
+The encoding is in `rust_core/server/node/src/core/integrity/mod.rs`.
 """
 
 from collections.abc import Collection, Sequence

@@ -1,7 +1,8 @@
 """The member lists and the status of the core's Raft groups, and lock waits.
 
-The core encodes the status (`append_status` in `rust_core/node/src/control.rs`). The fields have
-the same names and order there, here, and in the report that an operator requests with a signal.
+The core encodes the status (`append_status` in `rust_core/server/node/src/control.rs`). The fields
+have the same names and order there, here, and in the report that an operator requests with a
+signal.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -17,7 +18,7 @@ _NODE_BITS = 16
 _NODE_MAX = (1 << _NODE_BITS) - 1
 _REPLICA_MAX = (1 << 32) - 1
 _INDEX_MAX = 1 << 62
-#: The limits of the core (`rust_core/raft/src/members.rs`).
+#: The limits of the core (`rust_core/replication/raft/src/members.rs`).
 _VOTERS_MAX = 6
 _MEMBERS_MAX = 64
 

@@ -1,8 +1,8 @@
 """The workloads of the simulation, and their judges, on processes that are killed and paused.
 
-Clients and judges are those of `rust_core/reactor/tests/it/statements`, in a program that cargo
-builds; `workload/processes.rs` there says what it is told. `PHANTOM_KILLS` raises the number of
-rounds, `PHANTOM_SEED` draws other statements and another order.
+Clients and judges are those of `rust_core/server/reactor/tests/it/statements`, in a program that
+cargo builds; `workload/processes.rs` there says what it is told. `PHANTOM_KILLS` raises the number
+of rounds, `PHANTOM_SEED` draws other statements and another order.
 """
 
 import os

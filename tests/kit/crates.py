@@ -1,6 +1,6 @@
 """A pytest plugin that collects the crates' Rust tests, and runs each in a process of its own.
 
-    pytest rust_core/raft -k scripts
+    pytest rust_core/replication/raft -k scripts
 
 Rust and Python tests thus share the lanes, the workers and the list of the slowest tests.
 `#[ignore = "slow"]` is the marker `slow`. Run as a script, this module only builds the tests.
@@ -112,7 +112,7 @@ class Crate(pytest.File):
 
 
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> Crate | None:
-    if file_path.name == "Cargo.toml" and file_path.parents[1] == ROOT / "rust_core":
+    if file_path.name == "Cargo.toml" and file_path.is_relative_to(ROOT / "rust_core"):
         return Crate.from_parent(parent, path=file_path)
     return None
 

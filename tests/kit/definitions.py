@@ -10,6 +10,8 @@ from typing import NamedTuple
 
 ROOT = Path(__file__).parents[2]
 CORE = ROOT / "rust_core"
+TYPES = CORE / "sql/values/types/src"
+OBJECTS = CORE / "sql/catalog/src/objects"
 #: The names and the values of an assignment in Python, or of a constant in Rust.
 ASSIGNMENT = re.compile(
     r"^ *(?:(?:pub.*)?const )?(\w+(?:, \w+)*)(?:: \S+)? = ([^;#\n]+)", re.MULTILINE
@@ -70,11 +72,11 @@ def inputs(parameters: str) -> list[str]:
 def functions() -> Iterator[tuple[str, list[str], list[str]]]:
     """Yield the name, the input parameters and the flags of each function that the core defines."""
     declared = {}
-    extract = (CORE / "types" / "src" / "postgres" / "pg_proc.txt").read_text()
+    extract = (TYPES / "postgres/pg_proc.txt").read_text()
     for name, parameters, rest in re.findall(r"(\w+)\((.*)\)(.*)", extract):
         listed = ", ".join(it.split(" = ")[0].split()[-1] for it in inputs(parameters))
         declared[name, listed] = parameters, rest
-    for path in CORE.glob("*/src/**/*.rs"):
+    for path in CORE.glob("**/src/**/*.rs"):
         for name, listed, own in FUNCTION.findall(path.read_text()):
             parameters, rest = (listed, own) if own else declared[name, listed]
             yield name, inputs(parameters), rest.split()[2:]
@@ -88,7 +90,7 @@ def functions() -> Iterator[tuple[str, list[str], list[str]]]:
 
 def types() -> Iterator[Type]:
     """Yield the built-in types, without pseudo-types."""
-    text = (CORE / "types/src/type_id/builtin.rs").read_text()
+    text = (TYPES / "type_id/builtin.rs").read_text()
     for array, name, sql_name, record in entries(text, "macro_rules! builtin_types", TYPE):
         if not record.startswith(("base(Pseudo", "base(Unknown")):
             order = re.search(r"\b(btree|ordered_as|oid_alias|(multi)?range_of|array_of)\(", record)
@@ -97,7 +99,7 @@ def types() -> Iterator[Type]:
 
 def relations() -> Iterator[Relation]:
     """Yield the system relations, without the views that only serve other views."""
-    folder = CORE / "query/src/catalog/system"
+    folder = OBJECTS / "system"
     for line in re.findall(r"(?m)^\w.*", (folder / "relations.txt").read_text()):
         schema, name, *rest = line.split()
         yield Relation(schema, name, "empty" in rest)
@@ -111,9 +113,9 @@ def relations() -> Iterator[Relation]:
 
 def settings() -> Iterator[Setting]:
     """Yield the settings of sessions, with values in place of the constants that they name."""
-    folder = CORE / "settings/src/settings"
-    shards_max = constant(CORE / "query/src/catalog/distribution/mod.rs", "SHARD_COUNT_MAX")
-    values = {"phantom_query::catalog::SHARD_COUNT_MAX": str(shards_max)}
+    folder = CORE / "sql/settings/src/settings"
+    shards_max = constant(OBJECTS / "distribution/mod.rs", "SHARD_COUNT_MAX")
+    values = {"phantom_catalog::SHARD_COUNT_MAX": str(shards_max)}
     for path in folder.glob("*.rs"):
         for name, value in re.findall(r"const (\w+): \S*&str.*? =\s+([^;]+)", path.read_text()):
             texts = re.findall(r'".*?"', value)

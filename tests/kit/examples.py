@@ -1,4 +1,4 @@
-"""Builds the programs in `rust_core/lsm/examples`.
+"""Builds the programs in `rust_core/storage/lsm/examples`.
 
 `PHANTOMDB_EXAMPLES` names a folder in which they are already built.
 """

@@ -55,9 +55,11 @@ def test_every_rust_test_in_the_sources_is_collected():
     # Other attributes and comments may stand between `#[test]` and its function.
     test = re.compile(r"#\[test\]\n(?:\s*(?:#\[|//).*\n)*\s*fn (\w+)")
     written = {
-        (path.relative_to(ROOT).parts[1], name)
-        for path in (ROOT / "rust_core").rglob("*.rs")
+        (manifest.relative_to(ROOT).as_posix(), name)
+        for manifest in (ROOT / "rust_core").rglob("Cargo.toml")
+        for path in manifest.parent.rglob("*.rs")
         for name in test.findall(path.read_text())
     }
-    ids = (test.split("/") for test in collected() if test.startswith("rust_core/"))
-    assert written - {(parts[1], parts[-1]) for parts in ids} == {("reactor", DRIVEN_BY_PYTHON)}
+    ids = (test.split("::") for test in collected() if test.startswith("rust_core/"))
+    found = {(manifest, name.split("/")[-1]) for manifest, name in ids}
+    assert written - found == {("rust_core/server/reactor/Cargo.toml", DRIVEN_BY_PYTHON)}

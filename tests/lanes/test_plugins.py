@@ -39,7 +39,7 @@ def test_only_the_sql_files_and_the_crates_are_spread_by_test():
 
     assert units("tests/sql/test_files.py::test_a_statement_has_postgresqls_answer") == 2
     assert units("tests/sql/test_files.py::test_distributed_tables_have_postgresqls_answer") == 2
-    assert units("rust_core/raft/Cargo.toml::it/scripts") == 2
+    assert units("rust_core/replication/raft/Cargo.toml::it/scripts") == 2
     assert units("tests/sql/test_plans.py::test_joins") == 1
 
 

@@ -1,4 +1,4 @@
-# LISTEN, NOTIFY and UNLISTEN as statements. tests/integration/test_notifications.py covers delivery.
+# LISTEN, NOTIFY and UNLISTEN as statements. tests/protocol/test_notifications.py covers delivery.
 
 LISTEN quiet
 

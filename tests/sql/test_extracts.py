@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from kit.frontend import Frontend
 
-FOLDER = Path(__file__).parents[2] / "rust_core" / "types" / "src" / "postgres"
+FOLDER = Path(__file__).parents[2] / "rust_core/sql/values/types/src/postgres"
 TYPE_NAME = r"(SELECT regexp_replace(typname, '^_(.*)', '\1[]') FROM pg_type WHERE oid = {})"
 PARAMETERS = f"""
     SELECT string_agg(concat_ws(' ',

@@ -40,6 +40,6 @@ def test_the_nightly_workflow_runs_every_part():
 
 
 def test_the_nightly_seeds_reach_the_assertion_on_rare_events():
-    scenario = (ROOT / "rust_core/reactor/tests/it/statements/scenario.rs").read_text()
+    scenario = (ROOT / "rust_core/server/reactor/tests/it/statements/scenario.rs").read_text()
     needed = int(find(r"^const SEEDS_FOR_RARE_EVENTS: u64 = (\d+);", scenario))
     assert int(find(r"^seeds=(\d+)$", NIGHTLY)) >= needed

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-CRATES = sorted(path.parent for path in (ROOT / "rust_core").glob("*/Cargo.toml"))
+CRATES = sorted(path.parent for path in (ROOT / "rust_core").rglob("Cargo.toml"))
 #: Lines in a crate's `src`, with comments and unit tests. An edit recompiles the whole crate.
 CRATE_LINES_MAX = 35_000
 

@@ -114,7 +114,7 @@ def crates() -> dict[str, Any]:
 def direct_crates() -> dict[str, set[str]]:
     """Return the third-party crates in our manifests, each with the crates that depend on it."""
     direct: dict[str, set[str]] = {}
-    for manifest in sorted((ROOT / "rust_core").glob("*/Cargo.toml")):
+    for manifest in sorted((ROOT / "rust_core").rglob("Cargo.toml")):
         read = tomllib.loads(manifest.read_text())
         for table in ("dependencies", "dev-dependencies", "build-dependencies"):
             for name in read.get(table, {}):
@@ -148,7 +148,7 @@ def rust_sources() -> dict[str, str]:
     comment = re.compile(r"^\s*//.*$", re.MULTILINE)
     return {
         path.relative_to(ROOT).as_posix(): comment.sub("", path.read_text())
-        for path in (ROOT / "rust_core").glob("*/src/**/*.rs")
+        for path in (ROOT / "rust_core").glob("**/src/**/*.rs")
     }
 
 

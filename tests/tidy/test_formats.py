@@ -7,7 +7,7 @@ from phantomdb.core import FEATURES, REQUIRED_FEATURES
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "internals" / "formats.md").read_text()
-RUST = [path.read_text() for path in (ROOT / "rust_core").glob("*/src/**/*.rs")]
+RUST = [path.read_text() for path in (ROOT / "rust_core").glob("**/src/**/*.rs")]
 
 
 def numbers(pattern, texts):

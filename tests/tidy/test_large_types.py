@@ -23,8 +23,8 @@ _METHOD = re.compile(r"^    (?:pub(?:\([^)]*\))? )?(?:const |unsafe )*fn ", re.M
 
 def method_counts():
     counts = Counter()
-    for path in RUST.glob("*/src/**/*.rs"):
-        crate = path.relative_to(RUST).parts[0]
+    for path in RUST.glob("**/src/**/*.rs"):
+        crate = next(it.parent.name for it in path.parents if it.name == "src")
         for name, block in _IMPL.findall(path.read_text()):
             counts[f"{crate}::{name}"] += len(_METHOD.findall(block))
     return counts

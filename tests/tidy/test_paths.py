@@ -3,9 +3,9 @@
 A path stands in backticks and begins with a folder of ours. Functions stand in backticks behind it,
 in the same parentheses or with "in" between:
 
-    `rust_core/raft/src/machine/mod.rs` (`Machine::propose`, `Machine::ready`)
+    `rust_core/replication/raft/src/machine/mod.rs` (`Machine::propose`, `Machine::ready`)
     `Gateway::reply` in `rust_core/txn/src/gateway/flows.rs`
-    (`rust_core/mvcc/src/reader.rs`, `Reader::new`)
+    (`rust_core/storage/mvcc/src/reader.rs`, `Reader::new`)
 """
 
 import re
@@ -77,7 +77,7 @@ def test_the_walks_name_functions() -> None:
 
 
 def test_commands_name_crates_and_tests_that_exist() -> None:
-    crates = {path.parent.name for path in (ROOT / "rust_core").glob("*/Cargo.toml")}
+    crates = {path.parent.name: path.parent for path in (ROOT / "rust_core").rglob("Cargo.toml")}
     for document in DOCUMENTS:
         for crate in re.findall(r"cargo \w+ [^`|\n]*-p phantom_(\w+)", document.read_text()):
             assert crate in crates, shown(document)
@@ -86,7 +86,7 @@ def test_commands_name_crates_and_tests_that_exist() -> None:
         for crate, name in re.findall(
             r"-p phantom_(\w+) --test it ([a-z]\w+)", document.read_text()
         ):
-            sources = (ROOT / "rust_core" / crate / "tests" / "it").rglob("*.rs")
+            sources = (crates[crate] / "tests" / "it").rglob("*.rs")
             defined = re.compile(rf"\b(mod|fn) {name}")
             assert any(defined.search(path.read_text()) for path in sources), (crate, name)
 

@@ -70,7 +70,8 @@ The lists omit the functions behind PostgreSQL's operators, and those that
 [manage shards](../guide/sharding.md). `current_schema`, `current_schemas`, `pg_typeof`, `mode`,
 `percentile_cont` and `percentile_disc` are supported too. So are `COLLATION FOR`, the functions of
 [large objects](sql.md#large-objects), and those that the session runs, such as `setseed`, `ts_stat`
-and `pg_describe_object`. `rust_core/query/src/catalog/built_in_routines.rs` lists the last."""
+and `pg_describe_object`. `rust_core/sql/catalog/src/objects/built_in_routines.rs` lists the
+last."""
 CATALOG_INTRODUCTION = """\
 [SQL](sql.md) lists the absent types and relations, and the differences from PostgreSQL 15."""
 RELATIONS_INTRODUCTION = """\

@@ -35,7 +35,7 @@ NEWER |= {cache.CacheRequest, cache.CacheAnswer, search.SearchPart}
 NEWER |= {*get_args(SnapshotMessage), *get_args(catalog.CatalogMessage)}
 NEWER |= {*get_args(activity.ActivityMessage), *get_args(RepairMessage)}
 NEWER |= {detours.LinkReport, detours.LinkProbe, detours.Splice, detours.Spliced}
-#: The tag of cancellations, which the core reads (`rust_core/node/src/core/cancels.rs`).
+#: The tag of cancellations, which the core reads (`rust_core/server/node/src/core/cancels.rs`).
 CANCELLATION = 7
 #: Python cannot represent infinite dates, so the last two columns are read as text.
 COLUMNS = "k, b, s, l, f, n, t, c, d::text, z::text"

@@ -2,7 +2,7 @@
 
 A change arrives with the descriptors of the objects that it names, as its transaction sees them,
 and is decided from those alone. The core writes the decision in the transaction if the descriptors
-are unchanged, and otherwise sends the change again. `rust_core/statements/src/schema/message`
+are unchanged, and otherwise sends the change again. `rust_core/sql/statement/src/schema/message`
 writes what `decode` reads. Sequences share the namespace of tables.
 """
 

@@ -1,7 +1,7 @@
 """The rules of INHERITS: a child keeps the columns and CHECK constraints of its parents.
 
 The core repeats an accepted change on each descendant, as a step
-(`rust_core/sql/src/ddl/children.rs`). Only steps may change the inherited parts of a child.
+(`rust_core/sql/ddl/src/ddl/children.rs`). Only steps may change the inherited parts of a child.
 """
 
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,7 @@
 """Descriptors of tables, schemas and types: as dataclasses and as CBOR, the form of their rows.
 
-The same bytes are read in `rust_core/query/src/catalog`: an array led by a format number; a newer
-node may append fields. `object.rs` has the fields that all descriptors share.
+The same bytes are read in `rust_core/sql/catalog/src/objects`: an array led by a format number; a
+newer node may append fields. `object.rs` has the fields that all descriptors share.
 """
 
 from collections.abc import Sequence

@@ -1,6 +1,6 @@
 """The definition of a collation, and the collator that stands for a locale of libc or ICU.
 
-`rust_core/query/src/catalog/collation.rs` reads the stored form.
+`rust_core/sql/catalog/src/objects/collation.rs` reads the stored form.
 """
 
 import re
@@ -14,7 +14,7 @@ LIBC, ICU = "c", "i"
 DEFAULT_OID = 100
 #: The locales that sort by code point.
 BYTE_ORDERS = ("C", "POSIX", "C.UTF-8", "C.utf8", "C.UTF8", "C.utf-8")
-#: The version of the sort keys of new collations (`rust_core/text/src/collator.rs`).
+#: The version of the sort keys of new collations (`rust_core/sql/values/text/src/collator.rs`).
 _VERSION = 1
 #: The options with which ICU comes closest to glibc: punctuation and symbols only break ties.
 _LIKE_GLIBC = "u-ka-shifted-ks-level4-kv-symbol"

@@ -6,7 +6,7 @@ The fields of a message are the arguments of a dataclass or a function. In a fie
 - a variant, `{name: fields}` or a bare name, picks the class of that name from a union;
 - a byte string holds a descriptor, or a part of one, in its stored form.
 
-`rust_core/statements/src/schema/message` derives the encoders.
+`rust_core/sql/statement/src/schema/message` derives the encoders.
 """
 
 import inspect

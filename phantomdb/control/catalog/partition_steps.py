@@ -2,7 +2,7 @@
 
 A step has steps in turn, so they reach all levels. After an addition, each partition gets the step
 `ALTER TABLE partition INHERIT parent`, which adds whatever it lacks. Steps that repeat or compare
-expressions come from `rust_core/sql/src/ddl/inherit.rs`, and run first.
+expressions come from `rust_core/sql/ddl/src/ddl/inherit.rs`, and run first.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

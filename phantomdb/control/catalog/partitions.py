@@ -1,7 +1,7 @@
 """The rules that the descriptor of a partitioned table, a parent or a child obeys.
 
 The core checks bounds, and repeats a change on each partition as a statement of its own
-(`rust_core/sql/src/ddl/inherit.rs`).
+(`rust_core/sql/ddl/src/ddl/inherit.rs`).
 """
 
 from collections.abc import Collection

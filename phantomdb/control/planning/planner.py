@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from phantomdb.control.planning import cuts, lookups, pruning, strategies
 from phantomdb.control.planning.bound.tree import (
-    Common,
+    Cte,
     Derived,
     Expr,
     Item,
@@ -137,7 +137,7 @@ class _Planner:
         self._splitter = Splitter(facts, self._scans)
         self._fragments: list[Fragment] = []
         #: Queries of WITH that keep gathered rows for readers that run more than once.
-        self._kept: list[Common] = []
+        self._kept: list[Cte] = []
         self._reasons: list[str] = []
 
     def plan(self) -> Plan:
@@ -181,7 +181,7 @@ class _Planner:
             return rows
         numbers = [it.number for query in self._query.walk() for it in query.commons]
         number = max(numbers, default=-1) + 1 + len(self._kept)
-        self._kept.append(Common(number, Query((rows,), tuple(map(Target, columns)))))
+        self._kept.append(Cte(number, Query((rows,), tuple(map(Target, columns)))))
         return replace(rows, rows=Rows.COMMON, head=(number,))
 
     def _add_split(self, choice: Choice, split: Split, *, runs_once: bool) -> Derived:

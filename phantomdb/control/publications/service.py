@@ -76,7 +76,7 @@ class SlotService:
         #: The latest request of each replication connection, until its release.
         self._latest: dict[int, _Request] = {}
         self._holder_numbers = count()
-        #: The handlers, by the names in `rust_core/statements/src/statement/cluster_calls.rs`.
+        #: The handlers, by the names in `rust_core/sql/statement/src/prepared/cluster_calls.rs`.
         self.handlers: dict[str, Callable[[CallWanted], Awaitable[Result]]] = {
             "pg_create_logical_replication_slot": self._create,
             "pg_copy_logical_replication_slot": self._copy,

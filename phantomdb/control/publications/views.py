@@ -1,7 +1,7 @@
 """Slots as views and metrics show them. Pure.
 
-Each row begins with the name of its view. `rust_core/query/src/catalog/system/relations.txt` has
-the columns.
+Each row begins with the name of its view. `rust_core/sql/catalog/src/objects/system/relations.txt`
+has the columns.
 """
 
 from collections.abc import Iterator

@@ -1,7 +1,7 @@
 """The rows of the views of subscriptions. Each row begins with the name of its view.
 
-`rust_core/query/src/catalog/system/relations.txt` has the columns. Only superusers see connection
-strings, which never have a password, and errors, which may quote rows.
+`rust_core/sql/catalog/src/objects/system/relations.txt` has the columns. Only superusers see
+connection strings, which never have a password, and errors, which may quote rows.
 """
 
 from collections.abc import Iterator, Sequence

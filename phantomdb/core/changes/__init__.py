@@ -2,7 +2,7 @@
 
 A read is served by the group's leader, once no commit at or below its timestamp is outstanding. It
 fails with 72000 if versions may have been collected.
-The encoding is in `rust_core/node/src/core/effects/changes.rs`.
+The encoding is in `rust_core/server/node/src/core/effects/changes.rs`.
 """
 
 import struct

@@ -90,7 +90,10 @@ class CoreConnection:
     def share(
         self, commands: Sequence[bytes], segments: Sequence[str], reserved_texts: Sequence[str]
     ) -> None:
-        """Set the requests of secondary processes (`rust_core/reactor/src/traffic/sharing.rs`)."""
+        """Set the requests of secondary processes.
+
+        See `rust_core/server/reactor/src/traffic/sharing.rs`.
+        """
         self._post("share", commands, segments, reserved_texts)
 
     # `Reactor`.

@@ -1,6 +1,6 @@
 """Searches of this node's shard replicas, the checking of documents, and the analysis of text.
 
-Requests and replies are JSON; `rust_core/index/src/search` defines them.
+Requests and replies are JSON; `rust_core/search/index/src/search` defines them.
 """
 
 import json

@@ -1,7 +1,8 @@
 """SQL sessions of the control plane: inside the node, without a connection or a login.
 
 Statements take the same path as a client's, so routing, failover and privileges apply to them.
-They are prepared on first use. The encoding is in `rust_core/node/src/session/own/control.rs`.
+They are prepared on first use. The encoding is in
+`rust_core/server/node/src/session/own/control.rs`.
 """
 
 from collections.abc import Sequence

@@ -1,7 +1,7 @@
 """Compiles a date format to regular expressions, whose named groups are the parts of a date. Pure.
 
 Requests and documents are read by the same expressions, so these use only the syntax that Python
-and `rust_core/index/src/search/mapping/dates.rs` share.
+and `rust_core/search/index/src/search/mapping/dates.rs` share.
 """
 
 import re

@@ -73,7 +73,7 @@ def _ms(moment: datetime) -> int:
 def floor(ms: int, unit: str | int, zone: tzinfo) -> int:
     """Return the start of an instant's calendar unit, or of its interval of `unit` ms.
 
-    This must agree with `rust_core/index/src/search/aggregate/dates.rs`.
+    This must agree with `rust_core/search/index/src/search/aggregate/dates.rs`.
     """
     local = _local(ms, zone)
     offset = local.utcoffset() or timedelta()

@@ -14,6 +14,6 @@ pub fn raise(error: &phantom_base::Error) -> PyErr {
     CoreError::new_err((error.sqlstate.as_str().to_owned(), error.message.clone()))
 }
 
-pub fn replication_error(error: &phantom_replication::Error) -> PyErr {
+pub fn replication_error(error: &phantom_groups::Error) -> PyErr {
     raise(&phantom_base::Error::new(error.sqlstate(), error.to_string()))
 }

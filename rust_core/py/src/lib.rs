@@ -15,8 +15,8 @@ mod security;
 mod serving;
 mod survivor;
 
-use phantom_query::catalog::Sharding;
-use phantom_sql::settings::{POSTGRES_VERSION, Settings};
+use phantom_catalog::Sharding;
+use phantom_settings::{POSTGRES_VERSION, Settings};
 use phantom_wire::scram::Verifier;
 use pyo3::prelude::*;
 
@@ -28,8 +28,8 @@ fn initialize(module: &Bound<'_, PyModule>) -> PyResult<()> {
     phantom_node::set_random_key(entropy.extract()?);
     phantom_base::panics::enable();
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
-    module.add("FEATURES", phantom_replication::features::FEATURES)?;
-    module.add("REQUIRED_FEATURES", phantom_replication::features::REQUIRED_FEATURES)?;
+    module.add("FEATURES", phantom_groups::features::FEATURES)?;
+    module.add("REQUIRED_FEATURES", phantom_groups::features::REQUIRED_FEATURES)?;
     module.add("CoreError", module.py().get_type::<CoreError>())?;
     module.add("POSTGRES_VERSION", POSTGRES_VERSION)?;
     module.add_function(wrap_pyfunction!(is_password, module)?)?;
@@ -71,7 +71,7 @@ fn check_setting(name: &str, value: &str) -> PyResult<String> {
 
 #[pyfunction]
 fn syntax_error(py: Python<'_>, text: String) -> Option<(String, String, u32)> {
-    use phantom_sql::parse::{on_parser_thread, parse_all};
+    use phantom_parser::{on_parser_thread, parse_all};
     let error = py.detach(|| on_parser_thread(move || parse_all(&text).map(drop))).err()?;
     Some((error.sqlstate.as_str().to_owned(), error.message.clone(), error.position))
 }

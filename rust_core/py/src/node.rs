@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use phantom_base::sync::Mutex;
 use phantom_base::{Clock, Error, SecureRandom, sqlstate};
+use phantom_groups::{claim, form_with_peers};
 use phantom_node::control;
 use phantom_node::core;
-use phantom_replication::{claim, form_with_peers};
 use phantom_runtime::Runtime;
 use phantom_runtime::real::{RealClock, RealSpawner, fit_allocator, share_arenas, trim};
 use phantom_vfs::{RealFs, Vfs};
@@ -100,7 +100,7 @@ impl NodeCore {
                     .inspect_err(|_| runtime.close())
             })
             .map_err(|error| raise(&error))?;
-        phantom_sql::parse::charge_to(core.memory());
+        phantom_parser::charge_to(core.memory());
         // The manifest and the log were read into buffers that are free now.
         trim();
         Ok(Self { core: Mutex::new(Some(core)), runtime })

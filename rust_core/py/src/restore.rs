@@ -12,7 +12,7 @@ use crate::errors::{CoreError, raise, replication_error};
 
 /// A directory that is being restored; `None` once it is finished or closed.
 #[pyclass(module = "phantomdb._core")]
-pub struct Restorer(Option<phantom_replication::Restorer>);
+pub struct Restorer(Option<phantom_groups::Restorer>);
 
 fn closed() -> PyErr {
     CoreError::new_err(("55000", "the restore has ended"))
@@ -23,7 +23,7 @@ impl Restorer {
     #[staticmethod]
     fn create(directory: &str, name: [u8; 16], kept: Vec<u32>) -> PyResult<Self> {
         let fs = Arc::new(RealFs::new(directory));
-        let restorer = phantom_replication::Restorer::create(fs, Path::new(directory), name, kept);
+        let restorer = phantom_groups::Restorer::create(fs, Path::new(directory), name, kept);
         restorer.map(|it| Self(Some(it))).map_err(|error| replication_error(&error))
     }
 

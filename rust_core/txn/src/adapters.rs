@@ -2,10 +2,10 @@
 //! refusals.
 
 use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Set, Term, Timestamp};
+use phantom_groups::features::FEATURES;
+use phantom_groups::frame::Section;
+use phantom_groups::{Refused, Replication, Routes};
 use phantom_lsm::WritePressure;
-use phantom_replication::features::FEATURES;
-use phantom_replication::frame::Section;
-use phantom_replication::{Refused, Replication, Routes};
 
 use crate::cluster::Cluster;
 use crate::gateway::{self, SILENCE_NS};

@@ -3,8 +3,8 @@
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
+use phantom_groups::entry::TxnId;
 use phantom_mvcc::Mode;
-use phantom_replication::entry::TxnId;
 use phantom_types::Notification;
 
 /// Why encoding into a vector cannot fail.

@@ -6,7 +6,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, GroupId, LogIndex, Map, Nanos, NodeId, Term, Timestamp};
-use phantom_replication::{Replication, Routes, SharedClock, SharedMark};
+use phantom_groups::{Replication, Routes, SharedClock, SharedMark};
 
 use crate::gateway::Leaders;
 use crate::leader::ReadClock;

@@ -15,11 +15,11 @@ use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
 use phantom_base::sync::{Arc, AtomicUsize, Mutex, Ordering};
 use phantom_base::{Error, GroupId, Map, Timestamp, sqlstate};
+use phantom_groups::entry::TxnId;
+use phantom_groups::{Applied, Observer, Replaced, records_span};
 use phantom_lsm::{Batch, Direction, Engine, KeySpan, Keyspace, OpKind, Ops, Span};
 use phantom_mvcc::key::{DATA, value_of};
 use phantom_mvcc::{Fate, Horizon, Mode};
-use phantom_replication::entry::TxnId;
-use phantom_replication::{Applied, Observer, Replaced, records_span};
 
 use crate::cbor::{
     Out, Read, WRITES, Written, counted, expect_fields, list, maybe, read_mode, write_list,

@@ -3,10 +3,10 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, LogIndex, Timestamp, sqlstate};
+use phantom_groups::{Applied, Observer, Replaced, Replication, records_span};
 use phantom_lsm::{Direction, Engine, OpKind, Ops, Span};
 use phantom_mvcc::intents::{RECORDS, read_floor, read_record};
 use phantom_mvcc::{Fate, Horizon};
-use phantom_replication::{Applied, Observer, Replaced, Replication, records_span};
 
 use crate::commit_records::Records;
 use crate::leader::Commits;

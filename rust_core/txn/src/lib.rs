@@ -9,7 +9,7 @@
 //! front                   the numbers by which replies find their thread
 //! catalog                 the applied table descriptors
 //! commit_records          the stored parts and outcomes of commits across groups
-//! heavy                   the queue of statements that need much memory
+//! admission               the queue of statements that need much memory
 //! indexes                 the search and vector indexes of this node's replicas
 //! read_set                the keys that a serializable transaction has read
 //! leader                  executes requests in a group that this node leads
@@ -17,11 +17,12 @@
 //! recovery                the rows of a stopped survivor
 //! gateway                 routes this node's requests to leaders
 //! cluster                 what a gateway's thread knows of the node and its peers
-//! commit, span            commits and statements across several groups
+//! commit, distsql         commits and statements across several groups
 //! adapters                the interface of leaders and the gateway to replication
 //! ```
 
 pub mod adapters;
+pub mod admission;
 pub mod answers;
 pub mod cache;
 pub mod catalog;
@@ -30,9 +31,9 @@ pub mod cluster;
 mod columns;
 pub mod commit;
 pub mod commit_records;
+pub mod distsql;
 pub mod front;
 pub mod gateway;
-pub mod heavy;
 pub mod indexes;
 pub mod intent_records;
 pub mod leader;
@@ -40,4 +41,3 @@ pub mod read_set;
 pub mod recovery;
 #[cfg(test)]
 mod scripts;
-pub mod span;

@@ -6,10 +6,10 @@
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Map, Result, mutant};
-use phantom_exec::{RowSource, ScannedRow};
+use phantom_catalog::Table;
+use phantom_executor::{RowSource, ScannedRow};
 use phantom_mvcc::KeySpans;
 use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::Table;
 
 type Span = (Vec<u8>, Vec<u8>);
 

@@ -7,12 +7,12 @@ use std::path::Path;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Lsn, Map, Result, SqlState, Timestamp, sqlstate};
+use phantom_groups::entry::TxnId;
+use phantom_groups::{SurvivingReplica, Survivor};
 use phantom_lsm::{Batch, KeySpan, Ops, compress_ops};
 use phantom_mvcc::changes::{ChangePage, ChangeRead, ChangeScan};
 use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_mvcc::{Horizon, Reader};
-use phantom_replication::entry::TxnId;
-use phantom_replication::{SurvivingReplica, Survivor};
 use phantom_vfs::Vfs;
 
 use crate::catalog::key_number;

@@ -1,7 +1,7 @@
 """The descriptors after the split of a shard.
 
 The tables keep their storage ids, so only the parent's keys are copied. The core has checked the
-call (`rust_core/statements/src/schema/distribution/split.rs`).
+call (`rust_core/sql/statement/src/schema/distribution/split.rs`).
 """
 
 from collections.abc import Sequence

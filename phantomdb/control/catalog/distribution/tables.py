@@ -1,6 +1,6 @@
 """The descriptors that `create_distributed_table` and its siblings produce.
 
-The core has checked the arguments (`rust_core/statements/src/schema/distribution`). A table
+The core has checked the arguments (`rust_core/sql/statement/src/schema/distribution`). A table
 whose rows move gets empty storage for itself and its indexes. An online move fills that storage
 before the descriptors are written. Otherwise a hidden table keeps the old rows under the old
 distribution until the statement's steps have copied them.

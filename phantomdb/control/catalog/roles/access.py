@@ -1,6 +1,6 @@
 """An object's access control list, as its descriptor stores it: an owner and grants.
 
-`rust_core/query/src/catalog/roles/access.rs` reads the same data, and checks privileges.
+`rust_core/sql/catalog/src/objects/roles/access.rs` reads the same data, and checks privileges.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,6 +1,6 @@
 """The changes of databases that need fresh OIDs: CREATE DATABASE and ALTER DEFAULT PRIVILEGES.
 
-`rust_core/query/src/catalog/roles/database.rs` reads the result.
+`rust_core/sql/catalog/src/objects/roles/database.rs` reads the result.
 """
 
 from collections.abc import Sequence

@@ -1,6 +1,6 @@
 """Descriptors of cluster-wide objects: roles and databases.
 
-`rust_core/query/src/catalog/roles` reads the same bytes.
+`rust_core/sql/catalog/src/objects/roles` reads the same bytes.
 """
 
 from collections.abc import Sequence

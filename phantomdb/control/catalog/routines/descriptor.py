@@ -1,6 +1,6 @@
 """The descriptors of routines and triggers.
 
-`routine.rs` and `trigger.rs` in `rust_core/query/src/catalog` read the same bytes.
+`routine.rs` and `trigger.rs` in `rust_core/sql/catalog/src/objects` read the same bytes.
 """
 
 import re

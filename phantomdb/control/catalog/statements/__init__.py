@@ -1,7 +1,7 @@
 """Interprets delegated statements: those without expressions, which arrive as syntax trees.
 
 A handler is a pure function. It takes a `Context` and some fields of its syntax node, or the whole
-`node`, and returns a change. `rust_core/sql/src/ddl/delegated.rs` lists the statements
+`node`, and returns a change. `rust_core/sql/ddl/src/ddl/delegated.rs` lists the statements
 that are sent here.
 """
 

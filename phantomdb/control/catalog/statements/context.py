@@ -4,7 +4,7 @@ A look-up without a result raises `LookupsNeeded`. The core then sends the state
 results of all look-ups so far, and the handler runs again from its start. So nothing waits here
 for a statement that may be cancelled. Each look-up costs a round trip: pass all names to one.
 
-`rust_core/statements/src/schema/message/lookup.rs` computes the results, from one snapshot.
+`rust_core/sql/statement/src/schema/message/lookup.rs` computes the results, from one snapshot.
 """
 
 from collections.abc import Iterable, Sequence

@@ -1,4 +1,4 @@
-"""Reads and writes bound queries in the CBOR form of `rust_core/query/src/bound/codec`.
+"""Reads and writes bound queries in the CBOR form of `rust_core/sql/ir/src/bound/codec`.
 
 Only what a SELECT computes is kept. The core adds the statement's tables, parameters and index
 definitions to each query that comes back, and the statement itself names the result's columns.
@@ -12,7 +12,7 @@ import cbor2
 
 from phantomdb.control.planning.bound.tree import (
     Call,
-    Common,
+    Cte,
     Derived,
     Expr,
     Grouping,
@@ -186,14 +186,14 @@ def _raw_query(query: Query) -> Raw:
     ]
 
 
-def _common(raw: Raw) -> Common:
+def _common(raw: Raw) -> Cte:
     number, query, *recursion = raw
     if not recursion:
-        return Common(number, _query(query))
-    return Common(number, _query(query), _query(recursion[1]), recursion[0])
+        return Cte(number, _query(query))
+    return Cte(number, _query(query), _query(recursion[1]), recursion[0])
 
 
-def _raw_common(common: Common) -> Raw:
+def _raw_common(common: Cte) -> Raw:
     start = [common.number, _raw_query(common.query)]
     if common.recursion is None:
         return start

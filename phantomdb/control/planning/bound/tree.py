@@ -1,6 +1,6 @@
 """Bound queries as immutable trees, with the walks and rewrites that planning needs.
 
-The trees mirror `rust_core/query/src/bound`. Constants stay opaque bytes, and types and functions
+The trees mirror `rust_core/sql/ir/src/bound`. Constants stay opaque bytes, and types and functions
 are OIDs. Relations are numbered once for each statement, so a column means the same everywhere.
 """
 
@@ -224,7 +224,7 @@ class Target:
 
 
 @dataclass(frozen=True, slots=True)
-class Common:
+class Cte:
     """A query of WITH; `recursion` is the term that reads its own rows."""
 
     number: int
@@ -247,7 +247,7 @@ class Query:
     sort: tuple[SortKey, ...] = ()
     limit: Expr | None = None
     offset: Expr | None = None
-    commons: tuple[Common, ...] = ()
+    commons: tuple[Cte, ...] = ()
     with_ties: bool = False
     #: Whether it writes or locks the rows that it finds. Such a query is never cut.
     takes_locks: bool = False

@@ -1,6 +1,6 @@
 """The published tables of some databases, as of a timestamp that moves forward.
 
-`rust_core/query/src/catalog/publication.rs` applies the same rules to the present catalog.
+`rust_core/sql/catalog/src/objects/publication.rs` applies the same rules to the present catalog.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping

@@ -1,7 +1,7 @@
 """Citus's functions for moving shards, `pg_stat_statements`, and ALTER SYSTEM.
 
 The core has checked a call's rights and the types of its arguments
-(`rust_core/statements/src/statement/cluster_calls.rs`). Values travel as text, and a table as its
+(`rust_core/sql/statement/src/prepared/cluster_calls.rs`). Values travel as text, and a table as its
 OID. A call takes effect at once, whatever becomes of its transaction.
 """
 

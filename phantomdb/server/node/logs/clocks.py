@@ -1,7 +1,7 @@
 """Logs the waits and jumps of this node's clock.
 
-The core makes those decisions (`rust_core/replication/src/replication/clock`). Wall clocks are
-never compared, so a wrong one does not show in this log.
+The core makes those decisions (`rust_core/replication/groups/src/replication/clock`). Wall clocks
+are never compared, so a wrong one does not show in this log.
 """
 
 import logging

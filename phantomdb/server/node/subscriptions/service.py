@@ -26,7 +26,7 @@ class SubscriptionCalls:
         self._name = supervisor.name
         self._store = supervisor.store
         self._numbers = ObjectNumbers(self._node)
-        #: The handlers, by the names in `rust_core/statements/src/statement/cluster_calls.rs`.
+        #: The handlers, by the names in `rust_core/sql/statement/src/prepared/cluster_calls.rs`.
         self.handlers: dict[str, Callable[[CallWanted], Awaitable[Result]]] = {
             "CREATE SUBSCRIPTION": self._run,
             "ALTER SUBSCRIPTION": self._run,

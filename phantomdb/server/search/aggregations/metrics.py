@@ -1,4 +1,7 @@
-"""Aggregations that compute numbers. The states are in `rust_core/index/src/search/aggregate`."""
+"""Aggregations that compute numbers.
+
+The states are in `rust_core/search/index/src/search/aggregate`.
+"""
 
 import bisect
 import itertools

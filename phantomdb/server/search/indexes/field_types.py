@@ -144,7 +144,10 @@ def vector_options(mapping: Json) -> Json:
 
 
 def for_core(path: str, mapping: Json, analysis: Analysis) -> Json:
-    """Return a field as `rust_core/index/src/search/mapping/field.rs` reads it. Raises a 400."""
+    """Return a field as the core reads it. Raises a 400.
+
+    See `rust_core/search/index/src/search/mapping/field.rs`.
+    """
     kind = mapping["type"]
     if core_type(kind) == "vector":
         if mapping.get("copy_to"):

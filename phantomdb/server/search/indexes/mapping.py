@@ -3,7 +3,7 @@
     mappings, settings          what the API shows
     settings.aliases            the aliases
     format                      2, as the first member; older mappings may lack it
-    fields, objects, ignored,   what the core reads (`rust_core/index/src/search/mapping`)
+    fields, objects, ignored,   what the core reads (`rust_core/search/index/src/search/mapping`)
     nested, analyzers
     names                       the name of each of `fields`, such as `title.keyword`; those of
                                 `routing` are in no other part

@@ -1,8 +1,8 @@
 """Compiles queries of single fields into the core's tree, and counts them against the limits.
 
 Field names become positions, and values get their field's type. A query on an unmapped field
-matches nothing, but is validated like any other. `rust_core/index/src/search/request.rs` defines
-the tree.
+matches nothing, but is validated like any other. `rust_core/search/index/src/search/request.rs`
+defines the tree.
 """
 
 import math

@@ -1,8 +1,8 @@
 """Merges the replies of several shards of one index into a reply of the same form.
 
 A node does this for its own shards, so that the coordinator gets one reply from it. Only the
-core's request is known here. `rust_core/index/src/search` describes replies and states; a merged
-state may also have:
+core's request is known here. `rust_core/search/index/src/search` describes replies and states; a
+merged state may also have:
 
     buckets   "cutoffs": for each bucket, the sum of the cut-offs of the shards that have sent it
     distinct  both "hashes" and "registers"

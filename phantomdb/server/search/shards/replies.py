@@ -1,4 +1,4 @@
-"""The reply of a shard, or of several merged ones (`rust_core/index/src/search/run.rs`)."""
+"""The reply of a shard, or of several merged ones (`rust_core/search/index/src/search/run.rs`)."""
 
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Self

@@ -5,8 +5,8 @@
 //! lost in a restart, which is why the report also has each table's size.
 
 use phantom_base::{Map, Set};
+use phantom_catalog::{FIRST_DATABASE, FIRST_USER_OID, Hint, NO_COLOCATION, Table};
 use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::{FIRST_DATABASE, FIRST_USER_OID, Hint, NO_COLOCATION, Table};
 use phantom_types::is_temporary;
 
 use super::{Catalog, KnownTables};

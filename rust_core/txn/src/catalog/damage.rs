@@ -4,10 +4,10 @@
 use std::ops::RangeInclusive;
 
 use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_catalog::{CatalogSnapshot, NO_COLOCATION};
 use phantom_lsm::Engine;
 use phantom_mvcc::damage::lost_relations;
 use phantom_mvcc::key::{RelationId, group_of_set};
-use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION};
 
 use super::Catalog;
 

@@ -5,7 +5,7 @@
 //! the table.
 
 use phantom_base::{Map, Result};
-use phantom_query::catalog::Object;
+use phantom_catalog::Object;
 
 use super::OwnObjects;
 
@@ -53,7 +53,7 @@ impl FormerTables {
 
 #[cfg(test)]
 mod tests {
-    use phantom_query::catalog::Table;
+    use phantom_catalog::Table;
 
     use super::*;
 

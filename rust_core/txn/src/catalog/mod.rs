@@ -22,16 +22,16 @@ use std::sync::OnceLock;
 
 use phantom_base::sync::{Arc, AtomicBool, AtomicU64, Mutex, Ordering, RwLock};
 use phantom_base::{GroupId, Map};
-use phantom_lsm::{Engine, Keyspace, OpKind, Ops, Visibility};
-use phantom_mvcc::key::{DATA, FIRST_SET, RelationId, group_of_set, row_of, set_of_group};
-use phantom_mvcc::{Overlay, Reader};
-use phantom_query::catalog::{
+use phantom_catalog::{
     CatalogSnapshot, ClearedIndexes, FIRST_DATABASE, NO_COLOCATION, Object, STATISTICS, Statistics,
     Table,
 };
-use phantom_replication::entry::BoundTable;
-use phantom_replication::{Applied, Observer, Replaced};
-use phantom_system::SystemCatalog;
+use phantom_groups::entry::BoundTable;
+use phantom_groups::{Applied, Observer, Replaced};
+use phantom_lsm::{Engine, Keyspace, OpKind, Ops, Visibility};
+use phantom_mvcc::key::{DATA, FIRST_SET, RelationId, group_of_set, row_of, set_of_group};
+use phantom_mvcc::{Overlay, Reader};
+use phantom_pg_catalog::SystemCatalog;
 use phantom_types::{
     CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Part, Relations, Right,
     RowRequest, Securable, SequenceBounds, Sizes,

@@ -8,10 +8,10 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
+use phantom_catalog::statistics::Known;
+use phantom_catalog::{CatalogSnapshot, FIRST_DATABASE, Object, Statistics, Table};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{CatalogWrites, Overlay, Own};
-use phantom_query::catalog::{CatalogSnapshot, FIRST_DATABASE, Object, Statistics, Table};
-use phantom_query::statistics::Known;
 
 use super::{Catalog, KnownTables, key_number};
 

@@ -6,8 +6,8 @@
 use minicbor::Encoder;
 use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{Error, GroupId, Map, NodeId, Result, Set, mutant};
+use phantom_catalog::{FIRST_DATABASE, FIRST_SHARD_SET, Table, Term};
 use phantom_mvcc::key::{FIRST_SET, RelationId, group_of_set, set_of_group};
-use phantom_query::catalog::{FIRST_DATABASE, FIRST_SHARD_SET, Table, Term};
 
 use super::Catalog;
 

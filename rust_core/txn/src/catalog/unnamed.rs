@@ -4,10 +4,10 @@
 //! failed. Relation numbers are never reused.
 
 use phantom_base::{Map, Result, Set};
+use phantom_catalog::{FIRST_USER_OID, Object};
 use phantom_lsm::KeySpan;
 use phantom_mvcc::Reader;
 use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::{FIRST_USER_OID, Object};
 
 use super::{Catalog, number_key, schema_row};
 
@@ -107,9 +107,9 @@ mod tests {
     use std::path::Path;
 
     use phantom_base::sync::Arc;
+    use phantom_catalog::Table;
     use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, Visibility};
     use phantom_mvcc::key::{DATA, value_of};
-    use phantom_query::catalog::Table;
     use phantom_runtime::real::RealClock;
     use phantom_vfs::SimFs;
 

@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 
 use phantom_base::{GroupId, Nanos, Term, mark};
-use phantom_replication::entry::TxnId;
+use phantom_groups::entry::TxnId;
 
 use crate::commit_records::Records;
 use crate::gateway::{Context, Gateway, Input};

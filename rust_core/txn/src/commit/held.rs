@@ -5,7 +5,7 @@
 //! decision.
 
 use phantom_base::{GroupId, Nanos, sqlstate};
-use phantom_replication::entry::TxnId;
+use phantom_groups::entry::TxnId;
 
 use super::ledger::Ledger;
 use super::{Client, Commits, Open, never_prepared};

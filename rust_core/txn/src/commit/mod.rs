@@ -27,7 +27,7 @@ use std::collections::VecDeque;
 
 use minicbor::Decoder;
 use phantom_base::{Error, GroupId, Map, Nanos, Set, Timestamp, mark, sqlstate};
-use phantom_replication::entry::TxnId;
+use phantom_groups::entry::TxnId;
 use phantom_types::Share;
 
 use self::forgets::Forgets;

@@ -2,9 +2,9 @@
 
 use phantom_base::panics::contain;
 use phantom_base::{Error, GroupId, Map, Nanos, NodeId, Result, Set, Term, Timestamp, sqlstate};
+use phantom_groups::entry::TxnId;
+use phantom_groups::frame::Section;
 use phantom_mvcc::damage::is_damaged_copy;
-use phantom_replication::entry::TxnId;
-use phantom_replication::frame::Section;
 use phantom_types::{Batch, Share, TypeId};
 
 use super::leaving::check_losses;

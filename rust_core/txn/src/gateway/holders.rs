@@ -1,8 +1,8 @@
 //! The leaders that may hold locks of this node's transactions, and the messages that release them.
 
 use phantom_base::{GroupId, NodeId, mutant};
-use phantom_replication::entry::TxnId;
-use phantom_replication::frame::Section;
+use phantom_groups::entry::TxnId;
+use phantom_groups::frame::Section;
 
 use super::{Context, Effect, Gateway, SILENCE_NS, wire};
 use crate::leader::work::{FlowId, Grant, ToLeader};

@@ -2,11 +2,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Term, Timestamp};
-use phantom_exec::Fill;
+use phantom_executor::Fill;
+use phantom_groups::entry::TxnId;
+use phantom_groups::frame::Section;
 use phantom_mvcc::key::set_of_group;
 use phantom_mvcc::{Mode, Overlay, Reading};
-use phantom_replication::entry::TxnId;
-use phantom_replication::frame::Section;
 use phantom_types::SideEffects;
 
 use super::{Delivery, Loaded};
@@ -244,7 +244,7 @@ pub enum FlowEvent {
     Progress(RowCounts),
     /// A backfill has begun a phase of this fill. The counts of `Progress` start again.
     Filling(FillPhase, Box<Fill>),
-    /// Whether the statement now waits for admission (`heavy`).
+    /// Whether the statement now waits for admission.
     Queued(bool),
     /// Rows of system relations.
     SystemRows(SystemRows),
@@ -259,7 +259,7 @@ pub enum FlowEvent {
     /// The result of a job that spans groups and leaves its transaction open.
     Spanned(Box<SpanResult>),
     /// A job waits for these calls, which must see the writes that it has made since its last pause.
-    Paused(phantom_exec::CallRequest, Box<SpanResult>),
+    Paused(phantom_executor::CallRequest, Box<SpanResult>),
     /// The result of a step of a bulk load.
     Loaded(Box<Loaded>),
     /// A snapshot of all groups.

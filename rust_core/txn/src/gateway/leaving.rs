@@ -1,7 +1,7 @@
 //! Handling of lost leaders: their flows are retried where that is safe, and fail otherwise.
 
 use phantom_base::{Error, Nanos, NodeId, Result, Set, sqlstate};
-use phantom_replication::frame::Section;
+use phantom_groups::frame::Section;
 
 use super::flows::Flow;
 use super::{Context, Effect, FlowEvent, Gateway, LEADER_WAIT_NS, wire, with_unreachable};

@@ -39,7 +39,7 @@ use std::collections::VecDeque;
 
 use phantom_base::{Error, GroupId, Map, Nanos, NodeId, NumberIndex, Set, Timestamp, sqlstate};
 
-use phantom_replication::entry::TxnId;
+use phantom_groups::entry::TxnId;
 use phantom_types::QueryMemory;
 
 use self::flows::Flow;

@@ -16,8 +16,8 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use phantom_base::{Map, NodeId, Set, Timestamp};
-use phantom_replication::frame::Section;
-use phantom_replication::link::PART_TRAILER_BYTES;
+use phantom_groups::frame::Section;
+use phantom_groups::link::PART_TRAILER_BYTES;
 use phantom_types::Share;
 
 use super::flows::too_large;

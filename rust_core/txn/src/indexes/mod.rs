@@ -19,14 +19,14 @@ pub use self::predicate::formula_context;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Map, Nanos, Result, Set};
+use phantom_catalog::{Table, Term, layout_of};
+use phantom_groups::Replication;
 pub use phantom_index::derived::{Checksums, Findings};
 use phantom_index::derived::{Files, Generation, Index, Replacement, remove_files_except};
 use phantom_index::search::{Documents, TextBody};
 use phantom_lsm::Incidents;
 use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_mvcc::{Horizon, Overlay, Reader};
-use phantom_query::catalog::{Table, Term, layout_of};
-use phantom_replication::Replication;
 use phantom_runtime::{Mailbox, Pool, Runtime};
 use phantom_vfs::Vfs;
 

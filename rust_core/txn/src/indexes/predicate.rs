@@ -2,13 +2,13 @@
 
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Error, Result};
+use phantom_binder::bind::index_formulas;
+use phantom_catalog::{CatalogSnapshot, Table};
 use phantom_index::vectors::Predicate;
-use phantom_query::bound::Expr;
-use phantom_query::catalog::{CatalogSnapshot, Table};
-use phantom_query::scalar::Scope;
-use phantom_sql::bind::index_formulas;
-use phantom_sql::settings::version_text;
-use phantom_system::catalog_view;
+use phantom_ir::bound::Expr;
+use phantom_ir::scalar::Scope;
+use phantom_pg_catalog::catalog_view;
+use phantom_settings::version_text;
 use phantom_types::{Datum, EvalContext, Meter, SessionFormat, VolatileState};
 
 /// A stored predicate. The first row binds it, so that the reactor's thread does not.

@@ -9,11 +9,11 @@
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Nanos, Result, Timestamp, sqlstate};
+use phantom_groups::Replication;
 use phantom_index::derived::Generation;
 use phantom_index::search::{PinAction, Request, Search, TextBody};
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
 use phantom_mvcc::{Overlay, Reader};
-use phantom_replication::Replication;
 
 use super::{Done, Indexes, format_of};
 use crate::answers;

@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Nanos, Result};
-use phantom_exec::{Neighbours, VectorSearch};
+use phantom_catalog::{Table, Term, layout_of};
+use phantom_executor::{Neighbours, VectorSearch};
+use phantom_groups::Replication;
 use phantom_index::derived::{Checksums, Format, Generation, Index, Notes, Part, Replacement};
 use phantom_index::vectors::{Build, Options, Query, VectorBody, Vectors};
 use phantom_lsm::Visibility;
 use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_mvcc::{Overlay, Reader, View};
-use phantom_query::catalog::{self, Table, Term, layout_of};
-use phantom_replication::Replication;
 use phantom_runtime::{Mailbox, Pool, Runtime};
 
 use super::predicate::StoredPredicate;
@@ -98,7 +98,11 @@ pub struct VectorIndexes {
     needs_sweep: bool,
 }
 
-fn format_of(table: &Arc<Table>, index: &catalog::Index, node: &IndexResources) -> Option<Vectors> {
+fn format_of(
+    table: &Arc<Table>,
+    index: &phantom_catalog::Index,
+    node: &IndexResources,
+) -> Option<Vectors> {
     let (hnsw, attnum) = (index.method.hnsw()?, index.columns().next()?);
     let options = Options {
         column: usize::from(attnum).checked_sub(1)?,

@@ -4,12 +4,12 @@
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{GroupId, Map, Timestamp};
-use phantom_exec::{Neighbours, VectorSearch};
+use phantom_executor::{Neighbours, VectorSearch};
+use phantom_groups::{Applied, Observer};
 use phantom_index::derived::Notes;
 use phantom_lsm::Ops;
 use phantom_mvcc::View;
 use phantom_mvcc::key::{DATA, RelationId, group_of_set, set_of_group};
-use phantom_replication::{Applied, Observer};
 
 use super::vectors::Published;
 

@@ -3,13 +3,13 @@
 use phantom_base::read_gate::Raised;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Nanos, Term, Timestamp};
-use phantom_exec::point::TouchedKeys;
-use phantom_exec::{StepBudget, StoredRow};
+use phantom_catalog::Table;
+use phantom_executor::point::TouchedKeys;
+use phantom_executor::{StepBudget, StoredRow};
+use phantom_groups::entry::BoundTable;
+use phantom_groups::write_queue::WriteTicket;
 use phantom_lsm::PlannedRead;
 use phantom_mvcc::{KeySpans, Mode, Overlay, Own, Reader, Reads, View};
-use phantom_query::catalog::Table;
-use phantom_replication::entry::BoundTable;
-use phantom_replication::write_queue::WriteTicket;
 use phantom_runtime::Pool;
 use phantom_types::{QueryMemory, Share, SideEffects};
 

@@ -2,11 +2,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Term, Timestamp, mutant};
-use phantom_exec::{StoredRow, concurrent_update};
+use phantom_executor::{StoredRow, concurrent_update};
+use phantom_ir::bound::WaitPolicy;
 use phantom_lsm::Cached;
 use phantom_mvcc::key::set_of_group;
 use phantom_mvcc::{LockOutcome, Mode, Reader, Reads, View};
-use phantom_query::bound::WaitPolicy;
 use phantom_types::Share;
 
 use super::active::{Answer, Blocker, Fetch, Job, Stage, Task, TaskOutput};

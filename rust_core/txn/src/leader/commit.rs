@@ -5,14 +5,14 @@ use std::borrow::Cow;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Timestamp, mutant, sqlstate};
-use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
+use phantom_catalog::{FIRST_USER_OID, NO_COLOCATION, Table};
+use phantom_executor::{RowWrite, Seen, StoredRow, concurrent_update};
+use phantom_groups::entry::{BoundTable, NewEntry, TxnId};
+use phantom_groups::pieces::reference;
 use phantom_lsm::{Batch, Keyspace};
 use phantom_mvcc::key::{DATA, ROW_FLAGS, RelationId};
 use phantom_mvcc::{COVERED, Fate, Mode, Own, intents};
-use phantom_query::catalog::{FIRST_USER_OID, NO_COLOCATION, Table};
 use phantom_raft::Outcome;
-use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
-use phantom_replication::pieces::reference;
 
 use super::active::{Active, Answer, Job, Stage};
 use super::pieces::LoggedValues;

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use phantom_base::{Error, GroupId, LogIndex, Nanos, NodeId, Term, Timestamp};
+use phantom_groups::entry::{NewEntry, TxnId};
 use phantom_lsm::WritePressure;
 use phantom_mvcc::Mode;
 use phantom_raft::Outcome;
-use phantom_replication::entry::{NewEntry, TxnId};
 
 use super::work::{FlowId, Fragment, KeyRange, Origin, Reply, Staleness, ToLeader};
 use super::{NoSpace, RequestId, Shared, Task, TaskOutput};

@@ -3,10 +3,12 @@
 use phantom_base::read_gate::{KeyTable, Version};
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Result};
-use phantom_exec::{Fetch, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch};
+use phantom_catalog::Table;
+use phantom_executor::{
+    Fetch, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch,
+};
 use phantom_lsm::brief;
 use phantom_mvcc::View;
-use phantom_query::catalog::Table;
 
 use super::storage::{GroupStorage, TakenRows, relation_in};
 

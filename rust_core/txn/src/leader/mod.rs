@@ -31,7 +31,7 @@
 //! work       requests and replies             admit         barriers, latches, lookups
 //! active     the state of one request         point         statements by key
 //! shared     state common to all groups       steps         statements run in steps on workers
-//! turns      leader changes, cancellation     commit        proposing writes, reporting the outcome
+//! leadership leader changes, cancellation     commit        proposing writes, reporting the outcome
 //! sequences  values for `nextval`             transactions  locks, snapshots, read sets
 //! inputs     inputs and effects               shards        statements and commits that span groups
 //! rows       row lookups and system rows      storage       the executor's view of the rows
@@ -48,6 +48,7 @@ mod commit;
 mod free_space;
 mod inputs;
 mod large_rows;
+mod leadership;
 mod lease_reads;
 mod leased_storage;
 mod load;
@@ -66,7 +67,6 @@ mod steps;
 mod storage;
 mod throttle;
 mod transactions;
-mod turns;
 pub mod work;
 mod worker_results;
 
@@ -75,9 +75,9 @@ use std::collections::VecDeque;
 use phantom_base::read_gate::Gate;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Nanos, NodeId, Set, Term, Timestamp, mutant};
+use phantom_groups::entry::TxnId;
 use phantom_mvcc::Admissions;
 use phantom_raft::Outcome;
-use phantom_replication::entry::TxnId;
 
 pub(crate) use active::CREDIT_BYTES;
 use active::{Active, Answer, Job, Stage};
@@ -86,6 +86,7 @@ pub(crate) use commit::own_of;
 pub use commit::{ENTRY_BYTES_MAX, unknown_outcome};
 pub use free_space::{FullDisk, NoSpace};
 pub use inputs::{Context, Effect, Input, Refusal, Replica};
+pub use leadership::cancelled;
 pub use lease_reads::{KEY_SLOTS, LeaseReads, ReadClock};
 pub use load::{KeyCount, KeyCounts, Load};
 pub(crate) use query_inputs::{hidden_keys, read_parameters, use_local_names};
@@ -124,7 +125,6 @@ pub use transactions::snapshots::is_snapshot_conflict;
 pub(crate) use transactions::snapshots::{StorageCheck, changed_reads};
 use transactions::watches::Watches;
 use transactions::{OWNERS, RecentWrites, Scope, Transactions};
-pub use turns::cancelled;
 use work::{ANY_TERM, Finish, Fragment, Level, Origin, Reply, UncommittedResult, Work};
 use work::{ShardWork, Visit};
 

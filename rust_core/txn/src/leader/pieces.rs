@@ -1,17 +1,17 @@
-//! Logs the large rows of a write in pieces, before its entry (`phantom_replication::pieces`).
+//! Logs the large rows of a write in pieces, before its entry (`phantom_groups::pieces`).
 //!
 //! The request holds its latches meanwhile, but has no timestamp yet, so no read waits for it. To the rest
 //! of the leader this looks like a slow worker: the last result before the write is held back until all
 //! pieces are committed. One piece is in flight at a time.
 
 use phantom_base::{GroupId, mark};
-use phantom_exec::RowWrite;
+use phantom_catalog::FIRST_USER_OID;
+use phantom_executor::RowWrite;
+use phantom_groups::entry::NewEntry;
+use phantom_groups::pieces::{Piece, ValueId};
+use phantom_groups::write_queue::{Admission, WriteTicket};
 use phantom_mvcc::key::{ROW_FLAGS, RelationId};
-use phantom_query::catalog::FIRST_USER_OID;
 use phantom_raft::Outcome;
-use phantom_replication::entry::NewEntry;
-use phantom_replication::pieces::{Piece, ValueId};
-use phantom_replication::write_queue::{Admission, WriteTicket};
 
 use super::active::{Active, Job, Stage, TaskOutput};
 use super::commit::ENTRY_BYTES_MAX;

@@ -9,12 +9,12 @@ use std::collections::VecDeque;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, Timestamp, sqlstate};
-use phantom_exec::point::{PointPlan, TouchedKeys};
-use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
+use phantom_catalog::Table;
+use phantom_executor::point::{PointPlan, TouchedKeys};
+use phantom_executor::{RowWrite, Seen, StoredRow, concurrent_update};
+use phantom_ir::bound::{Command, Insert, RowLock};
 use phantom_mvcc::{Admissions, Mode, Overlay, Reads};
-use phantom_query::bound::{Command, Insert, RowLock};
-use phantom_query::catalog::Table;
-use phantom_sql::statement::Planned;
+use phantom_statement::Planned;
 use phantom_types::{Datum, EvalContext, Meter, SideEffects, VolatileState};
 
 use super::active::{Active, Answer, Blocker, Job, Stage, Task, TaskOutput};

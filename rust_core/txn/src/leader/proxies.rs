@@ -15,9 +15,9 @@
 //! under its locks. The table's proxy shows the leader whether a removal is under way.
 
 use phantom_base::Timestamp;
+use phantom_ir::bound::WaitPolicy;
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
-use phantom_query::bound::WaitPolicy;
 
 use super::work::RowLock;
 

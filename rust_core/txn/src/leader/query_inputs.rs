@@ -4,8 +4,8 @@ use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, NodeId, Result, Timestamp};
 use phantom_mvcc::Overlay;
-use phantom_sql::statement::Planned;
-use phantom_system::catalog_view;
+use phantom_pg_catalog::catalog_view;
+use phantom_statement::Planned;
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, format};
 
 use crate::catalog::Catalog;

@@ -4,11 +4,11 @@ use std::borrow::Cow;
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Result, Term, Timestamp};
-use phantom_exec::{StoredRow, concurrent_update};
+use phantom_catalog::{Object, Table};
+use phantom_executor::{StoredRow, concurrent_update};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::{FIRST_SET, RelationId};
 use phantom_mvcc::{Overlay, Own, Reader, Reads, Seen, View};
-use phantom_query::catalog::{Object, Table};
 use phantom_types::{Batch, Share, ValueRef};
 
 use super::active::{Answer, Job, Stage, TaskOutput};

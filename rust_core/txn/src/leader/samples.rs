@@ -2,8 +2,8 @@
 
 use phantom_base::sync::{Arc, AtomicBool, Mutex, Ordering};
 use phantom_base::{GroupId, Map};
+use phantom_catalog::Table;
 use phantom_mvcc::key::group_of_set;
-use phantom_query::catalog::Table;
 
 use super::active::Job;
 

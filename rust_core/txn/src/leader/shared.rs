@@ -6,13 +6,13 @@ use phantom_base::sync::Arc;
 use phantom_base::{
     Clock, Error, GroupId, Nanos, NodeId, Result, SecureRandom, SeededRandom, sqlstate,
 };
+use phantom_catalog::CatalogSnapshot;
+use phantom_groups::write_queue::WriteQueue;
+use phantom_ir::bound::codec;
 use phantom_lsm::Engine;
 use phantom_mvcc::{Horizon, Overlay};
-use phantom_query::bound::codec;
-use phantom_query::catalog::CatalogSnapshot;
-use phantom_replication::write_queue::WriteQueue;
 use phantom_runtime::Runtime;
-use phantom_sql::statement::Planned;
+use phantom_statement::Planned;
 use phantom_types::QueryMemory;
 use phantom_vfs::Vfs;
 
@@ -21,10 +21,10 @@ use super::commit::USUAL_ENTRY_BYTES_MAX;
 use super::sequences::Sequences;
 use super::transactions::commits::Commits;
 use super::work::{Call, Query};
+use crate::admission::{HeavyQueue, Ticket, Waiter};
 use crate::cache::{Bounds, Cache};
 use crate::catalog::Catalog;
 use crate::commit_records::Records;
-use crate::heavy::{HeavyQueue, Ticket, Waiter};
 use crate::indexes::{IndexResources, Watcher};
 
 /// The size limit of a cached plan's encoded tree, in bytes. A decoded plan takes several times as

@@ -2,16 +2,16 @@
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Map, Result, Timestamp};
-use phantom_exec::{
+use phantom_catalog::Table;
+use phantom_executor::{
     Fetch, KeySpan, Neighbours, Place, RowSource, RowWrite, ScannedRow, Storage, StoredRow,
     VectorSearch,
 };
+use phantom_ir::bound::LockStrength;
 use phantom_lsm::brief;
 use phantom_lsm::{Cached, Direction, PlannedRead, Span, Visibility};
 use phantom_mvcc::key::{InlineKey, PREFIX_BYTES, RelationId};
 use phantom_mvcc::{Mode, OWN, Seen, View, ViewIter};
-use phantom_query::bound::LockStrength;
-use phantom_query::catalog::Table;
 
 use super::samples::Sampler;
 use super::transactions::locks::mode_of;

@@ -1,12 +1,12 @@
-//! Delays writes while compactions are behind (`phantom_replication::write_queue`).
+//! Delays writes while compactions are behind (`phantom_groups::write_queue`).
 //!
 //! A write waits before it takes its latches and its timestamp, so that no read waits behind it.
 //! Requests that log no rows never wait, and neither do the system group and the ends of commits
 //! across groups.
 
 use phantom_base::GroupId;
-use phantom_exec::RowWrite;
-use phantom_replication::write_queue::Admission;
+use phantom_executor::RowWrite;
+use phantom_groups::write_queue::Admission;
 
 use super::active::{Active, Job};
 use super::work::{ApplyAction, ShardWork};

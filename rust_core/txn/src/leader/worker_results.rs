@@ -1,7 +1,7 @@
 //! Passes a worker's result to the next stage of its request.
 
 use super::active::TaskOutput;
-use super::turns::cancelled;
+use super::leadership::cancelled;
 use super::work::Verdict;
 use super::{Context, GroupLeader, RequestId, large_rows};
 

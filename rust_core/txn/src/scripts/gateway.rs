@@ -62,7 +62,7 @@ impl Leaders for Known {
     }
 
     fn common_features(&self) -> u64 {
-        phantom_replication::features::FEATURES
+        phantom_groups::features::FEATURES
     }
 }
 

@@ -11,10 +11,10 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use phantom_base::sync::Arc;
-use phantom_query::catalog::{CatalogSnapshot, Collation, Column, Table};
-use phantom_sql::bind;
-use phantom_sql::settings::Settings;
-use phantom_sql::statement::{Body, Planned};
+use phantom_binder::bind;
+use phantom_catalog::{CatalogSnapshot, Collation, Column, Table};
+use phantom_settings::Settings;
+use phantom_statement::{Body, Planned};
 use phantom_types::{EvalContext, Meter, TypeId};
 
 /// The state machine that a script drives.
@@ -149,7 +149,7 @@ fn bound(text: &str, version: u32) -> Arc<Planned> {
         role: "postgres",
         eval: &eval,
         session: None,
-        ddl: phantom_sql::bind_ddl,
+        ddl: phantom_ddl::bind_ddl,
     };
     match bind::prepare(text, &[], context).expect("a statement").body {
         Body::Query(planned) => planned,

@@ -2,7 +2,7 @@
 
 use minicbor::bytes::ByteSlice;
 use minicbor::{Decode, Decoder, Encode};
-use phantom_query::catalog::never_omitted;
+use phantom_catalog::never_omitted;
 use phantom_types::RowEvent;
 
 use crate::cbor::{Out, Read, Written, list, write_list};

@@ -33,11 +33,11 @@ use minicbor::Decoder;
 use minicbor::decode::Error as Wrong;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Timestamp};
+use phantom_catalog::Table;
+use phantom_ir::bound::WaitPolicy;
 use phantom_mvcc::Own;
 use phantom_mvcc::changes::{ChangePage, ChangeRead};
 use phantom_mvcc::run::Run;
-use phantom_query::bound::WaitPolicy;
-use phantom_query::catalog::Table;
 use phantom_types::SequenceValues;
 
 use super::part::{read_grant, write_grant};

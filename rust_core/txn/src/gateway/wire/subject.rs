@@ -1,8 +1,8 @@
 //! Finds what an encoded message is about, which decides the messages that it may overtake.
 
 use minicbor::Decoder;
-use phantom_replication::entry::TxnId;
-use phantom_replication::frame::Section;
+use phantom_groups::entry::TxnId;
+use phantom_groups::frame::Section;
 
 use super::envelope;
 use crate::leader::work::FlowId;

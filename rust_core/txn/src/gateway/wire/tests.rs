@@ -2,8 +2,8 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Random, SeededRandom, Term, sqlstate};
+use phantom_groups::entry::BoundTable;
 use phantom_mvcc::{Mode, Overlay, Own};
-use phantom_replication::entry::BoundTable;
 use phantom_types::{Datum, EvalContext};
 
 use super::*;

@@ -7,7 +7,7 @@ use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, ErrorFields, Place, Severity, SqlState};
-use phantom_query::catalog::{Database, Table};
+use phantom_catalog::{Database, Table};
 use phantom_types::vector::SearchSettings;
 use phantom_types::{
     BytesOutput, CatalogView, DateOrder, DateOutput, EvalContext, IntervalOutput, Locales,
@@ -187,7 +187,7 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
         }),
         // For any other database, the leader fills in the name from its catalog.
         database: Database::first_name(),
-        server_version: phantom_sql::settings::version_text(),
+        server_version: phantom_settings::version_text(),
         meter: phantom_types::Meter::default(),
         draws: phantom_types::VolatileState::default(),
     })

@@ -8,9 +8,9 @@ use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
 use phantom_base::Term;
 use phantom_base::sync::Arc;
+use phantom_catalog::Table;
+use phantom_groups::entry::BoundTable;
 use phantom_mvcc::Mode;
-use phantom_query::catalog::Table;
-use phantom_replication::entry::BoundTable;
 use phantom_types::{Datum, format};
 
 use super::shards::{read_request, read_values, write_request, write_values};

@@ -16,9 +16,9 @@ mod reservation;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, mutant};
+use phantom_catalog::{Position, Table};
 use phantom_mvcc::Overlay;
 use phantom_mvcc::key::FIRST_SET;
-use phantom_query::catalog::{Position, Table};
 use phantom_types::{SequenceValues, VolatileState};
 
 use super::active::Blocker;

@@ -7,10 +7,10 @@ use std::borrow::Cow;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, NodeId, Result, sqlstate};
-use phantom_exec::{StepBudget, StoredRow};
+use phantom_catalog::{Position, Table};
+use phantom_executor::{StepBudget, StoredRow};
 use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_mvcc::{Admissions, Mode};
-use phantom_query::catalog::{Position, Table};
 use phantom_types::{SequenceValues, Share};
 
 use super::{Calls, Shortage, see_sequences, used_up};

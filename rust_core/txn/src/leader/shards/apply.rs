@@ -2,9 +2,9 @@
 
 use phantom_base::Timestamp;
 use phantom_base::sync::Arc;
-use phantom_exec::StoredRow;
+use phantom_executor::StoredRow;
+use phantom_ir::bound::WaitPolicy;
 use phantom_mvcc::COVERED;
-use phantom_query::bound::WaitPolicy;
 
 use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::commit::{await_guard, guard_of_statement};

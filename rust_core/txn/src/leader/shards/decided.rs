@@ -14,9 +14,9 @@
 use std::collections::VecDeque;
 
 use phantom_base::{GroupId, Map, Nanos, NodeId, Term, Timestamp, mark, mutant};
+use phantom_groups::entry::{NewEntry, TxnId};
 use phantom_mvcc::Reads;
 use phantom_raft::Outcome;
-use phantom_replication::entry::{NewEntry, TxnId};
 
 use super::Shards;
 use super::vote::resolution;

@@ -3,9 +3,9 @@
 //! A deletion normally travels with the group's next resolution, and so costs no log entry of its own.
 
 use phantom_base::{GroupId, Timestamp};
+use phantom_groups::entry::{NewEntry, TxnId};
 use phantom_lsm::Batch;
 use phantom_mvcc::intents;
-use phantom_replication::entry::{NewEntry, TxnId};
 
 use crate::commit_records::Record;
 use crate::leader::{Context, Effect, FORGETS};

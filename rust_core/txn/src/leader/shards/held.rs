@@ -12,9 +12,9 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, mutant, sqlstate};
+use phantom_groups::entry::{NewEntry, TxnId};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{LockOutcome, Mode};
-use phantom_replication::entry::{NewEntry, TxnId};
 
 use super::vote::blocks_all_reads;
 use crate::commit_records::{Hold, Record};

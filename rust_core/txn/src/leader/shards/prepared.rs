@@ -9,9 +9,9 @@ use std::borrow::Cow;
 use phantom_base::read_gate::Raised;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Set, Timestamp, mark, mutant};
+use phantom_groups::entry::TxnId;
+use phantom_ir::bound::WaitPolicy;
 use phantom_mvcc::{Admissions, DecidedRows, KeySpans, Mode, Owner, View};
-use phantom_query::bound::WaitPolicy;
-use phantom_replication::entry::TxnId;
 
 use crate::commit_records::{Part, Record};
 use crate::leader::active::{Active, Job};

@@ -14,9 +14,9 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Set, Timestamp, mark, mutant, sqlstate};
+use phantom_groups::entry::{BoundTable, NewEntry, TxnId};
 use phantom_mvcc::{Admissions, LockOutcome, Mode, Owner};
 use phantom_raft::Outcome;
-use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
 
 use super::forget::Forgotten;
 use super::held::{self, guarded_reads};

@@ -1,8 +1,8 @@
 //! Lock waits, as the deadlock detector in `phantomdb/control/transactions/deadlock.py` sees them.
 
 use phantom_base::{Nanos, Set, mark};
+use phantom_groups::entry::TxnId;
 use phantom_mvcc::Admissions;
-use phantom_replication::entry::TxnId;
 
 use crate::leader::active::Job;
 use crate::leader::refusals::deadlock;

@@ -7,12 +7,12 @@
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_exec::SortedRun;
+use phantom_catalog::{Distribution, Table};
+use phantom_executor::SortedRun;
+use phantom_ir::bound::{Command, codec};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::run::Run;
-use phantom_query::bound::{Command, codec};
-use phantom_query::catalog::{Distribution, Table};
-use phantom_sql::statement::Planned;
+use phantom_statement::Planned;
 use phantom_types::EvalContext;
 
 use super::StepsJob;

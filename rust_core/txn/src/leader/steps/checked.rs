@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use phantom_base::Timestamp;
-use phantom_exec::{Seen, StoredRow, concurrent_update};
+use phantom_executor::{Seen, StoredRow, concurrent_update};
 use phantom_mvcc::Admissions;
 
 use super::{Restarts, Tables, compared, leaves_its_shard};

@@ -25,15 +25,15 @@ use std::cell::LazyCell;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Set, Term, Timestamp, sqlstate};
-use phantom_exec::{
+use phantom_catalog::Table;
+use phantom_executor::{
     Finished, FragmentInput, LockedRow, RowWrite, Seen, Storage, concurrent_update,
 };
+use phantom_ir::bound::Command;
+use phantom_ir::scalar::Scope;
 use phantom_mvcc::run::Run;
 use phantom_mvcc::{Mode, Reader, Reads, View};
-use phantom_query::bound::Command;
-use phantom_query::catalog::Table;
-use phantom_query::scalar::Scope;
-use phantom_sql::statement::Planned;
+use phantom_statement::Planned;
 use phantom_types::{
     Datum, EvalContext, Meter, QueryMemory, SequenceValues, SideEffects, has_used_up_values,
 };

@@ -11,15 +11,15 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Result, Set, Term, Timestamp, mark, mutant, sqlstate};
-use phantom_exec::{
+use phantom_catalog::Table;
+use phantom_executor::{
     Fetch, Finished, KeySpan, LockedRow, Neighbours, Place, RowSource, Storage, StoredRow,
     VectorSearch, concurrent_update,
 };
+use phantom_ir::bound::LockStrength;
 use phantom_mvcc::key::set_of_group;
 use phantom_mvcc::{Mode, Overlay, Reader, View};
-use phantom_query::bound::LockStrength;
-use phantom_query::catalog::Table;
-use phantom_sql::statement::Planned;
+use phantom_statement::Planned;
 
 use crate::leader::active::{Active, Job, Stage};
 use crate::leader::proxies::proxy;

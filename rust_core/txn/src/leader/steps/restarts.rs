@@ -5,9 +5,9 @@
 
 use phantom_base::Map;
 use phantom_base::sync::Arc;
-use phantom_exec::{RowWrite, Seen};
+use phantom_catalog::Table;
+use phantom_executor::{RowWrite, Seen};
 use phantom_mvcc::Mode;
-use phantom_query::catalog::Table;
 
 use super::write_modes;
 use crate::leader::storage::whole_key;

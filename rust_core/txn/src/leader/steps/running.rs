@@ -3,7 +3,7 @@
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{GroupId, Result};
-use phantom_exec::{
+use phantom_executor::{
     CallResults, ChangedRow, Exchange, Finished, Fragment, FragmentInput, Pause, RowWrite, Step,
     StepBudget, Storage,
 };
@@ -14,10 +14,10 @@ use phantom_types::SessionFormat;
 use super::build::{encode_run, run_bytes};
 use super::pinned::check_parents;
 use super::tally::Tally;
-use crate::heavy::Ticket;
+use crate::admission::Ticket;
+use crate::leader::leadership::cancelled;
 use crate::leader::rows::rows_for;
 use crate::leader::transactions::snapshots::StorageCheck;
-use crate::leader::turns::cancelled;
 use crate::leader::work::{RowCounts, Rows};
 
 /// The size of one part of a statement's writes, in bytes. The node's thread can lock and validate that

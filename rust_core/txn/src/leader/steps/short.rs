@@ -1,9 +1,9 @@
 //! Runs a query that has been short on the thread that has its request, with only cached blocks.
 
-use phantom_exec::{FragmentInput, ShortResult, Storage};
+use phantom_executor::{FragmentInput, ShortResult, Storage};
 use phantom_lsm::brief;
 use phantom_mvcc::Overlay;
-use phantom_sql::statement::Planned;
+use phantom_statement::Planned;
 use phantom_types::Datum;
 
 use super::pinned::check_parents;

@@ -1,7 +1,7 @@
 //! Counts the rows of a bulk statement, for the progress that its session shows.
 
-use phantom_exec::{FragmentInput, RowWrite};
-use phantom_query::bound::Command;
+use phantom_executor::{FragmentInput, RowWrite};
+use phantom_ir::bound::Command;
 
 /// A statement that has no writes to hand over yet reports after this many scanned rows.
 const REPORTED_EACH: u64 = 1 << 16;

@@ -11,9 +11,9 @@
 //!   then locks the number in all databases. The two forms of one number are never in use together.
 
 use phantom_base::{Error, Map, Severity, Term, sqlstate};
+use phantom_groups::entry::TxnId;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Admissions, Mode};
-use phantom_replication::entry::TxnId;
 
 use super::Transactions;
 use crate::leader::active::{Active, Answer, Job, Stage};

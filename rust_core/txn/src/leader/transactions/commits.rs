@@ -7,7 +7,7 @@
 
 use phantom_base::sync::Mutex;
 use phantom_base::{GroupId, Map, Timestamp, mutant};
-use phantom_replication::entry::TxnId;
+use phantom_groups::entry::TxnId;
 
 /// The length of a generation, in milliseconds. Two generations are kept.
 const GENERATION_MS: u64 = 20_000;

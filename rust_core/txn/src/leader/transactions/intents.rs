@@ -13,22 +13,22 @@
 
 use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{GroupId, Set, Timestamp, mutant};
-use phantom_exec::{RowWrite, concurrent_update};
+use phantom_catalog::FIRST_USER_OID;
+use phantom_executor::{RowWrite, concurrent_update};
+use phantom_groups::entry::{BoundTable, NewEntry, TxnId};
+use phantom_groups::pieces::reference;
+use phantom_ir::bound::WaitPolicy;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::run::Run;
 use phantom_mvcc::{Fate, KeySpans, LockOutcome, Mode, Own, SortedKeys};
-use phantom_query::bound::WaitPolicy;
-use phantom_query::catalog::FIRST_USER_OID;
 use phantom_raft::Outcome;
-use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
-use phantom_replication::pieces::reference;
 
 use super::Transactions;
 use super::locks::not_available;
 use crate::leader::active::{Active, Answer, Job, Stage, Written};
 use crate::leader::commit::{KeyedWrite, LargeRows, check_write_bytes};
+use crate::leader::leadership::cancelled;
 use crate::leader::refusals::misrouted;
-use crate::leader::turns::cancelled;
 use crate::leader::work::{Fragment, NewRow, ShardWork, SortedRows, Verdict};
 use crate::leader::{ABORTS, Context, Effect, GroupLeader, RequestId};
 

@@ -12,8 +12,8 @@ use phantom_lsm::{Cached, Engine, Keyspace, Snapshot};
 use phantom_mvcc::damage::read_error;
 use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_mvcc::{OWN, Reading, Seen, View};
-use phantom_sql::routine::view::replaced_row;
-use phantom_sql::statement::KeyReuse;
+use phantom_statement::KeyReuse;
+use phantom_statement::routine::view::replaced_row;
 
 use super::exclusive::{mark_key, of_key_changes};
 use crate::leader::active::Active;

@@ -2,11 +2,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Nanos, Set, sqlstate};
+use phantom_catalog::Table;
+use phantom_ir::bound::{LockStrength, WaitPolicy};
 use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_mvcc::{Admissions, COVERED, Mode, Own};
-use phantom_query::bound::{LockStrength, WaitPolicy};
-use phantom_query::catalog::Table;
-use phantom_sql::statement::Planned;
+use phantom_statement::Planned;
 
 use crate::leader::active::{Active, Job, Stage};
 use crate::leader::storage::{TakenRows, relation_in, whole_key_of};

@@ -26,10 +26,10 @@ pub mod watches;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, NodeId, Set, Term, Timestamp, mark, mutant};
-use phantom_exec::StoredRow;
+use phantom_executor::StoredRow;
+use phantom_groups::entry::TxnId;
 use phantom_mvcc::key::set_of_group;
 use phantom_mvcc::{Admissions, KeySpans, Mode, OWN, Overlay, Own, Owner, Reading, Reads};
-use phantom_replication::entry::TxnId;
 use phantom_types::Share;
 
 use super::active::Active;

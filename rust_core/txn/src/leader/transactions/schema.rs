@@ -9,10 +9,10 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId};
+use phantom_catalog::Table;
+use phantom_groups::entry::BoundTable;
 use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_mvcc::{Admissions, Mode, Overlay, Owner, Reads};
-use phantom_query::catalog::Table;
-use phantom_replication::entry::BoundTable;
 
 use crate::catalog::number_key;
 use crate::leader::active::{Active, Job};

@@ -8,11 +8,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Result, Set, mutant, sqlstate};
-use phantom_exec::concurrent_update;
+use phantom_catalog::{CatalogSnapshot, NO_COLOCATION, Object, PartitionBound, Table};
+use phantom_executor::concurrent_update;
 use phantom_lsm::Cached;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Reader, View};
-use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Object, PartitionBound, Table};
 
 use super::Transactions;
 use super::repeated_reads::MarkCheck;

@@ -2,8 +2,8 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Map};
+use phantom_catalog::{CatalogSnapshot, Table};
 use phantom_mvcc::key::group_of_set;
-use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_types::SequenceValues;
 
 /// Takes values of sequences, after returning unused ones.

@@ -15,11 +15,11 @@ mod sorted_rows;
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Nanos, NodeId, Term, Timestamp};
-use phantom_exec::StepBudget;
+use phantom_catalog::Table;
+use phantom_executor::StepBudget;
+use phantom_groups::entry::{BoundTable, TxnId};
 use phantom_mvcc::{Mode, Overlay};
-use phantom_query::catalog::Table;
-use phantom_replication::entry::{BoundTable, TxnId};
-use phantom_sql::statement::Planned;
+use phantom_statement::Planned;
 use phantom_types::{Datum, EvalContext, SequenceValues};
 
 pub use self::replies::{Reply, RowCounts, Rows, SystemRows, UncommittedResult};

@@ -34,7 +34,7 @@ pub enum Reply {
     RowsRead(u64),
     /// The progress of a bulk statement.
     Progress(RowCounts),
-    /// Whether the statement now waits for admission (`heavy`).
+    /// Whether the statement now waits for admission.
     Queued(bool),
     /// The request succeeded.
     Finished {

@@ -2,11 +2,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Timestamp};
+use phantom_groups::entry::{BoundTable, TxnId};
+use phantom_ir::bound::WaitPolicy;
 use phantom_mvcc::changes::{ChangePage, ChangeRead};
 use phantom_mvcc::run::Run;
 use phantom_mvcc::{COVERED, Mode, Own};
-use phantom_query::bound::WaitPolicy;
-use phantom_replication::entry::{BoundTable, TxnId};
 use phantom_types::SequenceValues;
 
 use super::{Grant, SortedRows};

@@ -2,11 +2,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Term, Timestamp};
-use phantom_exec::key_of;
+use phantom_catalog::{Table, layout_of};
+use phantom_executor::key_of;
+use phantom_groups::entry::BoundTable;
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::{Table, layout_of};
-use phantom_replication::entry::BoundTable;
 use phantom_types::Datum;
 
 use super::{GROUP, OWN, Open};

@@ -1,0 +1,191 @@
+//! The privileges that are checked while binding: USAGE on schemas, and those of statements whose work the binder
+//! does itself. `needs` has those that are checked each time a statement runs.
+
+use std::cell::RefCell;
+
+use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_catalog::Table;
+use phantom_types::{Right, is_temporary};
+
+use super::Binder;
+use super::stored::constants::is_stored;
+use phantom_statement::needs::{self, Need, SchemaUsage};
+use phantom_statement::schema::{Action, SchemaChange};
+use phantom_statement::{Body, Utility};
+
+/// The role `pg_checkpoint`.
+const CHECKPOINTER: u32 = 4544;
+
+/// The look-ups of a statement that depend on USAGE on schemas.
+#[derive(Default)]
+pub(super) struct Lookups {
+    pub schemas: RefCell<SchemaUsage>,
+    /// The sequences of the identity columns that the statement fills. They need no privilege.
+    pub identities: Set<u32>,
+    /// The types that the expression names, if it will be stored.
+    pub named_types: Option<Set<u32>>,
+    /// For each relation, whether the user has named it, rather than only a stored text or a step.
+    relations: Map<u32, bool>,
+}
+
+impl Lookups {
+    pub fn note(&mut self, relation: u32, is_named: bool) {
+        *self.relations.entry(relation).or_default() |= is_named;
+    }
+
+    /// Waives USAGE on the schemas of the relations that the user has not named.
+    pub fn applied_to(&self, mut needs: Vec<Need>) -> Vec<Need> {
+        for need in &mut needs {
+            need.is_named = self.relations.get(&need.of) != Some(&false);
+        }
+        needs
+    }
+}
+
+/// Records a relation in FROM, or the target of a write.
+pub(super) fn note_relation(binder: &mut Binder<'_>, oid: u32) {
+    // The names in a view are checked for its owner when it is read.
+    let is_named = !binder.views.is_empty() || !(is_stored(binder) || is_maintenance(binder));
+    binder.lookups.note(oid, is_named);
+}
+
+/// Checks USAGE on the schemas of the tables that a definition names.
+pub fn check_named_tables(binder: &Binder<'_>) -> Result<()> {
+    for read in &binder.read {
+        // Entries for literals and for the rows of functions have a marker instead of a schema.
+        if binder.context.catalog.table_by_oid(read.oid).is_some_and(|it| it.schema == read.schema)
+        {
+            check_usage(binder, &read.schema)?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks and records the relation of a `regclass` literal.
+pub(super) fn check_literal(binder: &mut Binder<'_>, text: &str, oid: u32) -> Result<()> {
+    if text.parse::<u32>().is_err()
+        && let Some(table) = binder.context.catalog.table_by_oid(oid)
+    {
+        check_usage(binder, &table.schema)?;
+    }
+    if binder.context.catalog.table_by_oid(oid).is_some_and(|it| it.sequence.is_some()) {
+        binder.lookups.note(oid, false);
+    }
+    Ok(())
+}
+
+/// The OID of the current role, or one that matches none if it has been dropped.
+fn role(binder: &Binder<'_>) -> u32 {
+    binder.context.catalog.role(binder.context.role).map_or(u32::MAX, |it| it.oid)
+}
+
+fn require(is_allowed: bool, message: impl FnOnce() -> String) -> Result<()> {
+    if is_allowed { Ok(()) } else { Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message())) }
+}
+
+/// Whether names may be looked up in a schema. The search path skips the others.
+pub(super) fn may_use(binder: &Binder<'_>, schema: &str) -> bool {
+    let catalog = binder.context.catalog;
+    // The names in a stored text were checked for its author.
+    if binder.context.role.is_empty()
+        || is_stored(binder)
+        || is_temporary(schema)
+        || !catalog.has_schema(schema)
+    {
+        return true;
+    }
+    binder.lookups.schemas.borrow_mut().ask(catalog, binder.context.role, schema)
+}
+
+/// Whether the text is that of a step, whose names were checked with its schema change.
+pub(super) fn is_step(binder: &Binder<'_>) -> bool {
+    binder.exemptions.is_some() && !binder.routines.has_variables()
+}
+
+/// Removes the privileges that a step does without. An owner who has revoked its own can still move, rewrite and
+/// refresh a relation.
+pub(super) fn waive_for_owner(binder: &Binder<'_>, needs: &mut Vec<Need>) {
+    if !is_step(binder) {
+        return;
+    }
+    let catalog = binder.context.catalog;
+    let writes = Right::Insert as u16 | Right::Delete as u16;
+    let filled: Set<u32> =
+        needs.iter().filter(|it| it.rights & writes != 0).map(|it| it.of).collect();
+    needs.retain(|need| {
+        let table = catalog.table_by_oid(need.of);
+        let is_owned = table.is_some_and(|it| catalog.acts_for(role(binder), it.access.owner));
+        // Only the user's expressions call the functions of sequences that accept any of several privileges.
+        let is_internal = !need.any && (is_maintenance(binder) || filled.contains(&need.of));
+        !(is_owned && is_internal && need.by.is_none())
+    });
+}
+
+fn is_maintenance(binder: &Binder<'_>) -> bool {
+    is_step(binder) && binder.exemptions.as_ref().is_some_and(|it| it.kind.covers_all_rows())
+}
+
+/// Checks USAGE on the schema of a qualified name.
+pub fn check_usage(binder: &Binder<'_>, schema: &str) -> Result<()> {
+    require(is_step(binder) || may_use(binder, schema), || {
+        format!("permission denied for schema {schema}")
+    })
+}
+
+/// Checks that the role has the privileges of an object's owner.
+pub fn check_owner(binder: &Binder<'_>, owner: u32, kind: &str, name: &str) -> Result<()> {
+    require(binder.context.catalog.acts_for(role(binder), owner), || {
+        format!("must be owner of {kind} {name}")
+    })
+}
+
+/// Checks that the role owns a table or has MAINTAIN on it.
+pub fn check_maintainer(binder: &Binder<'_>, table: &Table, kind: &str, name: &str) -> Result<()> {
+    require(binder.context.catalog.may_maintain(role(binder), table), || {
+        format!("must be owner of {kind} {name}")
+    })
+}
+
+pub(super) fn check_checkpoint(binder: &Binder<'_>) -> Result<()> {
+    require(binder.context.catalog.acts_for(role(binder), CHECKPOINTER), || {
+        "must be superuser or have privileges of pg_checkpoint to do CHECKPOINT".to_owned()
+    })
+}
+
+/// Checks a statement other than a query: the schemas of the relations that it changes, and the routines that it runs.
+pub(super) fn check_command(binder: &Binder<'_>, body: &Body) -> Result<()> {
+    if let Body::Schema(change) = body {
+        // Any further names are new ones. TRUNCATE and REINDEX check their own, because they also list descendants.
+        let existing = match change {
+            _ if change.reindex().is_some() => 0,
+            SchemaChange::Drop(_) | SchemaChange::Delegated(_) => usize::MAX,
+            SchemaChange::AlterTable(_)
+            | SchemaChange::AlterSequence(_)
+            | SchemaChange::CreateIndex(_)
+            | SchemaChange::RenameIndex { .. }
+            | SchemaChange::Trigger(_) => 1,
+            _ => 0,
+        };
+        change
+            .names()
+            .iter()
+            .take(existing)
+            .try_for_each(|(schema, _)| check_usage(binder, schema))?;
+    }
+
+    let runs_calls = match body {
+        Body::Schema(SchemaChange::AlterTable(alter)) => {
+            alter.actions.iter().any(|it| matches!(it, Action::AddColumn { .. }))
+        }
+        Body::Schema(SchemaChange::CreateIndex(_)) | Body::Utility(Utility::Execute { .. }) => true,
+        _ => false,
+    };
+    if !runs_calls || is_step(binder) {
+        return Ok(());
+    }
+    let called = binder.routines.called.iter().chain(&binder.seen.routines);
+    needs::check(
+        &called.copied().map(Need::execute).collect::<Vec<_>>(),
+        &binder.context.eval.format.names,
+    )
+}

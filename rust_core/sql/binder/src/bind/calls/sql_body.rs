@@ -1,0 +1,45 @@
+//! Binds the built-in functions that are defined by an SQL expression.
+//!
+//! A call becomes a pure routine, so it evaluates each argument once and is printed by its name.
+//! Constant folding inlines it where that is safe, as it does for users' routines.
+
+use phantom_base::Result;
+use phantom_base::sync::Arc;
+use phantom_catalog::CatalogSnapshot;
+use phantom_ir::bound::{Expr, ExprKind, Pure, PureOp};
+use phantom_types::catalog::Signature;
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use crate::bind::expr::coerce::Context;
+use crate::bind::expr::collation;
+use crate::bind::routines::expression_of;
+use crate::bind::stored::with_binder;
+
+/// A call of the function with this body, whose result has type `ty`.
+pub(super) fn call(
+    signature: &Signature,
+    body: &str,
+    arguments: Vec<Expr>,
+    ty: TypeId,
+) -> Result<ExprKind> {
+    // The catalog is empty, so that no user's function can replace one that the body calls.
+    let value = with_binder(&CatalogSnapshot::default(), |binder| {
+        binder.parameters = arguments.iter().map(|it| Some(it.ty)).collect();
+        let value = binder.expr(&expression_of(&format!("SELECT {body}"))?)?;
+        let mut value = binder.coerce(value, ty, NO_TYPMOD, Context::Assignment, -1)?;
+        binder.assign_each([&mut value])?;
+        collation::strip_from(&mut value);
+        Ok(value)
+    })?;
+    let pure = Pure {
+        routine: signature.oid,
+        is_variadic: signature.variadic().is_some(),
+        volatility: signature.volatility,
+        is_strict: signature.strict,
+        ignores_session: false,
+        zone: None,
+        slots: arguments.len() as u16,
+        code: vec![PureOp::Return(value)],
+    };
+    Ok(ExprKind::Pure(Arc::new(pure), arguments))
+}

@@ -1,0 +1,87 @@
+//! WHERE CURRENT OF. A locking cursor returns the keys of its rows, and the condition looks the current one up.
+
+use pg_query::protobuf::CurrentOfExpr;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_catalog::built_in_routines::CURRENT_OF;
+use phantom_ir::bound::{Expr, Query, Target};
+use phantom_types::catalog::TID_OF_KEY;
+use phantom_types::codec::row::COLUMNS_MAX;
+use phantom_types::{Datum, TypeId};
+
+use super::Binder;
+use super::calls::builtin::call_by_name;
+use super::routines::built_in;
+use super::scope::{Item, Scope};
+
+/// The `tableoid` and the key of an item's row.
+fn identity(item: &Item) -> Option<[Expr; 2]> {
+    // Reading them would need privileges on further columns.
+    item.table.as_ref().filter(|it| it.access.columns.is_none())?;
+    Some([item.table_oid().ok()??, item.row_key()?])
+}
+
+/// Appends the identities of its locked rows to a cursor's columns. Returns `Prepared::cursor_tables`.
+pub(super) fn add_keys(binder: &Binder<'_>, query: &mut Query) -> Vec<u32> {
+    let has_room = query.targets.len() + 4 * query.locks.len() <= COLUMNS_MAX;
+    if !binder.routines.is_named_cursor
+        || query.is_write()
+        || !has_room
+        || query.lock_count() != query.locks.len()
+    {
+        return Vec::new();
+    }
+    let of_relation = |relation: u16| {
+        let range = binder
+            .ranges
+            .get(&relation)
+            .filter(|_| query.from.iter().any(|it| it.relations().0.contains(&relation)))?;
+        Some((
+            range.table.as_ref()?.oid,
+            identity(Scope::of(relation, range, false).items.first()?)?,
+        ))
+    };
+    let found: Option<(Vec<_>, Vec<_>)> =
+        query.locks.iter().map(|it| of_relation(it.relation)).collect();
+    let (tables, keys) = found.unwrap_or_default();
+
+    let visible = query.visible_targets().count();
+    for key in query.sort.iter_mut().filter(|it| usize::from(it.target) >= visible) {
+        key.target += 2 * tables.len() as u16;
+    }
+    query.targets.splice(visible..visible, keys.into_iter().flatten().map(Target::of));
+    tables
+}
+
+/// The condition of an UPDATE or DELETE, whose table is the first in scope.
+pub(super) fn condition(binder: &mut Binder<'_>, clause: &CurrentOfExpr) -> Result<Expr> {
+    let item = &binder.level.scope.items[0];
+    let table = item.table.clone().filter(|it| !it.is_view()).ok_or_else(|| {
+        Error::new(sqlstate::FEATURE_NOT_SUPPORTED, "WHERE CURRENT OF on a view is not supported")
+    })?;
+    let [partition, key] = identity(item)
+        .ok_or_else(|| Error::unsupported("WHERE CURRENT OF on a table with column privileges"))?;
+
+    let name = &clause.cursor_name;
+    let variable = binder
+        .variables()
+        .and_then(|it| it.find(&[name]))
+        .transpose()?
+        .filter(|it| it.ty == TypeId::REFCURSOR);
+    let has_relatives =
+        table.partition.is_some() || table.partitioning.is_some() || table.has_inheritance();
+    let arguments = vec![
+        variable.unwrap_or_else(|| {
+            Expr::constant(Datum::packed(TypeId::REFCURSOR, name.as_bytes()), TypeId::REFCURSOR)
+        }),
+        Expr::constant(Datum::Oid(table.oid), TypeId::OID),
+        Expr::constant(Datum::text(&table.name), TypeId::TEXT),
+        Expr::truth(has_relatives),
+    ];
+    let current = built_in::call(binder, CURRENT_OF, arguments, TypeId::TID);
+    call_by_name(
+        binder,
+        "tideq",
+        vec![Expr::call(TID_OF_KEY, vec![key, partition], TypeId::TID), current],
+        -1,
+    )
+}

@@ -1,0 +1,303 @@
+//! Calls of aggregates: their arguments, DISTINCT, FILTER and ORDER BY.
+
+use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_ir::bound::{Aggregate, Expr, ExprKind, Phase, Rows, SortKey};
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use super::domain_arrays::DomainArray;
+use super::location_of;
+use crate::bind::calls::builtin::{Overload, aggregates, types_of};
+use crate::bind::calls::{CallSite, value_of};
+use crate::bind::query::order::order_of;
+use crate::bind::query::recursive::INVALID_RECURSION;
+use crate::bind::query::rows::column;
+use crate::bind::query::select::too_many_targets;
+use crate::bind::scope::Scope;
+use crate::bind::{Binder, inner, words};
+
+/// The maximum number of arguments and sort keys of an aggregate, as for a select list.
+const OPERANDS_MAX: usize = 1_664;
+
+impl Binder<'_> {
+    /// Binds a call of an aggregate.
+    pub(super) fn aggregate_call(&mut self, call: &protobuf::FuncCall) -> Result<Expr> {
+        if self.outer.is_empty() || self.level.inside_aggregate {
+            self.check_aggregate_place(call.location)?;
+        }
+        // In a subquery, the operands determine which query level the aggregate belongs to.
+        let clause = self.level.no_aggregates_in.take();
+        let aggregate = self.aggregate_of(call);
+        self.level.no_aggregates_in = clause;
+        let aggregate = aggregate?;
+        if let Some(depth) = self.depth_of(&aggregate) {
+            return self.outer_aggregate(aggregate, depth, call.location);
+        }
+        self.check_aggregate_place(call.location)?;
+        self.aggregate_reference(aggregate, call.location)
+    }
+
+    fn aggregate_of(&mut self, call: &protobuf::FuncCall) -> Result<Aggregate> {
+        let (arguments, filter) = self.in_aggregate(|binder| binder.aggregate_operands(call))?;
+        let overload = choose_aggregate(self, call, &arguments)?;
+        let mut written = Vec::new();
+        for argument in arguments.iter().filter(|_| !call.agg_order.is_empty()) {
+            written.push(self.copy(argument)?);
+        }
+        let ty = overload.concrete(overload.signature.ret)?;
+        let mut coerced = overload.bind(self, arguments, call.location)?;
+        if call.agg_distinct {
+            // DISTINCT compares, which needs a type.
+            let settled = coerced.into_iter().map(|it| self.settle(it, call.location));
+            coerced = settled.collect::<Result<_>>()?;
+        }
+        let (sort, keys) = self.in_aggregate(|binder| binder.aggregate_order(call, &written))?;
+        if call.agg_distinct {
+            for (argument, node) in coerced.iter().zip(&call.args) {
+                let location = inner(Some(node)).map_or(call.location, location_of);
+                self.comparable(argument.ty, "equality", location)?;
+            }
+        }
+
+        let (procedure, distinct) = (overload.signature.oid, call.agg_distinct);
+        Ok(Aggregate {
+            procedure,
+            arguments: coerced,
+            distinct,
+            sort,
+            keys,
+            filter,
+            ty,
+            phase: Phase::Whole,
+        })
+    }
+
+    /// Refuses an aggregate in a clause that does not allow one.
+    pub(super) fn check_aggregate_place(&self, location: i32) -> Result<()> {
+        if let Some(clause) = self.level.no_aggregates_in {
+            let message = format!("aggregate functions are not allowed in {clause}");
+            return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
+        }
+        if self.level.inside_aggregate {
+            let message = "aggregate function calls cannot be nested";
+            return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
+        }
+        if self.level.scope.relations.iter().any(|relation| self.working.contains(relation)) {
+            let message =
+                "aggregate functions are not allowed in a recursive query's recursive term";
+            return Err(self.error(INVALID_RECURSION, location, message));
+        }
+        Ok(())
+    }
+
+    pub(super) fn aggregate_reference(
+        &mut self,
+        mut aggregate: Aggregate,
+        location: i32,
+    ) -> Result<Expr> {
+        let domain = ["array_agg", "min", "max"].into_iter().find_map(|name| {
+            super::domains::of_aggregate(self, name, &aggregate.arguments)
+                .filter(|_| aggregates(name).any(|it| it.oid == aggregate.procedure))
+        });
+        let is_key = super::collation::clauses::adapt_aggregate(self, &mut aggregate)?;
+        let ty = aggregate.ty;
+        let mut operands =
+            aggregate.arguments.iter().chain(&aggregate.keys).chain(&aggregate.filter);
+        let is_shared = self.level.may_repeat_target || !operands.any(Expr::is_volatile);
+        let at = self.level.aggregates.iter().position(|known| is_shared && *known == aggregate);
+        let at = at.unwrap_or_else(|| {
+            self.level.aggregates.push(aggregate);
+            self.level.aggregates.len() - 1
+        });
+        let at = u16::try_from(at).map_err(|_| {
+            self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, location, "too many aggregates")
+        })?;
+        let mut value = Expr { kind: ExprKind::AggregateRef(at), ty, typmod: NO_TYPMOD };
+        if is_key {
+            value.uncollate();
+        }
+        if let Some(array) = DomainArray::in_statement(self, domain).filter(|it| it.ty == ty) {
+            return Ok(array.marked(self, value));
+        }
+        self.array_aggregates.extend(ty.is_array().then(|| (value.clone(), domain)));
+        Ok(value)
+    }
+
+    /// Binds an operand of an aggregate, in which other aggregates are not allowed.
+    pub(super) fn in_aggregate<T>(
+        &mut self,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        self.level.inside_aggregate = true;
+        let bound = bind(self);
+        self.level.inside_aggregate = false;
+        bound
+    }
+
+    pub(super) fn aggregate_operands(
+        &mut self,
+        call: &protobuf::FuncCall,
+    ) -> Result<(Vec<Expr>, Option<Expr>)> {
+        let mut arguments = Vec::with_capacity(call.args.len());
+        for argument in &call.args {
+            arguments.push(self.argument(call, value_of(argument))?);
+        }
+        let filter = match inner(call.agg_filter.as_deref()) {
+            None => None,
+            Some(node) => {
+                let bound = self.expr(node)?;
+                Some(self.boolean(bound, "FILTER", location_of(node))?)
+            }
+        };
+        Ok((arguments, filter))
+    }
+
+    /// Binds an aggregate's ORDER BY. Returns the sort keys, and the sort expressions that are not
+    /// among the `written` arguments. Names and numbers do not refer to output columns here.
+    fn aggregate_order(
+        &mut self,
+        call: &protobuf::FuncCall,
+        written: &[Expr],
+    ) -> Result<(Vec<SortKey>, Vec<Expr>)> {
+        let (mut sort, mut keys): (Vec<SortKey>, Vec<Expr>) = (Vec::new(), Vec::new());
+        let mut beside = None;
+        // The arguments of a user's aggregate arrive as one row, in a form that the parser never gives.
+        let is_packed =
+            matches!(inner(call.args.first()), Some(Node::RowExpr(it)) if it.row_format == 0);
+        let packed = written.first().filter(|_| is_packed && call.agg_distinct);
+        for item in &call.agg_order {
+            let Some(Node::SortBy(by)) = inner(Some(item)) else {
+                return Err(Error::unsupported(words::of(inner(Some(item)))));
+            };
+            let node = inner(by.node.as_deref()).expect("ORDER BY has an expression");
+            let location = location_of(node);
+            let bound = self.expr(node)?;
+
+            // Reuse an equal argument or earlier key, or else add a key.
+            let is_argument = |of: &Expr| bound.ty != TypeId::UNKNOWN && *of == bound;
+            let at = if let Some(at) = written.iter().position(is_argument) {
+                at
+            } else {
+                let mut is_field = false;
+                if let Some(row) = packed {
+                    row.for_each_operand(&mut |it| is_field |= *it == bound);
+                }
+                beside = beside.or((!is_field).then_some(location));
+                let key = self.settle(bound, location)?;
+                let known = keys.iter().position(|known| *known == key);
+                if known.is_none() {
+                    keys.push(key);
+                }
+                written.len() + known.unwrap_or(keys.len() - 1)
+            };
+
+            // Sorting twice by the same value has no effect.
+            let of = written.get(at).or_else(|| keys.get(at - written.len()));
+            self.comparable(of.map_or(TypeId::TEXT, |of| of.ty), "ordering", location)?;
+            let target = u16::try_from(at).ok().filter(|_| at < OPERANDS_MAX);
+            let key = order_of(by, target.ok_or_else(|| too_many_targets(OPERANDS_MAX))?);
+            let key = self.at(by.location, key)?;
+            if !sort.iter().any(|known| known.target == key.target) {
+                sort.push(key);
+            }
+        }
+
+        // DISTINCT sorts by the other arguments too.
+        sort.extend(packed.map(|_| SortKey { target: 0, descending: false, nulls_first: false }));
+        match beside {
+            Some(location) if call.agg_distinct => Err(self.error(
+                sqlstate::INVALID_COLUMN_REFERENCE,
+                location,
+                "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list",
+            )),
+            _ => Ok((sort, keys)),
+        }
+    }
+
+    /// The depth of the outer query that an aggregate belongs to: the nearest one whose columns it reads, if it
+    /// reads none of the current query.
+    pub(super) fn depth_of(&self, aggregate: &Aggregate) -> Option<usize> {
+        let reads =
+            |scope: &Scope| reads_any(aggregate, |relation| scope.relations.contains(&relation));
+        self.outer
+            .iter()
+            .rposition(|level| reads(&level.scope))
+            .filter(|_| !reads(&self.level.scope))
+    }
+
+    /// Moves an aggregate to an outer query. A placeholder column stands for it until binding
+    /// returns to that level.
+    fn outer_aggregate(
+        &mut self,
+        aggregate: Aggregate,
+        depth: usize,
+        location: i32,
+    ) -> Result<Expr> {
+        let refusal = if reads_any(&aggregate, |it| self.outer_aggregates.contains_key(&it)) {
+            Some("aggregate function calls cannot be nested")
+        } else {
+            let message =
+                "aggregate functions are not allowed in FROM clause of their own query level";
+            (!self.sublink_depths.contains(&depth)).then_some(message)
+        };
+        if let Some(message) = refusal {
+            return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
+        }
+        let value = self.at_depth(depth, |binder| {
+            binder.check_aggregate_place(location)?;
+            binder.aggregate_reference(aggregate, location)
+        })?;
+        Ok(outer_value(self, value, depth))
+    }
+
+    /// Replaces the placeholders of aggregates that a subquery moved to the current query.
+    pub(super) fn pass_aggregates(&self, expr: &mut Expr) {
+        if self.outer_aggregates.is_empty() {
+            return;
+        }
+        if let ExprKind::Column { relation, .. } = expr.kind
+            && let Some((depth, value)) = self.outer_aggregates.get(&relation)
+            && *depth == self.outer.len()
+        {
+            *expr = value.clone();
+        }
+        expr.for_each_operand_mut(&mut |operand| self.pass_aggregates(operand));
+    }
+}
+
+/// Resolves an aggregate by its name and arguments.
+pub(super) fn choose_aggregate(
+    binder: &Binder<'_>,
+    call: &protobuf::FuncCall,
+    arguments: &[Expr],
+) -> Result<Overload> {
+    let site = CallSite::of(binder, call)?;
+    let name = site.name();
+    let overload = Overload::choose(binder, &site, &types_of(arguments), aggregates(name))?;
+    if !call.agg_star && arguments.is_empty() {
+        let message = format!("{name}(*) must be used to call a parameterless aggregate function");
+        return Err(binder.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message));
+    }
+    Ok(overload)
+}
+
+/// Whether an aggregate reads a column of a relation that `is_meant`.
+fn reads_any(aggregate: &Aggregate, is_meant: impl Fn(u16) -> bool) -> bool {
+    let mut is_read = |it: &Expr| match it.kind {
+        ExprKind::Column { relation, .. } => is_meant(relation),
+        _ => false,
+    };
+    let mut operands = aggregate.arguments.iter().chain(&aggregate.keys).chain(&aggregate.filter);
+    operands.any(|operand| operand.any(&mut is_read))
+}
+
+/// The placeholder for a value that the groups of the outer query at `depth` have.
+pub(in crate::bind) fn outer_value(binder: &mut Binder<'_>, value: Expr, depth: usize) -> Expr {
+    let relation = binder
+        .derived("", Rows::Values(Vec::new()), vec![column("?column?", value.ty, NO_TYPMOD)])
+        .relation;
+    let inside = Expr { kind: ExprKind::Column { relation, attnum: 1 }, ..value.clone() };
+    binder.outer_aggregates.insert(relation, (depth, value));
+    inside
+}

@@ -1,0 +1,434 @@
+//! Type coercion: typing literals and parameters, casts, and the common type of several
+//! expressions.
+
+use pg_query::protobuf;
+use pg_query::protobuf::a_const::Val;
+use pg_query::protobuf::node::Node;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_catalog::{FIRST_USER_OID, ViewTable};
+use phantom_ir::bound::{Expr, ExprKind};
+use phantom_types::catalog::{self, CastHow};
+use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
+
+use super::collation::is_collatable;
+use crate::bind::access::{check_literal, check_usage};
+use crate::bind::described::{check_row_types, named_row_type};
+use crate::bind::names::qualified;
+use crate::bind::stored::constants;
+use crate::bind::stored::nested_domains::checked_fields;
+use crate::bind::stored::type_usage;
+use crate::bind::user_types::is_kept;
+use crate::bind::view::{self, row_labels};
+use crate::bind::{Binder, inner, strings_of, unsupported};
+pub use phantom_types::catalog::CastContext as Context;
+
+/// The OIDs of the procedures that cast each array element, and that apply a modifier to each.
+const ARRAY_CAST: u32 = 9024;
+const ARRAY_LIMIT: u32 = 9025;
+
+/// How a cast is done.
+enum Method {
+    /// By a function.
+    Call(u32),
+    /// By relabelling the same bytes.
+    Relabel,
+    /// By I/O conversion through text.
+    ByText,
+}
+
+/// Whether `from` can be coerced to `to` in this context.
+pub fn can_coerce(from: TypeId, to: TypeId, context: Context) -> bool {
+    if let Some(takes) = unsupported::takes(to, from) {
+        return takes;
+    }
+    from == to
+        || from == TypeId::UNKNOWN
+        // Polymorphic types are checked for all arguments together.
+        || to.is_pseudo()
+        || from.is_row() && to.is_row() && [from, to].contains(&TypeId::RECORD)
+        || method(from, to, context).is_some()
+}
+
+/// Whether PostgreSQL performs an explicit cast without a function: by relabelling or through text.
+pub(in crate::bind) fn casts_without_function(from: TypeId, to: TypeId) -> bool {
+    from == to
+        || match method(from, to, Context::Explicit) {
+            Some(Method::Relabel | Method::ByText) => true,
+            // Some casts need a procedure here, although they have none in PostgreSQL.
+            Some(Method::Call(oid)) => oid >= catalog::FIRST_OF_OURS,
+            None => false,
+        }
+}
+
+fn method(from: TypeId, to: TypeId, context: Context) -> Option<Method> {
+    if let Some(row) = catalog::cast(from, to) {
+        let method = match row.how {
+            CastHow::Binary => Method::Relabel,
+            CastHow::Function(oid) => Method::Call(oid),
+        };
+        return (row.context <= context).then_some(method);
+    }
+    if let (Some(from), Some(to_element)) = (from.element(), to.element())
+        && (!to.is_vector() || context == Context::Explicit)
+        && (from == to_element || method(from, to_element, context).is_some())
+    {
+        return Some(Method::Call(ARRAY_CAST));
+    }
+    let needs = catalog::in_out_cast(from, to)?;
+    (needs <= context).then_some(Method::ByText)
+}
+
+/// The assignment cast of a value that is no row; `None` if there is none.
+pub(in crate::bind) fn assignment_cast(value: Expr, ty: TypeId) -> Option<Expr> {
+    let method = method(value.ty, ty, Context::Assignment)?;
+    Some(cast_by(&method, value, ty, NO_TYPMOD))
+}
+
+fn cast_by(method: &Method, value: Expr, ty: TypeId, typmod: i32) -> Expr {
+    let kind = match *method {
+        // The length of a bit string decides which bits of an integer it takes.
+        Method::Call(oid) if ty == TypeId::BIT && value.ty.is_integer() => {
+            let length = Expr::constant(Datum::Int4(typmod), TypeId::INT4);
+            ExprKind::Call(oid, vec![value, length])
+        }
+        Method::Call(oid) => ExprKind::Call(oid, vec![value]),
+        Method::Relabel => ExprKind::Relabel(Box::new(value)),
+        Method::ByText => ExprKind::CastByText(Box::new(value)),
+    };
+    Expr { kind, ty, typmod: NO_TYPMOD }
+}
+
+/// Applies a modifier by the type's cast to itself; a type without one has no modifiers.
+fn limited(value: Expr, ty: TypeId, typmod: i32, explicit: bool) -> Expr {
+    let cast = if ty.is_array() && ty.has_modifiers() {
+        Some(Method::Call(ARRAY_LIMIT))
+    } else {
+        method(ty, ty, Context::Implicit)
+    };
+    let Some(Method::Call(oid)) = cast else { return value };
+    let takes = catalog::procedure(oid).map_or(0, |procedure| procedure.args.len());
+    let mut arguments = vec![value, Expr::constant(Datum::Int4(typmod), TypeId::INT4)];
+    if takes == 3 {
+        arguments.push(Expr::constant(Datum::Bool(explicit), TypeId::BOOL));
+    }
+    Expr { kind: ExprKind::Call(oid, arguments), ty, typmod }
+}
+
+/// The common type of several types. On failure, returns two conflicting types and the second one's
+/// position.
+pub(super) fn common_of(
+    types: impl Iterator<Item = (TypeId, i32)>,
+) -> std::result::Result<TypeId, (TypeId, TypeId, i32)> {
+    let mut known = types.filter(|(ty, _)| *ty != TypeId::UNKNOWN);
+    let Some((mut chosen, _)) = known.next() else { return Ok(TypeId::TEXT) };
+    for (ty, location) in known {
+        if ty == chosen {
+            continue;
+        }
+        if ty.category() != chosen.category() {
+            return Err((chosen, ty, location));
+        }
+        if chosen == TypeId::RECORD
+            || !chosen.is_preferred()
+                && can_coerce(chosen, ty, Context::Implicit)
+                && !can_coerce(ty, chosen, Context::Implicit)
+        {
+            chosen = ty;
+        }
+    }
+    Ok(chosen)
+}
+
+impl Binder<'_> {
+    /// Coerces a value to a type and modifier.
+    ///
+    /// # Errors
+    /// `42846` if no cast applies in this context; the input function's error for a bad literal, at
+    /// `location`.
+    pub fn coerce(
+        &mut self,
+        value: Expr,
+        ty: TypeId,
+        typmod: i32,
+        context: Context,
+        location: i32,
+    ) -> Result<Expr> {
+        if let ExprKind::Collate(collate, of) = value.kind {
+            // Cast the operand of COLLATE, which may still be untyped.
+            let of = self.coerce(*of, ty, typmod, context, location)?;
+            if !is_collatable(of.ty) {
+                return Ok(of);
+            }
+            let (ty, typmod) = (of.ty, of.typmod);
+            return Ok(Expr { kind: ExprKind::Collate(collate, Box::new(of)), ty, typmod });
+        }
+        let makes_rows = ty.has_rows() && value.ty != ty;
+        let typed = match (&value.kind, value.ty) {
+            (_, from) if from == ty || ty == TypeId::ANY => value,
+            (ExprKind::Const(_), TypeId::UNKNOWN) => {
+                // An interval's field mask determines the unit of a bare number.
+                let typmod = if ty == TypeId::INTERVAL { typmod } else { NO_TYPMOD };
+                self.literal(value, (ty, typmod), location)?
+            }
+            (ExprKind::Param(index), TypeId::UNKNOWN) => {
+                self.typed_parameter(*index, ty, value.typmod)?
+            }
+            (_, from) if from.is_row() && ty.is_row() => {
+                self.coerce_row(value, ty, context, location)?
+            }
+            (_, from) => {
+                let Some(method) = method(from, ty, context) else {
+                    let (from, to) = (self.type_name(from), self.type_name(ty));
+                    let message = format!("cannot cast type {from} to {to}");
+                    return Err(self.error(sqlstate::CANNOT_COERCE, location, message));
+                };
+                cast_by(&method, value, ty, typmod)
+            }
+        };
+        if makes_rows {
+            return checked_fields(self, typed);
+        }
+        if typed.typmod == typmod || (typmod == NO_TYPMOD && context != Context::Explicit) {
+            return Ok(typed);
+        }
+        if typmod == NO_TYPMOD {
+            // A cast to the bare type drops the modifier.
+            return Ok(Expr { kind: ExprKind::Relabel(Box::new(typed)), ty, typmod });
+        }
+        Ok(limited(typed, ty, typmod, context == Context::Explicit))
+    }
+
+    /// Gives an unknown value the type that PostgreSQL falls back to: text.
+    ///
+    /// # Errors
+    /// `42P08`, at `location`, for a parameter that has got another type since it was bound.
+    pub(in crate::bind) fn settle(&mut self, value: Expr, location: i32) -> Result<Expr> {
+        if value.ty != TypeId::UNKNOWN {
+            return Ok(value);
+        }
+        self.coerce(value, TypeId::TEXT, NO_TYPMOD, Context::Implicit, location)
+    }
+
+    fn literal(&mut self, value: Expr, (ty, typmod): (TypeId, i32), location: i32) -> Result<Expr> {
+        let location = if value.typmod >= 0 { value.typmod } else { location };
+        let ExprKind::Const(datum) = value.kind else {
+            unreachable!("the caller matched the variant")
+        };
+        type_usage::note(self, ty);
+        let Datum::Text(text) = datum else { return Ok(Expr::constant(Datum::Null, ty)) };
+        if ty == TypeId::TEXT {
+            return Ok(Expr::constant(Datum::Text(text), ty)); // The literal needs no parsing.
+        }
+        if ty.user_type().is_some_and(TypeId::is_enum) {
+            let label = self.label(ty, &text, false);
+            return self
+                .at(location, label)
+                .inspect(|label| view::note_labels(self, location, label));
+        }
+        let renamed = row_labels::current_text(self, ty, &text, location);
+        if let Some(value) = view::literal(self, ty, &text, location) {
+            return Ok(value);
+        }
+        let parsed = constants::read_literal(
+            self,
+            (ty, typmod),
+            renamed.as_deref().unwrap_or(&text),
+            location,
+        );
+        let (datum, is_single_use) = self.at(location, parsed)?;
+        // Plans do not track the names of roles.
+        self.dependencies.is_single_use |= is_single_use || ty == TypeId::REGROLE;
+        // A schema keeps its OID when it is renamed.
+        self.dependencies.follows_catalog |= ty.element().unwrap_or(ty) == TypeId::REGNAMESPACE;
+        if let Datum::Registered(_, oid) = datum
+            && oid >= FIRST_USER_OID
+            && self.context.catalog.has_object(oid)
+        {
+            self.dependencies.named.push(oid);
+            if ty == TypeId::REGTYPE {
+                type_usage::note(self, TypeId(oid));
+            }
+            if ty == TypeId::REGCLASS && self.views.is_empty() {
+                let checked = check_literal(self, &text, oid);
+                self.at(location, checked)?;
+                self.read.push(ViewTable::of_literal(&text, oid));
+            }
+        }
+        Ok(Expr::constant(datum, ty))
+    }
+
+    /// Infers the type of a parameter that was untyped at `location`.
+    fn typed_parameter(&mut self, index: u16, ty: TypeId, location: i32) -> Result<Expr> {
+        let slot =
+            self.parameters.get_mut(usize::from(index)).expect("binding a parameter made its slot");
+        match slot {
+            Some(known) if *known != ty => {
+                let known = *known;
+                let error = Error::new(
+                    sqlstate::AMBIGUOUS_PARAMETER,
+                    format!("inconsistent types deduced for parameter ${}", index + 1),
+                )
+                .with_detail(format!(
+                    "{} versus {}",
+                    self.type_name(known),
+                    self.type_name(ty)
+                ));
+                Err(self.located(location, error))
+            }
+            slot => {
+                *slot = Some(ty);
+                Ok(Expr { kind: ExprKind::Param(index), ty, typmod: NO_TYPMOD })
+            }
+        }
+    }
+
+    /// Coerces a condition to boolean. Errors name `clause`.
+    pub(super) fn boolean(&mut self, value: Expr, clause: &str, location: i32) -> Result<Expr> {
+        if !can_coerce(value.ty, TypeId::BOOL, Context::Implicit) {
+            let message = format!(
+                "argument of {clause} must be type boolean, not type {}",
+                self.type_name(value.ty)
+            );
+            return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
+        }
+        self.coerce(value, TypeId::BOOL, NO_TYPMOD, Context::Implicit, location)
+    }
+
+    /// Coerces LIMIT and OFFSET to int8.
+    pub(in crate::bind) fn row_count(
+        &mut self,
+        value: Expr,
+        clause: &str,
+        location: i32,
+    ) -> Result<Expr> {
+        if !can_coerce(value.ty, TypeId::INT8, Context::Assignment) {
+            let message = format!(
+                "argument of {clause} must be type bigint, not type {}",
+                self.type_name(value.ty)
+            );
+            return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
+        }
+        self.coerce(value, TypeId::INT8, NO_TYPMOD, Context::Assignment, location)
+    }
+
+    /// The common type of several values, as for CASE, COALESCE and IN.
+    ///
+    /// # Errors
+    /// `42804` at the position of the first value that does not match the earlier ones, or `42846` if both are rows.
+    pub(in crate::bind) fn common_type(
+        &self,
+        values: &[(&Expr, i32)],
+        context: &str,
+    ) -> Result<TypeId> {
+        let rows = values.iter().map(|(value, location)| (named_row_type(self, value), *location));
+        check_row_types(self, rows, context)?;
+        let types = values.iter().map(|(value, location)| (value.ty, *location));
+        common_of(types).map_err(|(chosen, ty, location)| {
+            let message = format!(
+                "{context} types {} and {} cannot be matched",
+                self.type_name(chosen),
+                self.type_name(ty)
+            );
+            self.error(sqlstate::DATATYPE_MISMATCH, location, message)
+        })
+    }
+
+    /// Resolves a type name to a type and modifier.
+    pub fn resolve_type(&mut self, name: &protobuf::TypeName) -> Result<(TypeId, i32)> {
+        let words = strings_of(&name.names);
+        let (schema, word) = qualified(&words, self.database())?;
+        // A view keeps its types when their schema is renamed.
+        if let Some(schema) = schema.filter(|_| !is_kept(name) && self.views.is_empty()) {
+            self.at(name.location, self.check_schema(schema))?;
+            self.at(name.location, check_usage(self, schema))?;
+        }
+        let in_catalog = matches!(schema, None | Some("pg_catalog"));
+        let found = TypeId::from_name(word)
+            .filter(|_| in_catalog)
+            .filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo() && !ty.is_of_extension());
+        let mut found = found.or_else(|| self.type_of_user(schema, word, name.location));
+        if let Some(domain) = found.filter(|ty| ty.is_domain()) {
+            let suffix = if name.array_bounds.is_empty() { "" } else { "[]" };
+            let what = format!("this use of domain {}{suffix}", self.type_name(domain));
+            return Err(self.unsupported(name.location, what).with_hint("Use its base type."));
+        }
+
+        // A user's type named `vector` may be older than the built-in one, so it comes first.
+        if found.is_none() && (in_catalog || schema == Some("public")) {
+            found = TypeId::of_extension(word).filter(|ty| {
+                !phantom_statement::schema::Extension::is_missing(self.context.catalog, *ty)
+            });
+        }
+        let is_foreign = in_catalog && unsupported::is_foreign_type(word)
+            || unsupported::is_system_relation(schema.unwrap_or("pg_catalog"), word)
+// A table's row type.
+|| found.is_none() && self.relation(schema.unwrap_or_default(), word).is_some_and(|it| it.sequence.is_none());
+        let is_array = !name.array_bounds.is_empty() && !name.pct_type && !name.setof;
+        if is_array
+            && let Some(element) = found
+            && let Some(array) = element.array()
+        {
+            return Ok((array, self.type_modifier(element, name)?));
+        }
+        let shown = match found {
+            Some(ty) => self.type_name(ty),
+            None => unsupported::shown_name(word).to_owned(),
+        };
+        let (before, behind) = match name {
+            _ if name.pct_type => ("", "%TYPE"),
+            _ if name.setof => ("SETOF ", ""),
+            _ if !name.array_bounds.is_empty() => ("", "[]"),
+            _ => ("", ""),
+        };
+        let is_of_type = !before.is_empty() || !behind.is_empty();
+        match found {
+            Some(ty) if !is_of_type => Ok((ty, self.type_modifier(ty, name)?)),
+            None if !is_foreign && !name.pct_type => {
+                let message = format!("type \"{}{behind}\" does not exist", words.join("."));
+                Err(self.error(sqlstate::UNDEFINED_OBJECT, name.location, message))
+            }
+            _ => Err(self.unsupported(name.location, format!("type {before}{shown}{behind}"))),
+        }
+    }
+
+    /// Packs the modifiers after a type name. Strings and identifiers among them are parsed as
+    /// numbers.
+    fn type_modifier(&mut self, ty: TypeId, name: &protobuf::TypeName) -> Result<i32> {
+        let mut modifiers = Vec::with_capacity(name.typmods.len());
+        for modifier in &name.typmods {
+            let text = match inner(Some(modifier)) {
+                Some(Node::AConst(constant)) if !constant.isnull => match &constant.val {
+                    None => Some("0".to_owned()),
+                    Some(Val::Ival(value)) => Some(value.ival.to_string()),
+                    Some(Val::Fval(value)) => Some(value.fval.clone()),
+                    Some(Val::Sval(value)) => Some(value.sval.clone()),
+                    Some(Val::Boolval(_) | Val::Bsval(_)) => None,
+                },
+                Some(Node::ColumnRef(column)) => match strings_of(&column.fields).as_slice() {
+                    [word] if column.fields.len() == 1 => Some((*word).to_owned()),
+                    _ => None,
+                },
+                _ => None,
+            };
+            let Some(text) = text else {
+                let message = "type modifiers must be simple constants or identifiers";
+                return Err(self.error(sqlstate::SYNTAX_ERROR, name.location, message));
+            };
+            modifiers.push(text);
+        }
+        // A type without modifiers rejects them before they are parsed.
+        let are_read = ty.has_modifiers();
+        let mut numbers = Vec::with_capacity(modifiers.len());
+        for text in modifiers {
+            let number = if are_read {
+                let read = format::read_literal(TypeId::INT4, NO_TYPMOD, &text, self.context.eval);
+                self.at(name.location, read)?.0
+            } else {
+                Datum::Int4(0)
+            };
+            let Datum::Int4(number) = number else { unreachable!("an int4 was read") };
+            numbers.push(number);
+        }
+        self.at(name.location, ty.pack_typmod(&numbers))
+    }
+}

@@ -1,0 +1,478 @@
+//! Collations of expressions, by PostgreSQL's rules ("Collation Support", "Concepts").
+//!
+//! COLLATE sets a collation explicitly. Columns, constants and text computed from non-text have
+//! that of the column or type implicitly. Both propagate through functions and operators that
+//! return text. Different explicit collations conflict (42P21). An explicit one beats implicit
+//! ones, and any beats the database's. Different implicit ones may meet, but the result cannot be
+//! compared (42P22).
+//!
+//! The executor knows no collations. `assign` picks the variants of case-aware functions, and has comparisons work
+//! on sort keys (`operations`), as `clauses` does for sorts and groups. COLLATE stays in the bound tree for GROUP BY,
+//! DISTINCT and ORDER BY, until `strip` removes it.
+
+pub(in crate::bind) mod clauses;
+mod names;
+mod operations;
+
+pub(super) use names::visibility;
+pub use names::{find, named};
+
+use pg_query::protobuf;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_catalog::{CatalogSnapshot, Collation};
+use phantom_ir::bound::{Aggregate, Collate, Expr, ExprKind, JoinTree, Query, SortKey, Target};
+use phantom_types::{Collator, FIRST_USER_OID, TypeId, catalog};
+
+use crate::bind::calls::builtin;
+use crate::bind::{Binder, strings_of};
+
+/// How an expression's collation is derived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Derivation {
+    /// The type is not collatable.
+    None,
+    /// From its type, or from a column at this position in the text.
+    Implicit(Collation, i32),
+    /// Two different implicit collations met, the second at this position. The result is
+    /// indeterminate.
+    Conflict(Collation, Collation, i32),
+    /// From a COLLATE at this position in the text.
+    Explicit(Collation, i32),
+}
+
+impl Derivation {
+    /// The derived collation, or the default if there is none.
+    fn collation(self) -> Collation {
+        match self {
+            Self::Implicit(collation, _) | Self::Explicit(collation, _) => collation,
+            Self::None | Self::Conflict(..) => Collation::Default,
+        }
+    }
+}
+
+/// The default collation of a type; `None` if it is not collatable.
+fn of_type(ty: TypeId) -> Option<Collation> {
+    match ty {
+        TypeId::NAME => Some(Collation::C),
+        ty if ty.is_text() || ty == TypeId::BPCHAR => Some(Collation::Default),
+        ty => of_type(ty.element()?),
+    }
+}
+
+/// Whether values of a type have collations at all.
+pub fn is_collatable(ty: TypeId) -> bool {
+    of_type(ty).is_some()
+}
+
+/// Replaces `Default` with the definition of the database's collation.
+pub fn resolved(binder: &Binder<'_>, collation: Collation) -> Collation {
+    if collation == Collation::Default {
+        binder.context.catalog.database().collation
+    } else {
+        collation
+    }
+}
+
+/// The collation that a new column of a type stores if it has no COLLATE.
+pub fn of_new_column(binder: &Binder<'_>, ty: TypeId) -> Collation {
+    if of_type(ty) == Some(Collation::Default) {
+        resolved(binder, Collation::Default)
+    } else {
+        Collation::Default
+    }
+}
+
+/// The collator that orders the values of a type. Some types take no COLLATE, but hold texts.
+fn collator_of(ty: TypeId, collation: Collation) -> Option<&'static Collator> {
+    let ty = ty.element().unwrap_or(ty);
+    collation.collator().filter(|_| {
+        is_collatable(ty) || ty.is_row() || matches!(ty, TypeId::JSONB | TypeId::CITEXT)
+    })
+}
+
+/// Assigns collations to expressions, and returns the one that they have together.
+pub(in crate::bind) fn common<'e>(
+    binder: &mut Binder<'_>,
+    exprs: impl IntoIterator<Item = &'e mut Expr>,
+) -> Result<Collation> {
+    let mut common = Derivation::None;
+    for expr in exprs {
+        let derived = binder.assign(expr)?;
+        common = binder.met(common, derived)?;
+    }
+    Ok(common.collation())
+}
+
+/// Binds `COLLATION FOR (value)`.
+pub(super) fn name_for(binder: &mut Binder<'_>, mut value: Expr) -> Result<Expr> {
+    if !is_collatable(value.ty) {
+        let message =
+            format!("collations are not supported by type {}", binder.type_name(value.ty));
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+    }
+    let collation = match binder.assign(&mut value)? {
+        Derivation::Implicit(it, _) if value.ty != TypeId::UNKNOWN => it,
+        Derivation::Explicit(it, _) => it,
+        _ => return Ok(Expr::null(TypeId::TEXT)),
+    };
+    let mut name =
+        phantom_types::quoted(if collation.is_default() { "default" } else { collation.name() });
+    if !collation.is_default() && names::find(binder, &[collation.name()])? != Some(collation) {
+        name = format!("{}.{name}", phantom_types::quoted(collation.schema()));
+    }
+    Ok(Expr::constant(phantom_types::Datum::text(&name), TypeId::TEXT))
+}
+
+/// Gives a value an implicit collation.
+pub(in crate::bind) fn implicit(value: Expr, collation: Collation) -> Expr {
+    let Expr { ty, typmod, .. } = value;
+    Expr {
+        kind: ExprKind::Collate(Collate { collation, location: None }, Box::new(value)),
+        ty,
+        typmod,
+    }
+}
+
+/// Whether a collation orders otherwise than that of the database.
+pub(in crate::bind) fn has_own_order(catalog: &CatalogSnapshot, collation: Collation) -> bool {
+    !collation.is_default() && collation.collator() != catalog.database().collation.collator()
+}
+
+/// The collation that a call gives to the parameters and variables of a routine.
+pub(in crate::bind) fn of_call<'e>(
+    binder: &mut Binder<'_>,
+
+    arguments: impl Iterator<Item = (TypeId, &'e Expr)>,
+) -> Result<Collation> {
+    let mut has_name = false;
+    let mut texts = Vec::new();
+    for (declared, value) in arguments {
+        has_name |= declared == TypeId::NAME && value.ty == TypeId::UNKNOWN;
+        texts.extend(is_collatable(value.ty).then(|| value.clone()));
+    }
+    let found = common(binder, &mut texts)?;
+    Ok(if has_name && found.is_default() { Collation::C } else { found })
+}
+
+/// The collation, other than the default, of a field of a row.
+pub(in crate::bind) fn of_field(
+    catalog: &CatalogSnapshot,
+    field: &phantom_statement::ResultColumn,
+) -> Option<Collation> {
+    let source = catalog.table_by_oid(field.table).and_then(|it| it.column(field.attnum));
+    Some(source.map_or(field.collation, |it| it.collation)).filter(|it| !it.is_default())
+}
+
+/// Gives a value the collation of the expressions that it is computed from elsewhere.
+pub(in crate::bind) fn inherit<'e>(
+    binder: &mut Binder<'_>,
+    value: Expr,
+    sources: impl IntoIterator<Item = &'e mut Expr>,
+) -> Expr {
+    if !is_collatable(value.ty) {
+        return value;
+    }
+    // A conflict is reported where the sources stand.
+    let met =
+        |before, source| binder.assign(source).and_then(|derived| binder.met(before, derived));
+    let collate = match sources.into_iter().try_fold(Derivation::None, met) {
+        Ok(Derivation::Explicit(collation, at)) => Collate { collation, location: Some(at) },
+        Ok(Derivation::Implicit(collation, _)) if !collation.is_default() => {
+            Collate { collation, location: None }
+        }
+        _ => return value,
+    };
+    let Expr { ty, typmod, .. } = value;
+    Expr { kind: ExprKind::Collate(collate, Box::new(value)), ty, typmod }
+}
+
+impl Binder<'_> {
+    /// Binds `operand COLLATE name`. An untyped operand is coerced later, beneath the COLLATE.
+    pub(in crate::bind) fn collate(&mut self, clause: &protobuf::CollateClause) -> Result<Expr> {
+        let of = self.child(clause.arg.as_deref())?;
+        if !is_collatable(of.ty) {
+            let message = format!("collations are not supported by type {}", self.type_name(of.ty));
+            return Err(self.error(sqlstate::DATATYPE_MISMATCH, clause.location, message));
+        }
+        let collation = self.collation_named(clause)?;
+        names::note_schema(self, clause, collation);
+        let (ty, typmod) = (of.ty, of.typmod);
+        let collate = Collate { collation, location: Some(clause.location) };
+        Ok(Expr { kind: ExprKind::Collate(collate, Box::new(of)), ty, typmod })
+    }
+
+    /// The collation that a COLLATE names.
+    pub fn collation_named(&mut self, clause: &protobuf::CollateClause) -> Result<Collation> {
+        let found = named(self, &strings_of(&clause.collname));
+        self.at(clause.location, found)
+    }
+
+    /// Binds the subject of a CASE, whose collation counts as implicit in the comparisons.
+    ///
+    /// # Errors
+    /// `42P21` if the subject has conflicting explicit collations.
+    pub(super) fn case_subject(&mut self, mut subject: Expr) -> Result<Expr> {
+        let collation = match self.assign(&mut subject)? {
+            Derivation::None | Derivation::Implicit(..) => return Ok(subject),
+            Derivation::Explicit(collation, _) => collation,
+            // As in PostgreSQL, the compared value then decides.
+            Derivation::Conflict(..) => Collation::Default,
+        };
+        let (ty, typmod) = (subject.ty, subject.typmod);
+        let collate = Collate { collation, location: None };
+        Ok(Expr { kind: ExprKind::Collate(collate, Box::new(subject)), ty, typmod })
+    }
+
+    /// Assigns collations to each expression independently.
+    ///
+    /// # Errors
+    /// `42P21` for conflicting explicit collations.
+    pub fn assign_each<'e>(&mut self, exprs: impl IntoIterator<Item = &'e mut Expr>) -> Result<()> {
+        exprs.into_iter().try_for_each(|expr| self.assign(expr).map(|_| ()))
+    }
+
+    /// Assigns an expression's final collations, removes COLLATE, and returns the result's
+    /// collation.
+    ///
+    /// # Errors
+    /// As `assign_each`.
+    pub(in crate::bind) fn settle_collations(&mut self, expr: &mut Expr) -> Result<Collation> {
+        let derived = self.assign(expr)?;
+        strip_from(expr);
+        Ok(derived.collation())
+    }
+
+    /// Assigns collations to targets and GROUP BY keys, and returns those of the targets.
+    ///
+    /// # Errors
+    /// `42P21`, also for a sort or group key with conflicting implicit collations.
+    pub(in crate::bind) fn assign_targets(
+        &mut self,
+        targets: &mut [Target],
+        (sort, distinct): (&[SortKey], bool),
+        group: &mut [Expr],
+    ) -> Result<Vec<Collation>> {
+        let mut collations = Vec::with_capacity(targets.len());
+        for (at, target) in targets.iter_mut().enumerate() {
+            let is_sorted = sort.iter().any(|key| usize::from(key.target) == at)
+                || (distinct && !target.hidden)
+                || group.contains(&target.expr);
+            let derived = self.assign(&mut target.expr)?;
+            if is_sorted {
+                self.check_sorted(derived)?;
+            }
+            collations.push(derived.collation());
+        }
+        for key in group {
+            let derived = self.assign(key)?;
+            self.check_sorted(derived)?;
+        }
+        Ok(collations)
+    }
+
+    fn check_sorted(&self, derived: Derivation) -> Result<()> {
+        let Derivation::Conflict(first, second, place) = derived else { return Ok(()) };
+        let message = format!(
+            "collation mismatch between implicit collations \"{}\" and \"{}\"",
+            first.name(),
+            second.name()
+        );
+        let hint = "You can choose the collation by applying the COLLATE clause to one or both expressions.";
+        Err(self.error(sqlstate::COLLATION_MISMATCH, place, message).with_hint(hint))
+    }
+
+    /// Assigns collations to join conditions.
+    ///
+    /// # Errors
+    /// As `assign_each`.
+    pub(in crate::bind) fn assign_joins(&mut self, trees: &mut [JoinTree]) -> Result<()> {
+        for tree in trees {
+            if let JoinTree::Join { left, right, on, .. } = tree {
+                self.assign_joins(std::slice::from_mut(left))?;
+                self.assign_joins(std::slice::from_mut(right))?;
+                self.assign_each(on)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn assign(&mut self, expr: &mut Expr) -> Result<Derivation> {
+        let inputs = match &mut expr.kind {
+            ExprKind::Collate(collate, of) => {
+                self.assign(of)?;
+                return Ok(match collate.location {
+                    Some(location) => Derivation::Explicit(collate.collation, location),
+                    None => Derivation::Implicit(collate.collation, -1),
+                });
+            }
+            ExprKind::Column { relation, attnum } => {
+                let (relation, attnum) = (*relation, *attnum);
+                let columns = self.ranges.get(&relation).map(|range| &range.columns);
+                let column = columns.and_then(|columns| columns.get(usize::from(attnum) - 1));
+                let collation = column.map_or(Collation::Default, |column| column.collation);
+                // The texts of the system catalogs sort by bytes in every database.
+                let is_of_system = of_type(expr.ty) == Some(Collation::C)
+                    || column.is_some_and(|it| (1..FIRST_USER_OID).contains(&it.origin.0));
+                let collation = match resolved(self, collation) {
+                    own if own != collation && is_of_system => Collation::C,
+                    Collation::Default if expr.ty == TypeId::NAME => Collation::C,
+                    own => own,
+                };
+                let place = self.used_at(relation, attnum);
+                let derived = Derivation::Implicit(collation, place);
+                return Ok(if is_collatable(expr.ty) { derived } else { Derivation::None });
+            }
+            ExprKind::AggregateRef(at) => self.assign_aggregate(usize::from(*at))?,
+            // The outer values of a subquery are not compared with each other.
+            ExprKind::Subquery(subquery) => {
+                let outer = subquery.nested.outer.iter_mut().map(|outer| &mut outer.value);
+                self.assign_each(outer)?;
+                self.subquery_collations
+                    .get(&subquery.number)
+                    .map_or(Derivation::None, |it| Derivation::Implicit(*it, -1))
+            }
+            _ => {
+                let inputs = self.assign_operands(expr)?;
+                of_domain_cast(self, expr).map_or(inputs, |it| Derivation::Implicit(it, -1))
+            }
+        };
+        if let Derivation::Conflict(..) = inputs
+            && let Some(what) = compares(expr)
+        {
+            return Err(indeterminate(what));
+        }
+        clauses::check_returned_rows(self, expr)?;
+        operations::adapt(expr, resolved(self, inputs.collation()))?;
+        Ok(match (of_type(expr.ty), inputs) {
+            (None, _) => Derivation::None,
+            (Some(of_type), Derivation::None) => Derivation::Implicit(resolved(self, of_type), -1),
+            (Some(_), inputs) => inputs,
+        })
+    }
+
+    /// The combined derivation of an expression's operands.
+    fn assign_operands(&mut self, expr: &mut Expr) -> Result<Derivation> {
+        let mut inputs = Ok(Derivation::None);
+        expr.for_each_operand_mut(&mut |operand| {
+            if let Ok(before) = inputs {
+                inputs = self.assign(operand).and_then(|derived| self.met(before, derived));
+            }
+        });
+        inputs
+    }
+
+    /// The combined derivation of an aggregate's arguments. Its FILTER and extra sort keys are
+    /// independent.
+    fn assign_aggregate(&mut self, at: usize) -> Result<Derivation> {
+        let known = self.level.aggregates.get(at).expect("the aggregate exists");
+        let mut aggregate = known.clone();
+        let inputs = self.assign_parts(&mut aggregate);
+        let procedure = aggregate.procedure;
+        *self.level.aggregates.get_mut(at).expect("the aggregate exists") = aggregate;
+        match inputs? {
+            Derivation::Conflict(..) if is_extreme(procedure) => {
+                Err(indeterminate("string comparison"))
+            }
+            inputs => Ok(inputs),
+        }
+    }
+
+    fn assign_parts(&mut self, aggregate: &mut Aggregate) -> Result<Derivation> {
+        let Aggregate { arguments, keys, sort, filter, distinct, .. } = aggregate;
+        let mut inputs = Derivation::None;
+        for (at, argument) in arguments.iter_mut().enumerate() {
+            let derived = self.assign(argument)?;
+            if *distinct || sort.iter().any(|key| usize::from(key.target) == at) {
+                self.check_sorted(derived)?;
+            }
+            inputs = self.met(inputs, derived)?;
+        }
+        for key in keys {
+            let derived = self.assign(key)?;
+            self.check_sorted(derived)?;
+        }
+        self.assign_each(filter)?;
+        Ok(inputs)
+    }
+
+    /// Combines the derivations of two operands.
+    fn met(&self, before: Derivation, derived: Derivation) -> Result<Derivation> {
+        use Derivation::{Conflict, Explicit, Implicit, None};
+        Ok(match (before, derived) {
+            (Explicit(first, _), Explicit(second, location)) if first != second => {
+                let message = format!(
+                    "collation mismatch between explicit collations \"{}\" and \"{}\"",
+                    first.name(),
+                    second.name()
+                );
+                return Err(self.error(sqlstate::COLLATION_MISMATCH, location, message));
+            }
+            (Explicit(..), _) | (_, None) | (Conflict(..), Conflict(..) | Implicit(..)) => before,
+            (_, Explicit(..) | Conflict(..)) | (None, _) => derived,
+            (Implicit(first, _), Implicit(second, place)) => {
+                if first == second || second.is_default() {
+                    before
+                } else if first.is_default() {
+                    derived
+                } else {
+                    Conflict(first, second, place)
+                }
+            }
+        })
+    }
+}
+
+/// The collation of a cast to a domain that has one of its own.
+pub(in crate::bind) fn of_domain_cast(binder: &Binder<'_>, expr: &Expr) -> Option<Collation> {
+    let ExprKind::Call(catalog::DOMAIN_CAST, arguments) = &expr.kind else { return None };
+    let ExprKind::Const(phantom_types::Datum::Oid(domain)) = arguments.get(1)?.kind else {
+        return None;
+    };
+    Some(binder.context.catalog.domain_column(domain)?.collation).filter(|it| !it.is_default())
+}
+
+/// The name of the operation for errors, if the expression needs a collation. LIKE, `||` and most
+/// functions do not.
+fn compares(expr: &Expr) -> Option<&'static str> {
+    match &expr.kind {
+        ExprKind::Call(procedure, _) => {
+            let is_comparison = |name| matches!(name, "=" | "<>" | "<" | "<=" | ">" | ">=");
+            let mut rows = catalog::OPERATORS.iter().filter(|row| row.procedure == *procedure);
+            let declared = catalog::procedure(*procedure).and_then(|row| row.properties.collated);
+            declared
+                .or_else(|| rows.any(|row| is_comparison(row.name)).then_some("string comparison"))
+        }
+        ExprKind::Distinct(..)
+        | ExprKind::NullIf(..)
+        | ExprKind::Extreme { .. }
+        | ExprKind::In { .. }
+        | ExprKind::AnyOf { .. } => Some("string comparison"),
+        _ => None,
+    }
+}
+
+/// Whether an aggregate is `max` or `min`.
+fn is_extreme(procedure: u32) -> bool {
+    ["max", "min"].iter().any(|name| builtin::aggregates(name).any(|row| row.oid == procedure))
+}
+
+fn indeterminate(what: &str) -> Error {
+    let message = format!("could not determine which collation to use for {what}");
+    Error::new(sqlstate::INDETERMINATE_COLLATION, message)
+        .with_hint("Use the COLLATE clause to set the collation explicitly.")
+}
+
+/// Removes COLLATE from a query, once the function variants have been chosen.
+pub(in crate::bind) fn strip(query: &mut Query) {
+    query.for_each_expr_mut(&mut strip_from);
+    query.for_each_query_mut(&mut strip);
+}
+
+/// Removes COLLATE from one expression.
+pub(in crate::bind) fn strip_from(expr: &mut Expr) {
+    while let ExprKind::Collate(_, of) = &mut expr.kind {
+        let stand_in = Expr { kind: ExprKind::Previous, ty: of.ty, typmod: of.typmod };
+        *expr = std::mem::replace(of, stand_in);
+    }
+    expr.for_each_operand_mut(&mut strip_from);
+}

@@ -1,0 +1,114 @@
+//! Field selection from a function's row in a select list: `(jsonb_each(j)).key`.
+//!
+//! Such a row is no value. A subquery in FROM that outputs it gets one column per
+//! field instead, under an internal name that `(column).field` resolves to. Drivers use this to
+//! introspect indexes.
+
+use std::borrow::Cow;
+
+use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_ir::bound::Expr;
+
+use crate::bind::names::column_name;
+use crate::bind::query::rows::set_named;
+use crate::bind::{Binder, inner, string_of};
+
+/// Separates a row's name from a field's name. It is a Unicode noncharacter, reserved for internal
+/// use.
+const SEPARATOR: char = '\u{FDD0}';
+
+/// The name of the row that a column is a field of, if it is one.
+pub(in crate::bind) fn row_of(column: &str) -> Option<&str> {
+    column.split_once(SEPARATOR).map(|(row, _)| row)
+}
+
+/// A FROM subquery with its row-valued targets expanded into fields. If columns may be referenced
+/// by position, the query is unchanged, and its row values are refused later.
+pub(in crate::bind) fn with_fields(range: &protobuf::RangeSubselect) -> Cow<'_, Node> {
+    let node = inner(range.subquery.as_deref()).expect("the grammar gives a query");
+    let Node::SelectStmt(select) = node else { return Cow::Borrowed(node) };
+    let clauses = [&select.sort_clause, &select.group_clause, &select.distinct_clause];
+    let mut by_place = clauses.into_iter().chain(range.alias.iter().map(|alias| &alias.colnames));
+    if by_place.any(|of| !of.is_empty()) || select.target_list.iter().all(|it| apart(it).is_none())
+    {
+        return Cow::Borrowed(node);
+    }
+    let mut select = select.clone();
+    let targets = std::mem::take(&mut select.target_list).into_iter();
+    select.target_list = targets.flat_map(|it| apart(&it).unwrap_or_else(|| vec![it])).collect();
+    Cow::Owned(Node::SelectStmt(select))
+}
+
+/// A target for each field, if a target is a row.
+fn apart(target: &protobuf::Node) -> Option<Vec<protobuf::Node>> {
+    let Node::ResTarget(target) = inner(Some(target))? else { return None };
+    let value @ Node::FuncCall(call) = inner(target.val.as_deref())? else { return None };
+    let fields = fields_of(call)?;
+    let row = if target.name.is_empty() { column_name(value) } else { target.name.clone() };
+    let of_field = |field: &str| {
+        let value =
+            protobuf::AIndirection { arg: target.val.clone(), indirection: vec![word(field)] };
+        let val = Some(Box::new(wrapped(Node::AIndirection(Box::new(value)))));
+        let name = format!("{row}{SEPARATOR}{field}");
+        wrapped(Node::ResTarget(Box::new(protobuf::ResTarget { name, val, ..Default::default() })))
+    };
+    Some(fields.into_iter().map(of_field).collect())
+}
+
+/// The column names of a set-returning function with several columns.
+fn fields_of(call: &protobuf::FuncCall) -> Option<Vec<&'static str>> {
+    let columns = set_named(call)?.columns;
+    (columns.len() > 1).then(|| columns.iter().map(|(name, _)| *name).collect())
+}
+
+fn word(text: &str) -> protobuf::Node {
+    wrapped(Node::String(protobuf::String { sval: text.to_owned() }))
+}
+
+fn wrapped(node: Node) -> protobuf::Node {
+    protobuf::Node { node: Some(node) }
+}
+
+impl Binder<'_> {
+    /// Binds `(row).field`; `None` for anything else.
+    ///
+    /// # Errors
+    /// `42703` for a field that the function does not return.
+    pub(in crate::bind) fn field(&mut self, of: &protobuf::AIndirection) -> Result<Option<Expr>> {
+        let [field] = of.indirection.as_slice() else { return Ok(None) };
+        let Some(field) = string_of(field) else { return Ok(None) };
+        match inner(of.arg.as_deref()) {
+            Some(Node::FuncCall(call)) => {
+                let Some(fields) = fields_of(call) else { return self.field_of_call(call, field) };
+                let Some(at) = fields.iter().position(|name| *name == field) else {
+                    let message =
+                        format!("could not identify column \"{field}\" in record data type");
+                    return Err(self.error(sqlstate::UNDEFINED_COLUMN, call.location, message));
+                };
+                self.listed_call(call, Some(at)).map(Some)
+            }
+            Some(Node::ParamRef(_)) => self.field_of_row(of, field),
+            Some(Node::ColumnRef(column)) => {
+                if let Some(value) = self.field_of_row(of, field)? {
+                    return Ok(Some(value));
+                }
+                let mut column = column.clone();
+                let last = column.fields.pop();
+                let Some(row) = last.as_ref().and_then(string_of) else { return Ok(None) };
+                column.fields.push(word(&format!("{row}{SEPARATOR}{field}")));
+                // Ignore the error here, so that the reported one uses the name as written.
+                Ok(self.column_reference(&column).ok())
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// The error for an unresolved column: `error`, or "unsupported" if the name is a row value.
+    pub(in crate::bind) fn unless_row(&self, name: Option<&str>, error: Error) -> Error {
+        let mut columns = self.scopes().flat_map(|scope| &scope.visible);
+        let is_row = name.is_some() && columns.any(|column| row_of(&column.name) == name);
+        if is_row { Error::unsupported("a row value") } else { error }
+    }
+}

@@ -1,0 +1,574 @@
+//! Expressions: one function for each form of the grammar.
+
+pub(super) mod aggregate;
+pub(super) mod array;
+mod between;
+mod citext;
+pub mod coerce;
+pub mod collation;
+mod comparison;
+pub(super) mod composites;
+pub mod domain_arrays;
+pub mod domains;
+pub(super) mod fields;
+mod frame;
+mod function;
+mod hypothetical;
+mod identity;
+pub(super) mod operator;
+pub(in crate::bind) mod parts;
+pub(super) mod percentile;
+pub mod polymorphic;
+mod query_row;
+mod records;
+mod row_values;
+pub(super) mod sql_json;
+mod sublink;
+mod subscripts;
+mod whole_rows;
+mod window;
+
+use pg_query::protobuf::a_const::Val;
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{
+    self, AExprKind, BoolExprType, BoolTestType, MinMaxOp, NullTestType, SqlValueFunctionOp,
+};
+use phantom_base::{Result, sqlstate};
+use phantom_ir::bound::{Expr, ExprKind, Test};
+use phantom_types::{Datum, NO_TYPMOD, Numeric, TypeId};
+
+use super::expr::coerce::Context;
+use super::view::row_labels;
+use super::{Binder, inner, names, strings_of, words};
+use crate::bind::calls::builtin::call_by_name;
+use crate::bind::calls::extensions;
+use crate::bind::rewrite::bounds;
+use crate::bind::routines::once::with_subjects_once;
+use crate::bind::stored::{checks, domain_rules, formulas, generation};
+use crate::bind::user_types::is_kept;
+
+impl Binder<'_> {
+    /// Binds an expression. Untyped literals and parameters get type `unknown`, and hold their
+    /// position in the text in place of a modifier, because their errors arise only when they are
+    /// typed.
+    ///
+    /// Parameter types are inferred from their first use, so operands and clauses must everywhere
+    /// be bound in PostgreSQL's order.
+    pub fn expr(&mut self, node: &Node) -> Result<Expr> {
+        let bound = match node {
+            Node::AConst(constant) => self.constant(constant),
+            Node::ColumnRef(column) => self.column_or_row(node, column),
+            Node::RowExpr(_) => self.row_constructor(node),
+            Node::ParamRef(parameter) => self.parameter(parameter.number, parameter.location),
+            Node::AExpr(expr) => self.operator_expression(expr),
+            Node::BoolExpr(expr) => self.bool_expression(expr),
+            Node::TypeCast(cast) => self.type_cast(node, cast),
+            Node::FuncCall(call) => self.function_call(call).inspect(|it| self.seen.note_call(it)),
+            Node::GroupingFunc(call) => self.grouping_call(call),
+            Node::MergeSupportFunc(call) => super::dml::merge::merge_action(self, call.location),
+            Node::NullTest(test) => self.null_test(test),
+            Node::BooleanTest(test) => self.boolean_test(test),
+            Node::CaseExpr(case) => self.without_sets("CASE", |binder| binder.case(case)),
+            Node::CoalesceExpr(coalesce) => {
+                let bind =
+                    |binder: &mut Self| binder.alike(&coalesce.args, "COALESCE", coalesce.location);
+                // The views of earlier releases may have sets here.
+                let of = if self.views.is_empty() {
+                    self.without_sets("COALESCE", bind)
+                } else {
+                    bind(self)
+                }?;
+                let (ty, typmod) = common_shape(&of);
+                Ok(Expr { kind: ExprKind::Coalesce(of), ty, typmod })
+            }
+            Node::MinMaxExpr(extreme) => {
+                let greatest = extreme.op() == MinMaxOp::IsGreatest;
+                let context = if greatest { "GREATEST" } else { "LEAST" };
+                let of = self.alike(&extreme.args, context, extreme.location)?;
+                let (ty, typmod) = common_shape(&of);
+                Ok(Expr { kind: ExprKind::Extreme { greatest, of }, ty, typmod })
+            }
+            Node::SqlvalueFunction(function) if self.keeps_keywords => {
+                let asked = self.dependencies.asks_session;
+                let value = self.sql_value_function(function)?;
+                self.dependencies.asks_session = asked;
+                Ok(Expr { kind: ExprKind::Param(function.op() as u16), ..value })
+            }
+            Node::SqlvalueFunction(function) => self.sql_value_function(function),
+            Node::CollateClause(collate) => self.collate(collate),
+            Node::SubLink(link) if self.is_kept() => {
+                let clause = self.level.no_aggregates_in.unwrap_or_default().trim_end_matches('s');
+                let message = format!("cannot use subquery in {clause}");
+                Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, link.location, message))
+            }
+            Node::SubLink(link) => {
+                self.sublink_depths.push(self.outer.len());
+                let bound = self.not_recursive(("a subquery", true), |binder| binder.sublink(link));
+                self.sublink_depths.pop();
+                let mut bound = bound?;
+                self.pass_aggregates(&mut bound);
+                Ok(bound)
+            }
+            Node::AArrayExpr(array) => self.array(array, None),
+            Node::AIndirection(indirection) => self.subscripts(indirection),
+            Node::SetToDefault(default) => Err(self.error(
+                sqlstate::SYNTAX_ERROR,
+                default.location,
+                "DEFAULT is not allowed in this context",
+            )),
+            other => sql_json::bind(self, other),
+        };
+        if let Ok(bound) = &bound {
+            self.dependencies.additions |= bound.own_additions();
+        }
+        bound
+    }
+
+    /// Whether the expression being bound is stored with a table and may read only one of its rows.
+    pub(super) fn is_kept(&self) -> bool {
+        let clause = self.level.no_aggregates_in;
+        clause.is_some_and(|it| {
+            [
+                bounds::KEY_CLAUSE,
+                checks::WHERE,
+                formulas::EXPRESSIONS,
+                formulas::PREDICATES,
+                formulas::STATISTICS,
+                generation::CLAUSE,
+            ]
+            .contains(&it)
+        })
+    }
+
+    /// Whether the expression being bound is the default of a column.
+    pub(super) fn is_default(&self) -> bool {
+        self.level.no_aggregates_in == Some("DEFAULT expressions")
+    }
+
+    /// Binds an operand that the grammar always supplies.
+    pub(super) fn child(&mut self, node: Option<&protobuf::Node>) -> Result<Expr> {
+        let node = inner(node).expect("the grammar gives this operand");
+        self.expr(node)
+    }
+
+    /// Binds an expression that must be boolean: WHERE, ON, HAVING, FILTER.
+    pub fn condition(
+        &mut self,
+        node: &Node,
+        clause: &'static str,
+        no_aggregates: &'static str,
+    ) -> Result<Expr> {
+        let outer = self.level.no_aggregates_in;
+        if !no_aggregates.is_empty() {
+            self.level.no_aggregates_in = Some(no_aggregates);
+        }
+        let place = if no_aggregates.is_empty() { clause } else { no_aggregates };
+        let around = self.level.no_windows_in.replace(place);
+        let bound = self.without_sets(place, |binder| binder.expr(node));
+        self.level.no_windows_in = around;
+        let bound = bound.and_then(|bound| self.boolean(bound, clause, location_of(node)));
+        self.level.no_aggregates_in = outer;
+        bound
+    }
+
+    fn constant(&self, constant: &protobuf::AConst) -> Result<Expr> {
+        if constant.isnull {
+            return Ok(Expr::constant(Datum::Null, TypeId::UNKNOWN));
+        }
+        Ok(match &constant.val {
+            // The parser's protobuf message omits 0, which is the default value.
+            None => Expr::constant(Datum::Int4(0), TypeId::INT4),
+            Some(Val::Ival(value)) => Expr::constant(Datum::Int4(value.ival), TypeId::INT4),
+            Some(Val::Fval(value)) => self.at(constant.location, number(&value.fval))?,
+            Some(Val::Boolval(value)) => Expr::constant(Datum::Bool(value.boolval), TypeId::BOOL),
+            Some(Val::Sval(value)) => Expr {
+                typmod: constant.location,
+                ..Expr::constant(Datum::text(&value.sval), TypeId::UNKNOWN)
+            },
+            Some(Val::Bsval(value)) => {
+                let (ty, eval) = (TypeId::BIT, self.context.eval);
+                let bits = phantom_types::format::read_text(ty, NO_TYPMOD, &value.bsval, eval);
+                Expr::constant(self.at(constant.location, bits)?, ty)
+            }
+        })
+    }
+
+    fn parameter(&mut self, shown: i32, location: i32) -> Result<Expr> {
+        if let Some(variable) = self.positional_variable(shown) {
+            return self.at(location, variable);
+        }
+        let number = usize::try_from(shown).unwrap_or(0);
+        if number == 0 || number > phantom_ir::bound::PARAMETERS_MAX {
+            let message = format!("there is no parameter ${shown}");
+            return Err(self.error(sqlstate::UNDEFINED_PARAMETER, location, message));
+        }
+        if self.parameters.len() < number {
+            self.parameters.resize(number, None);
+        }
+        let index = number - 1;
+        let known = self.parameters.get(index).copied().flatten();
+        let index = u16::try_from(index).expect("PARAMETERS_MAX fits");
+        let (ty, typmod) = known.map_or((TypeId::UNKNOWN, location), |ty| (ty, NO_TYPMOD));
+        let value = Expr { kind: ExprKind::Param(index), ty, typmod };
+        match self.parameter_domains.get(&(number - 1)).copied().filter(|it| it.is_declared) {
+            Some(domain) => super::stored::domain_rules::as_domain(self, Some(value), domain.oid),
+            None => super::stored::nested_domains::checked_fields(self, value),
+        }
+    }
+
+    /// Copies a bound operand as if it were bound now, since a parameter may have been typed
+    /// meanwhile.
+    ///
+    /// # Errors
+    /// As `copy`.
+    pub(super) fn again(&mut self, bound: &Expr) -> Result<Expr> {
+        if let ExprKind::Param(index) = bound.kind
+            && bound.ty == TypeId::UNKNOWN
+            && let Some(ty) = self.parameters.get(usize::from(index)).copied().flatten()
+        {
+            return Ok(Expr { kind: ExprKind::Param(index), ty, typmod: NO_TYPMOD });
+        }
+        self.copy(bound)
+    }
+
+    fn operator_expression(&mut self, expr: &protobuf::AExpr) -> Result<Expr> {
+        let words = strings_of(&expr.name);
+        match names::qualified(&words, self.database())? {
+            (None | Some("pg_catalog"), name) => return self.named_operator(name, expr),
+            // The only operators in `public` are those of extensions.
+            (Some("public"), name) if extensions::has_operator(name) => {
+                let bound = self.named_operator(name, expr)?;
+                let is_own = |it: &Expr| match it.kind {
+                    ExprKind::Call(procedure, _) | ExprKind::AnyOf { procedure, .. } => {
+                        phantom_types::catalog::is_of_extension(procedure)
+                    }
+                    _ => false,
+                };
+                if bound.any(&mut |it| is_own(it) || it.ty.is_of_extension() && !it.ty.is_array()) {
+                    return Ok(bound);
+                }
+            }
+            (Some(schema), _) => self.at(expr.location, self.check_schema(schema))?,
+        }
+        Err(self.no_operator_in(&words.join("."), expr)?)
+    }
+
+    fn named_operator(&mut self, name: &str, expr: &protobuf::AExpr) -> Result<Expr> {
+        match expr.kind() {
+            AExprKind::AexprOp
+            | AExprKind::AexprLike
+            | AExprKind::AexprIlike
+            | AExprKind::AexprSimilar => {
+                if expr.lexpr.is_none() {
+                    let operand = self.child(expr.rexpr.as_deref())?;
+                    return self.unary_operator(name, operand, expr.location);
+                }
+                if let Some(compared) = self.row_comparison(name, expr)? {
+                    return Ok(compared);
+                }
+                let left = self.child(expr.lexpr.as_deref())?;
+                let right = self.child(expr.rexpr.as_deref())?;
+                self.binary_operator(name, left, right, expr.location)
+            }
+            AExprKind::AexprIn => self.in_list(expr, name == "<>"),
+            AExprKind::AexprBetween
+            | AExprKind::AexprNotBetween
+            | AExprKind::AexprBetweenSym
+            | AExprKind::AexprNotBetweenSym => between::between(self, expr),
+            AExprKind::AexprDistinct | AExprKind::AexprNotDistinct => self.distinct(expr),
+            AExprKind::AexprNullif => {
+                let (equal, left, right) = self.equality(expr)?;
+                let (ty, typmod) = (left.ty, left.typmod);
+                let kind = ExprKind::NullIf(equal, Box::new(left), Box::new(right));
+                Ok(Expr { kind, ty, typmod })
+            }
+            AExprKind::AexprOpAny | AExprKind::AexprOpAll => self.any_of(name, expr),
+            AExprKind::Undefined => {
+                Err(self.unsupported(expr.location, format!("operator {name}")))
+            }
+        }
+    }
+
+    fn bool_expression(&mut self, expr: &protobuf::BoolExpr) -> Result<Expr> {
+        let clause = match expr.boolop() {
+            BoolExprType::OrExpr => "OR",
+            BoolExprType::NotExpr => "NOT",
+            _ => "AND",
+        };
+        let mut of = Vec::with_capacity(expr.args.len());
+        for operand in &expr.args {
+            let node = inner(Some(operand)).expect("the grammar gives operands");
+            let bound = self.expr(node)?;
+            of.push(self.boolean(bound, clause, location_of(node))?);
+        }
+        Ok(match expr.boolop() {
+            BoolExprType::OrExpr => Expr::condition(ExprKind::Or(of)),
+            BoolExprType::NotExpr => not(of.pop().expect("NOT has one operand")),
+            _ => Expr::condition(ExprKind::And(of)),
+        })
+    }
+
+    fn type_cast(&mut self, node: &Node, cast: &protobuf::TypeCast) -> Result<Expr> {
+        if let Some(record) = composites::cast_record(self, node)? {
+            return Ok(record);
+        }
+        if let Some(checked) = domain_rules::domain_cast(self, cast)? {
+            return Ok(checked);
+        }
+        let name = cast.type_name.as_ref().expect("the grammar gives a cast its type");
+        let (ty, typmod) = self.resolve_type(name)?;
+        let mut value = match inner(cast.arg.as_deref()) {
+            Some(Node::AArrayExpr(array)) if ty.is_array() && !ty.is_vector() => {
+                let value = self.array(array, Some((ty, typmod)))?;
+                return Ok(domains::without_domain(self, value));
+            }
+            _ => self.child(cast.arg.as_deref())?,
+        };
+        let location = inner(cast.arg.as_deref()).map_or(cast.location, location_of);
+        let location = if value.ty == TypeId::UNKNOWN { location } else { cast.location };
+        if is_kept(name)
+            && value.ty == TypeId::UNKNOWN
+            && let ExprKind::Const(Datum::Text(text)) = &value.kind
+        {
+            if !ty.has_rows() {
+                return self.label(ty, text, true);
+            }
+            if let Some(text) = row_labels::of_positions(self.context.catalog, ty, text) {
+                value.kind = ExprKind::Const(Datum::text(&text));
+            }
+        }
+        let value = self.coerce(value, ty, typmod, Context::Explicit, location)?;
+        // A cast to the base type changes nothing but the domain.
+        Ok(domains::without_domain(self, value))
+    }
+
+    fn null_test(&mut self, test: &protobuf::NullTest) -> Result<Expr> {
+        let is_not = test.nulltesttype() == NullTestType::IsNotNull;
+        if let Some(tested) = self.row_null_test(inner(test.arg.as_deref()), is_not)? {
+            return Ok(tested);
+        }
+        let value = self.child(test.arg.as_deref())?;
+        if value.ty.is_row() {
+            return Ok(composites::row_is_null(value, !is_not));
+        }
+        let is_null = is_null_test(value);
+        Ok(if is_not { not(is_null) } else { is_null })
+    }
+
+    fn boolean_test(&mut self, test: &protobuf::BooleanTest) -> Result<Expr> {
+        let (what, negated, clause) = match test.booltesttype() {
+            BoolTestType::IsNotTrue => (Test::True, true, "IS NOT TRUE"),
+            BoolTestType::IsFalse => (Test::False, false, "IS FALSE"),
+            BoolTestType::IsNotFalse => (Test::False, true, "IS NOT FALSE"),
+            BoolTestType::IsUnknown => (Test::Unknown, false, "IS UNKNOWN"),
+            BoolTestType::IsNotUnknown => (Test::Unknown, true, "IS NOT UNKNOWN"),
+            _ => (Test::True, false, "IS TRUE"),
+        };
+        let value = self.child(test.arg.as_deref())?;
+        let location = inner(test.arg.as_deref()).map_or(test.location, location_of);
+        let value = self.boolean(value, clause, location)?;
+        let is = Expr::condition(ExprKind::Is(what, Box::new(value)));
+        Ok(if negated { not(is) } else { is })
+    }
+
+    fn case(&mut self, case: &protobuf::CaseExpr) -> Result<Expr> {
+        let subject = match inner(case.arg.as_deref()) {
+            None => None,
+            Some(node) => {
+                let bound = self.expr(node)?;
+                let bound = self.settle(bound, location_of(node))?;
+                Some(self.case_subject(bound)?)
+            }
+        };
+        let mut conditions = Vec::with_capacity(case.args.len());
+        let mut values = Vec::with_capacity(case.args.len() + 1);
+        for when in &case.args {
+            let Some(Node::CaseWhen(when)) = inner(Some(when)) else {
+                return Err(self.unsupported(case.location, words::of(inner(Some(when)))));
+            };
+            let condition = self.child(when.expr.as_deref())?;
+            conditions.push(match &subject {
+                None => {
+                    let location = inner(when.expr.as_deref()).map_or(when.location, location_of);
+                    self.boolean(condition, "CASE/WHEN", location)?
+                }
+                Some(subject) => {
+                    let subject = self.again(subject)?;
+                    self.binary_operator("=", subject, condition, when.location)?
+                }
+            });
+            let location = inner(when.result.as_deref()).map_or(when.location, location_of);
+            values.push((self.child(when.result.as_deref())?, location));
+        }
+        let mut otherwise = match inner(case.defresult.as_deref()) {
+            None => Expr::constant(Datum::Null, TypeId::UNKNOWN),
+            Some(node) => self.expr(node)?,
+        };
+        // PostgreSQL considers the type of ELSE first.
+        let mut shapes: Vec<(&Expr, i32)> = vec![(&otherwise, case.location)];
+        shapes.extend(values.iter().map(|(value, location)| (value, *location)));
+        let ty = self.common_type(&shapes, "CASE")?;
+        let alternatives =
+            [&mut otherwise].into_iter().chain(values.iter_mut().map(|it| &mut it.0));
+        domain_arrays::convert_alternatives(self, ty, alternatives)?;
+        let otherwise = self.coerce(otherwise, ty, NO_TYPMOD, Context::Implicit, case.location)?;
+        let mut whens = Vec::with_capacity(values.len());
+        for (condition, (value, _)) in conditions.into_iter().zip(values) {
+            let value = self.coerce(value, ty, NO_TYPMOD, Context::Implicit, case.location)?;
+            whens.push((condition, value));
+        }
+        let same = whens.iter().all(|(_, value)| value.typmod == otherwise.typmod);
+        let typmod = if same { otherwise.typmod } else { NO_TYPMOD };
+        let kind = ExprKind::Case { whens, otherwise: Some(Box::new(otherwise)) };
+        let case = Expr { kind, ty, typmod };
+        match subject {
+            Some(subject) => with_subjects_once(self, vec![subject], case, false),
+            None => Ok(case),
+        }
+    }
+
+    /// Binds expressions and coerces them to their common type.
+    fn alike(
+        &mut self,
+        nodes: &[protobuf::Node],
+        context: &'static str,
+        location: i32,
+    ) -> Result<Vec<Expr>> {
+        let mut bound = Vec::with_capacity(nodes.len());
+        let mut locations = Vec::with_capacity(nodes.len());
+        for node in nodes {
+            bound.push(self.child(Some(node))?);
+            locations.push(inner(Some(node)).map_or(location, location_of));
+        }
+        let shapes: Vec<(&Expr, i32)> = bound.iter().zip(locations).collect();
+        let ty = self.common_type(&shapes, context)?;
+        domain_arrays::convert_alternatives(self, ty, &mut bound)?;
+        let mut of = Vec::with_capacity(bound.len());
+        for value in bound {
+            of.push(self.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?);
+        }
+        Ok(of)
+    }
+
+    fn sql_value_function(&mut self, function: &protobuf::SqlValueFunction) -> Result<Expr> {
+        use SqlValueFunctionOp as Op;
+        let op = function.op();
+        Ok(match op {
+            Op::SvfopCurrentDate => {
+                let now = call_by_name(self, "now", Vec::new(), function.location)?;
+                self.coerce(now, TypeId::DATE, NO_TYPMOD, Context::Explicit, function.location)?
+            }
+            Op::SvfopCurrentTimestamp => call_by_name(self, "now", Vec::new(), function.location)?,
+            Op::SvfopCurrentTimestampN => {
+                let now = call_by_name(self, "now", Vec::new(), function.location)?;
+                let typmod = function.typmod;
+                self.coerce(now, TypeId::TIMESTAMPTZ, typmod, Context::Explicit, function.location)?
+            }
+            Op::SvfopLocaltimestamp
+            | Op::SvfopLocaltimestampN
+            | Op::SvfopLocaltime
+            | Op::SvfopLocaltimeN => {
+                let is_time = matches!(op, Op::SvfopLocaltime | Op::SvfopLocaltimeN);
+                let ty = if is_time { TypeId::TIME } else { TypeId::TIMESTAMP };
+                let now = call_by_name(self, "now", Vec::new(), function.location)?;
+                self.coerce(now, ty, function.typmod, Context::Explicit, function.location)?
+            }
+            Op::SvfopCurrentTime | Op::SvfopCurrentTimeN => {
+                let now = call_by_name(self, "now", Vec::new(), function.location)?;
+                self.coerce(
+                    now,
+                    TypeId::TIMETZ,
+                    function.typmod,
+                    Context::Explicit,
+                    function.location,
+                )?
+            }
+            Op::SvfopCurrentRole | Op::SvfopCurrentUser | Op::SvfopUser => {
+                identity::current_user(self)
+            }
+            Op::SvfopSessionUser => identity::session_user(self),
+            Op::SvfopCurrentCatalog => Expr::constant(self.database().into(), TypeId::NAME),
+            Op::SvfopCurrentSchema => identity::current_schema(self),
+            Op::SqlvalueFunctionOpUndefined => {
+                let what = names::sql_value_function_name(op);
+                return Err(self.unsupported(function.location, what));
+            }
+        })
+    }
+}
+
+/// NOT.
+pub(super) fn not(of: Expr) -> Expr {
+    Expr::condition(ExprKind::Not(Box::new(of)))
+}
+
+/// IS NULL, of any type.
+pub(super) fn is_null_test(mut value: Expr) -> Expr {
+    if value.ty == TypeId::UNKNOWN && matches!(value.kind, ExprKind::Const(_)) {
+        value.typmod = NO_TYPMOD;
+    }
+    Expr::condition(ExprKind::Is(Test::Null, Box::new(value)))
+}
+
+/// A numeric literal that is too large for int4, or not an integer.
+fn number(text: &str) -> Result<Expr> {
+    if let Ok(value) = text.parse::<i32>() {
+        // The smallest int4 fits only once the minus sign is attached.
+        return Ok(Expr::constant(Datum::Int4(value), TypeId::INT4));
+    }
+    if let Ok(value) = text.parse::<i64>() {
+        return Ok(Expr::constant(Datum::Int8(value), TypeId::INT8));
+    }
+    Ok(Expr::constant(Datum::Numeric(Numeric::parse(text)?), TypeId::NUMERIC))
+}
+
+/// The type of equally typed branches, and their modifier if they all share it.
+fn common_shape(of: &[Expr]) -> (TypeId, i32) {
+    let first = of.first().expect("the expression has at least one branch");
+    let same = of.iter().all(|other| other.typmod == first.typmod);
+    (first.ty, if same { first.typmod } else { NO_TYPMOD })
+}
+
+/// The byte offset at which an expression starts; -1 if the parser gives none.
+pub fn location_of(node: &Node) -> i32 {
+    let leftmost = |operand: Option<&protobuf::Node>, own: i32| {
+        let operand = inner(operand).map_or(-1, location_of);
+        if operand >= 0 && (own < 0 || operand < own) { operand } else { own }
+    };
+    match node {
+        Node::AConst(node) => node.location,
+        Node::ColumnRef(node) => node.location,
+        Node::ParamRef(node) => node.location,
+        Node::AExpr(node) => leftmost(node.lexpr.as_deref(), node.location),
+        Node::BoolExpr(node) => leftmost(node.args.first(), node.location),
+        Node::TypeCast(node) => match inner(node.arg.as_deref()) {
+            // Such a literal becomes a constant of the type, at the literal's own position.
+            Some(Node::AConst(literal))
+                if literal.isnull || matches!(literal.val, Some(Val::Sval(_))) =>
+            {
+                literal.location
+            }
+            _ => leftmost(node.arg.as_deref(), node.location),
+        },
+        Node::FuncCall(node) => node.location,
+        Node::NullTest(node) => leftmost(node.arg.as_deref(), node.location),
+        Node::BooleanTest(node) => leftmost(node.arg.as_deref(), node.location),
+        Node::CaseExpr(node) => node.location,
+        Node::CoalesceExpr(node) => node.location,
+        Node::MinMaxExpr(node) => node.location,
+        Node::SqlvalueFunction(node) => node.location,
+        Node::CollateClause(node) => leftmost(node.arg.as_deref(), node.location),
+        Node::SubLink(node) => leftmost(node.testexpr.as_deref(), node.location),
+        Node::AArrayExpr(node) => node.location,
+        Node::AIndirection(node) => inner(node.arg.as_deref()).map_or(-1, location_of),
+        Node::RowExpr(node) => node.location,
+        Node::GroupingFunc(node) => node.location,
+        Node::GroupingSet(node) => node.location,
+        Node::XmlExpr(node) => node.location,
+        Node::XmlSerialize(node) => node.location,
+        Node::NamedArgExpr(node) => leftmost(node.arg.as_deref(), node.location),
+        Node::JsonFuncExpr(node) => node.location,
+        Node::JsonIsPredicate(node) => leftmost(node.expr.as_deref(), node.location),
+        _ => -1,
+    }
+}

@@ -1,0 +1,36 @@
+//! The columns that PostgreSQL 16 and 17 have added to the system catalogs. They can be named, but `*` leaves them out.
+
+use phantom_ir::bound::{Expr, Test};
+use phantom_types::catalog::MEMBERSHIP_OPTION;
+use phantom_types::{Datum, TypeId};
+
+use super::expr::not;
+use super::scope::Item;
+
+/// The value of such a column of an item.
+pub(super) fn value(item: &Item, name: &str) -> Option<Expr> {
+    let table = item.table.as_ref().filter(|it| it.schema == "pg_catalog")?;
+    let column = |name| item.column(name).ok().flatten();
+    let text = |it| Expr::constant(Datum::text(it), TypeId::TEXT);
+    // An outer join may have found no row.
+    let constant = |value: Expr| Some(value.only_if(not(column("oid")?.is(Test::Null))));
+
+    match (table.name.as_str(), name) {
+        ("pg_database", "datlocale") => column("daticulocale"),
+        ("pg_collation", "colllocale") => column("colliculocale"),
+        ("pg_database", "daticurules") | ("pg_collation", "collicurules") => {
+            Some(Expr::null(TypeId::TEXT))
+        }
+        ("pg_database", "dathasloginevt") | ("pg_subscription", "subfailover") => {
+            constant(Expr::truth(false))
+        }
+        ("pg_subscription", "subpasswordrequired" | "subrunasowner") => constant(Expr::truth(true)),
+        ("pg_subscription", "suborigin") => constant(text("any")),
+        ("pg_auth_members", "inherit_option" | "set_option") => {
+            let arguments =
+                vec![column("member")?, column("roleid")?, text(name.trim_end_matches("_option"))];
+            Some(Expr::call(MEMBERSHIP_OPTION, arguments, TypeId::BOOL))
+        }
+        _ => None,
+    }
+}

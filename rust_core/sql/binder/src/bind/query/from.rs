@@ -1,0 +1,481 @@
+//! FROM: tables, joins, and the scope that they make.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, JoinType};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_catalog::{NO_COLOCATION, Table, system};
+use phantom_ir::bound::{Expr, ExprKind, JoinKind, JoinTree, Relation};
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use super::nested::rename;
+use super::rows::is_lateral;
+use super::{citus_calls, sequences};
+use crate::bind::expr::coerce::Context;
+use crate::bind::expr::sql_json::json_table;
+use crate::bind::routines::bound_names;
+use crate::bind::scope::{Item, Range, RangeColumn, Scope, Visible};
+use crate::bind::{Binder, inner, names, string_of, view, words};
+use phantom_statement::schema::StepKind;
+
+/// The maximum number of tables in a query. Range table indexes have 16 bits.
+const RELATIONS_MAX: usize = 1_000;
+
+impl Binder<'_> {
+    /// Binds FROM and makes its scope the current one.
+    pub(in crate::bind) fn bind_from(&mut self, items: &[protobuf::Node]) -> Result<Vec<JoinTree>> {
+        let mut trees = Vec::with_capacity(items.len());
+        let mut scope = Scope::default();
+        let before = self.beside.len();
+        let is_lateral = items.iter().any(is_lateral);
+        let around = std::mem::replace(&mut self.level.siblings, is_lateral.then(Vec::new));
+        for item in items {
+            let (tree, part) = self.bind_from_item(inner(Some(item)))?;
+            self.level.siblings.iter_mut().for_each(|siblings| siblings.push(part.clone()));
+            scope = scope.beside(part)?;
+            trees.push(tree);
+        }
+        self.level.siblings = around;
+        self.beside.truncate(before);
+        self.level.scope = scope;
+        Ok(trees)
+    }
+
+    fn bind_from_item(&mut self, node: Option<&Node>) -> Result<(JoinTree, Scope)> {
+        let (tree, mut scope) = match node {
+            Some(Node::RangeVar(range)) => {
+                // A name is a stored table only if it is none of these, tried in order.
+                if let Some(common) = self.range_common(range)? {
+                    common
+                } else if let Some(changed) = self.range_transition(range)? {
+                    changed
+                } else if let Some(shown) = self.range_settings(range)? {
+                    shown
+                } else if let Some(stored) = crate::bind::large_objects::stored_range(self, range)?
+                {
+                    // Its columns are qualified like those of the system relation.
+                    let (tree, mut scope) = self.bind_from_item(Some(&stored))?;
+                    for schema in scope.items.iter_mut().filter_map(|it| it.schema.as_mut()) {
+                        "pg_catalog".clone_into(schema);
+                    }
+                    return Ok((tree, scope));
+                } else if let Some(sequence) = sequences::range_sequence(self, range)? {
+                    sequence
+                } else if let Some(view) = view::expand(self, range)? {
+                    view
+                } else {
+                    let table = self.range_variable(range)?;
+                    let (relation, scope) = self.table_scope(&table, range)?;
+                    (JoinTree::Relation(relation), scope)
+                }
+            }
+            Some(Node::RangeSubselect(range)) => self.range_subquery(range)?,
+            Some(Node::RangeFunction(range)) => match citus_calls::range_citus(self, range)? {
+                Some(relation) => relation,
+                None => match super::view_functions::bind(self, range)? {
+                    Some(view) => view,
+                    None => self.range_function(range)?,
+                },
+            },
+            Some(Node::JsonTable(table)) => json_table(self, table)?,
+            Some(Node::RangeTableSample(sample)) => {
+                let whole = self.bind_from_item(inner(sample.relation.as_deref()))?;
+                return self.sampled(sample, whole);
+            }
+            Some(Node::JoinExpr(join)) => return self.join(join),
+            absent => return Err(Error::unsupported(words::of(absent))),
+        };
+
+        let range = if let Some(Node::RangeVar(range)) = node { Some(range) } else { None };
+        if let Some(range) = range {
+            self.complete_item(range, &tree, &mut scope)?;
+        }
+        self.note_item(range, &scope);
+        if self.level.aliased_joins > 0 {
+            view::joins::add_dropped(self, &mut scope);
+        }
+        self.beside.extend(scope.items.iter().map(|item| item.name.clone()));
+        Ok((tree, scope))
+    }
+
+    /// Completes the FROM item of a named relation with its schema, and with column values that
+    /// must be computed at run time.
+    fn complete_item(
+        &mut self,
+        range: &protobuf::RangeVar,
+        tree: &JoinTree,
+        scope: &mut Scope,
+    ) -> Result<()> {
+        if let JoinTree::Relation(_) = tree {
+            return sequences::show_last_values(self, scope);
+        }
+        let is_common =
+            range.schemaname.is_empty() && self.common.iter().any(|it| it.name == range.relname);
+        if let (None, false, Some(item)) = (&range.alias, is_common, scope.items.first_mut()) {
+            let found = self.relation(&range.schemaname, &range.relname);
+            item.schema =
+                Some(found.map_or_else(|| "pg_catalog".to_owned(), |it| it.schema.clone()));
+        }
+        Ok(())
+    }
+
+    /// Looks a table up and adds it to the range table.
+    pub(in crate::bind) fn range_variable(
+        &mut self,
+        range: &protobuf::RangeVar,
+    ) -> Result<Arc<Table>> {
+        let table = self.look_up(range)?;
+        view::record_read(self, range, &table);
+        if !range.inh {
+            self.named_with_only.insert(self.relations.len() as u16);
+        }
+        self.add_relation(&table)?;
+        self.note_gathered_view(&table)?;
+        Ok(table)
+    }
+
+    /// Adds a table to the statement's relations and dependencies.
+    ///
+    /// # Errors
+    /// `54000` for too many tables.
+    pub fn add_relation(&mut self, table: &Table) -> Result<()> {
+        if self.relations.len() >= RELATIONS_MAX {
+            let message = format!("a query can use at most {RELATIONS_MAX} tables");
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        if let Some(owner) = view::reader(self) {
+            let relation = u16::try_from(self.relations.len()).expect("bounded by RELATIONS_MAX");
+            self.seen.owners.insert(relation, owner);
+        }
+        self.relations.push(Relation { table: table.oid, version: table.version });
+        Ok(())
+    }
+
+    /// The table of one of the statement's relations.
+    pub(in crate::bind) fn table_of(&self, relation: u16) -> Arc<Table> {
+        let table = self.context.catalog.table_by_oid(self.relations[usize::from(relation)].table);
+        Arc::clone(table.expect("a bound table is in the catalog snapshot"))
+    }
+
+    /// Whether a relation is the table whose rows a step of a schema change copies or validates.
+    pub fn is_maintained(&self, relation: u16) -> bool {
+        relation == 0 && self.step_kind().is_some_and(StepKind::covers_all_rows)
+    }
+
+    /// The statement's purpose, if it is a step with exemptions.
+    pub fn step_kind(&self) -> Option<StepKind> {
+        self.exemptions.as_ref().map(|it| it.kind)
+    }
+
+    /// Resolves the name of a relation that must exist.
+    pub fn look_up(&self, range: &protobuf::RangeVar) -> Result<Arc<Table>> {
+        let table = table_or_view(self, range)?;
+        if table.is_view() && table.colocation != NO_COLOCATION {
+            return Err(self.unsupported(range.location, "a view as the target of this statement"));
+        }
+        Ok(table)
+    }
+
+    /// # Errors
+    /// `0A000` for an unsupported system catalog.
+    fn refuse_absent(&self, schema: &str, range: &protobuf::RangeVar) -> Result<()> {
+        if system::named(schema, &range.relname).is_some() {
+            return Ok(());
+        }
+        let absent = names::refuse_system_catalog(schema, &range.relname);
+        self.at(range.location, absent)
+    }
+
+    /// The number and the scope of the table that was added to the range table last.
+    pub fn table_scope(
+        &mut self,
+        table: &Arc<Table>,
+        range: &protobuf::RangeVar,
+    ) -> Result<(u16, Scope)> {
+        let relation = u16::try_from(self.relations.len() - 1).expect("bounded by RELATIONS_MAX");
+        let alias = range.alias.as_ref();
+        let name = alias.map_or(&range.relname, |alias| &alias.aliasname);
+        let mut shown = Range::of_table(name, Arc::clone(table));
+        if let Some(alias) = alias.filter(|alias| !alias.colnames.is_empty()) {
+            let columns = (1..)
+                .zip(&mut shown.columns)
+                .filter(|(attnum, _)| view::takes_alias(self, table, *attnum));
+            let columns: Vec<&mut RangeColumn> = columns.map(|(_, column)| column).collect();
+            let mut renamed: Vec<RangeColumn> = columns.iter().map(|it| (**it).clone()).collect();
+            rename(&mut renamed, &alias.colnames, ("table", &alias.aliasname))?;
+            columns.into_iter().zip(renamed).for_each(|(column, new)| *column = new);
+            bound_names::note_leading(self, table, alias.colnames.len());
+        }
+        let scope = Scope::of(relation, &shown, alias.is_some());
+        self.ranges.insert(relation, shown);
+        Ok((relation, scope))
+    }
+
+    fn join(&mut self, join: &protobuf::JoinExpr) -> Result<(JoinTree, Scope)> {
+        let kind = match join.jointype() {
+            JoinType::JoinInner => JoinKind::Inner,
+            JoinType::JoinLeft | JoinType::JoinRight => JoinKind::Left,
+            JoinType::JoinFull => JoinKind::Full,
+            absent => return Err(Error::unsupported(words::join(absent))),
+        };
+        let is_right = join.jointype() == JoinType::JoinRight;
+        let has_aliases = join.alias.as_ref().is_some_and(|it| !it.colnames.is_empty());
+        self.level.aliased_joins += usize::from(has_aliases);
+        let (left, left_scope) =
+            self.join_side(join.larg.as_deref(), is_right || kind == JoinKind::Full)?;
+        let before = self.level.siblings.as_ref().map_or(0, Vec::len);
+        self.level.siblings.iter_mut().for_each(|siblings| siblings.push(left_scope.clone()));
+        let (right, right_scope) =
+            self.join_side(join.rarg.as_deref(), !is_right && kind != JoinKind::Inner)?;
+        self.level.siblings.iter_mut().for_each(|siblings| siblings.truncate(before));
+        self.level.aliased_joins -= usize::from(has_aliases);
+        if kind != JoinKind::Inner {
+            self.check_looking_back(join.jointype(), &left, &right)?;
+        }
+        let lacking = if is_right { &left_scope } else { &right_scope }.relations.clone();
+        let merged = if join.is_natural {
+            let names = left_scope.visible.iter().map(|visible| visible.name.clone());
+            names.filter(|name| right_scope.visible.iter().any(|v| v.name == *name)).collect()
+        } else {
+            join.using_clause.iter().filter_map(string_of).map(str::to_owned).collect::<Vec<_>>()
+        };
+        view::note_join(self, join, [&left_scope, &right_scope], &merged);
+        let (on, mut scope) = if merged.is_empty() {
+            let scope = left_scope.beside(right_scope)?;
+            match inner(join.quals.as_deref()) {
+                None => (None, scope),
+                Some(quals) => self.on_clause(quals, scope)?,
+            }
+        } else {
+            self.merge(join.jointype(), &merged, (left_scope, right_scope))?
+        };
+        if kind == JoinKind::Left {
+            scope.find_witnesses(on.as_ref(), &lacking);
+        }
+        // A right join becomes a left join with swapped sides. The scope keeps the written order.
+        let (left, right) = if is_right { (right, left) } else { (left, right) };
+        let tree = JoinTree::Join { kind, left: Box::new(left), right: Box::new(right), on };
+        Ok((tree, self.with_aliases(join, merged.len(), scope)?))
+    }
+
+    /// Applies `USING (..) AS name`, which names the first `merged` columns, and the alias of the whole join,
+    /// which hides the names inside it.
+    fn with_aliases(
+        &mut self,
+        join: &protobuf::JoinExpr,
+        merged: usize,
+        mut scope: Scope,
+    ) -> Result<Scope> {
+        let item = |alias: &protobuf::Alias, columns: &[Visible]| Item {
+            name: alias.aliasname.clone(),
+            aliased: true,
+            table: None,
+            schema: None,
+            witness: None,
+            may_lack: false,
+            is_scalar: false,
+            is_join: true,
+            columns: columns.to_vec(),
+            row_type: None,
+        };
+
+        if let Some(alias) = &join.join_using_alias {
+            let items = vec![item(alias, scope.visible.get(..merged).unwrap_or_default())];
+            scope = scope.beside(Scope { items, ..Scope::default() })?;
+        }
+
+        // The join's alias may rename the leading columns.
+        let Some(alias) = &join.alias else { return Ok(scope) };
+
+        let (name, count, given) = (&alias.aliasname, scope.visible.len(), alias.colnames.len());
+        if given > count {
+            let message = format!(
+                "join expression \"{name}\" has {count} columns available but {given} columns specified"
+            );
+            return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
+        }
+        if given > 0 {
+            bound_names::note_join(self, &scope);
+        }
+        for (column, new) in
+            scope.visible.iter_mut().zip(alias.colnames.iter().filter_map(string_of))
+        {
+            new.clone_into(&mut column.name);
+        }
+
+        self.note(|notes| match given {
+            0 => notes.fixed_names.extend(scope.visible.iter().map(|it| it.name.clone())),
+            _ => notes.joins.add_aliases(name, &scope),
+        });
+
+        if self.level.aliased_joins == 0 {
+            scope.visible.retain(|it| !view::joins::is_dropped(self, &it.value));
+        }
+
+        // From here on, the join is the only item in scope.
+        scope.items = vec![item(alias, &scope.visible)];
+        self.note_item(None, &scope);
+        self.beside.push(name.clone());
+        Ok(scope)
+    }
+
+    /// Binds one side of a join. `may_lack` marks the nullable side of an outer join.
+    fn join_side(
+        &mut self,
+        side: Option<&protobuf::Node>,
+        may_lack: bool,
+    ) -> Result<(JoinTree, Scope)> {
+        if !may_lack {
+            return self.bind_from_item(inner(side));
+        }
+        let bound = self
+            .not_recursive(("an outer join", false), |binder| binder.bind_from_item(inner(side)));
+        bound.map(|(tree, mut scope)| {
+            scope.items.iter_mut().for_each(|item| item.may_lack = true);
+            (tree, scope)
+        })
+    }
+
+    /// Binds ON in the join's scope, and returns the scope. Copying it for each join would take
+    /// quadratic time.
+    fn on_clause(&mut self, quals: &Node, scope: Scope) -> Result<(Option<Expr>, Scope)> {
+        let outer = std::mem::replace(&mut self.level.scope, scope);
+        let bound = self.condition(quals, "JOIN/ON", "JOIN conditions");
+        let scope = std::mem::replace(&mut self.level.scope, outer);
+        Ok((Some(bound?), scope))
+    }
+
+    /// Binds USING and NATURAL: an equality for each merged column, which is visible once
+    /// afterwards.
+    fn merge(
+        &mut self,
+        kind: JoinType,
+        names: &[String],
+        (left, right): (Scope, Scope),
+    ) -> Result<(Option<Expr>, Scope)> {
+        // Find each named column on both sides.
+        let mut sides = Vec::with_capacity(names.len());
+        for (at, name) in names.iter().enumerate() {
+            if names.iter().take(at).any(|before| before == name) {
+                let message =
+                    format!("column name \"{name}\" appears more than once in USING clause");
+                return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+            }
+            sides.push((merged_side(&left, name, "left")?, merged_side(&right, name, "right")?));
+        }
+
+        let mut conditions = Vec::with_capacity(names.len());
+        for (of_left, of_right) in &sides {
+            bound_names::note_column(self, of_left);
+            bound_names::note_column(self, of_right);
+            conditions.push(self.binary_operator("=", of_left.clone(), of_right.clone(), -1)?);
+        }
+
+        // The merged columns replace the originals, and come first.
+        let mut merged: Vec<Visible> = Vec::with_capacity(names.len());
+        for (name, (of_left, of_right)) in names.iter().zip(sides) {
+            let value = self.merged(kind, of_left, of_right)?;
+            merged.push(Visible { name: name.clone(), value });
+        }
+        let mut scope = left.beside(right)?;
+        scope.visible.retain(|visible| !names.contains(&visible.name));
+        scope.visible.splice(0..0, merged);
+
+        let on = if conditions.len() == 1 {
+            conditions.pop()
+        } else {
+            Some(Expr::condition(ExprKind::And(conditions)))
+        };
+        Ok((on, scope))
+    }
+
+    /// The value of a merged column, in the common type of both sides. An inner join prefers the
+    /// side that already has that type, since equal values can print differently. An outer join
+    /// takes the preserved side, and a full join coalesces both.
+    fn merged(&mut self, kind: JoinType, left: Expr, right: Expr) -> Result<Expr> {
+        let ty = self.common_type(&[(&left, -1), (&right, -1)], "JOIN/USING")?;
+        let same = (left.ty, left.typmod) == (right.ty, right.typmod);
+        let typmod = if same { left.typmod } else { NO_TYPMOD };
+        let is_plain = |side: &Expr| (side.ty, side.typmod) == (ty, typmod);
+        match kind {
+            JoinType::JoinFull => {
+                let of = vec![self.shown_as(left, ty, typmod)?, self.shown_as(right, ty, typmod)?];
+                Ok(Expr { kind: ExprKind::Coalesce(of), ty, typmod })
+            }
+            JoinType::JoinRight => self.shown_as(right, ty, typmod),
+            JoinType::JoinInner if !is_plain(&left) && is_plain(&right) => Ok(right),
+            _ => self.shown_as(left, ty, typmod),
+        }
+    }
+
+    fn shown_as(&mut self, value: Expr, ty: TypeId, typmod: i32) -> Result<Expr> {
+        if (value.ty, value.typmod) == (ty, typmod) {
+            return Ok(value);
+        }
+        if value.ty == ty {
+            return Ok(Expr { kind: ExprKind::Relabel(Box::new(value)), ty, typmod });
+        }
+        self.coerce(value, ty, NO_TYPMOD, Context::Implicit, -1)
+    }
+}
+
+/// The column of one side that USING names.
+fn merged_side(scope: &Scope, name: &str, side: &str) -> Result<Expr> {
+    let mut found = scope.visible.iter().filter(|visible| visible.name == name);
+    match (found.next(), found.next()) {
+        (Some(only), None) => Ok(only.value.clone()),
+        (Some(_), Some(_)) => {
+            let message =
+                format!("common column name \"{name}\" appears more than once in {side} table");
+            Err(Error::new(sqlstate::AMBIGUOUS_COLUMN, message))
+        }
+        (None, _) => {
+            let message = format!(
+                "column \"{name}\" specified in USING clause does not exist in {side} table"
+            );
+            Err(Error::new(sqlstate::UNDEFINED_COLUMN, message))
+        }
+    }
+}
+
+/// As `look_up`, for a statement that also takes views.
+pub(in crate::bind) fn table_or_view(
+    binder: &Binder<'_>,
+    range: &protobuf::RangeVar,
+) -> Result<Arc<Table>> {
+    let shown = if range.schemaname.is_empty() {
+        range.relname.clone()
+    } else {
+        format!("{}.{}", range.schemaname, range.relname)
+    };
+    if !range.catalogname.is_empty() && range.catalogname != binder.database() {
+        let what = format!(
+            "cross-database references are not implemented: \"{}.{shown}\"",
+            range.catalogname
+        );
+        let error = Error::new(sqlstate::FEATURE_NOT_SUPPORTED, what);
+        return Err(binder.located(range.location, error));
+    }
+
+    // Sequences share the namespace of tables, but are not valid here.
+    let of_system = Some(range.schemaname.as_str()).filter(|schema| !schema.is_empty());
+    binder.refuse_absent(of_system.unwrap_or("pg_catalog"), range)?;
+    let table = binder.relation(&range.schemaname, &range.relname);
+    if table.as_ref().is_some_and(|table| table.sequence.is_some()) {
+        return Err(
+            binder.unsupported(range.location, "a sequence as the target of this statement")
+        );
+    }
+
+    table.ok_or_else(|| {
+        let message = format!("relation \"{shown}\" does not exist");
+        let error = binder.error(sqlstate::UNDEFINED_TABLE, range.location, message);
+        if !binder.later.contains(&shown) {
+            return error;
+        }
+        error.with_detail(format!(
+            "There is a WITH item named \"{shown}\", but it cannot be referenced from this part \
+                 of the query."
+        ))
+    })
+}

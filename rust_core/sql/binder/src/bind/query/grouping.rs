@@ -1,0 +1,167 @@
+//! GROUP BY: expressions above the grouping may refer only to its keys and aggregates.
+
+use phantom_base::{Result, Set, sqlstate};
+use phantom_ir::bound::{Expr, ExprKind, Nested};
+use phantom_types::TypeId;
+
+use super::grouping_sets::GroupBy;
+use super::select::{GROUPED_MAX, too_many_targets};
+use crate::bind::Binder;
+
+/// The keys of a grouping while targets are rewritten to them.
+pub(in crate::bind) struct Keys {
+    /// The grouping keys. Columns that the keys determine functionally are appended.
+    pub exprs: Vec<Expr>,
+    /// Relations whose whole primary key is among the keys: every column of theirs is determined.
+    determined: Set<u16>,
+    /// Whether the expression being rewritten is an outer reference of a subquery.
+    is_inside: bool,
+}
+
+impl Binder<'_> {
+    /// Prepares the keys of GROUP BY.
+    pub(in crate::bind) fn grouping_keys(&self, group: &GroupBy) -> Keys {
+        let columns: Set<(u16, u16)> = group
+            .keys_of_all_sets()
+            .filter_map(|key| match key.kind {
+                ExprKind::Column { relation, attnum } => Some((relation, attnum)),
+                _ => None,
+            })
+            .collect();
+        let is_determined = |relation: &&u16| {
+            let table = self.ranges.get(relation).and_then(|range| range.table.as_ref());
+            table.is_some_and(|table| {
+                let key = &table.primary_key;
+                !key.is_empty() && key.iter().all(|attnum| columns.contains(&(**relation, *attnum)))
+            })
+        };
+        let determined = self.level.scope.relations.iter().filter(is_determined).copied().collect();
+        Keys { exprs: group.keys.clone(), determined, is_inside: false }
+    }
+
+    /// Rewrites an expression over columns to one over groups.
+    ///
+    /// # Errors
+    /// `42803` for a column that is neither grouped nor aggregated.
+    pub(super) fn over_groups(&self, expr: Expr, keys: &mut Keys) -> Result<Expr> {
+        // A constant key is NULL in a grouping set that lacks it, and an equal operand is not.
+        if matches!(expr.kind, ExprKind::Const(_)) { Ok(expr) } else { self.as_key(expr, keys) }
+    }
+
+    /// Like `over_groups`, for a whole target: that may be a constant key.
+    pub(super) fn as_key(&self, expr: Expr, keys: &mut Keys) -> Result<Expr> {
+        if let Some(at) = keys.exprs.iter().position(|key| *key == expr) {
+            return key_reference(at, &expr);
+        }
+        let Expr { kind, ty, typmod } = expr;
+        let mut each = |of: Vec<Expr>| -> Result<Vec<Expr>> {
+            of.into_iter().map(|expr| self.over_groups(expr, keys)).collect()
+        };
+        let kind = match kind {
+            // A column of an enclosing query is constant across all groups.
+            kind @ ExprKind::Column { relation, .. }
+                if !self.level.scope.relations.contains(&relation) =>
+            {
+                kind
+            }
+            ExprKind::Column { relation, attnum } => {
+                return self.determined_column(relation, attnum, keys);
+            }
+            kind @ (ExprKind::Const(_)
+            | ExprKind::Param(_)
+            | ExprKind::AggregateRef(_)
+            | ExprKind::GroupKey(_)
+            | ExprKind::Previous) => kind,
+            ExprKind::Call(procedure, of) => ExprKind::Call(procedure, each(of)?),
+            ExprKind::Pure(pure, of) => ExprKind::Pure(pure, each(of)?),
+            ExprKind::And(of) => ExprKind::And(each(of)?),
+            ExprKind::Or(of) => ExprKind::Or(each(of)?),
+            ExprKind::Coalesce(of) => ExprKind::Coalesce(each(of)?),
+            ExprKind::Steps(of) => ExprKind::Steps(each(of)?),
+            ExprKind::Extreme { greatest, of } => ExprKind::Extreme { greatest, of: each(of)? },
+            ExprKind::CastByText(of) => ExprKind::CastByText(self.boxed_over(of, keys)?),
+            ExprKind::Relabel(of) => ExprKind::Relabel(self.boxed_over(of, keys)?),
+            ExprKind::Collate(collate, of) => {
+                ExprKind::Collate(collate, self.boxed_over(of, keys)?)
+            }
+            ExprKind::Not(of) => ExprKind::Not(self.boxed_over(of, keys)?),
+            ExprKind::Is(test, of) => ExprKind::Is(test, self.boxed_over(of, keys)?),
+            ExprKind::Distinct(equal, left, right) => ExprKind::Distinct(
+                equal,
+                self.boxed_over(left, keys)?,
+                self.boxed_over(right, keys)?,
+            ),
+            ExprKind::NullIf(equal, left, right) => {
+                ExprKind::NullIf(equal, self.boxed_over(left, keys)?, self.boxed_over(right, keys)?)
+            }
+            ExprKind::Case { whens, otherwise } => {
+                let mut rewritten = Vec::with_capacity(whens.len());
+                for (condition, value) in whens {
+                    let condition = self.over_groups(condition, keys)?;
+                    rewritten.push((condition, self.over_groups(value, keys)?));
+                }
+                let otherwise = match otherwise {
+                    None => None,
+                    Some(value) => Some(self.boxed_over(value, keys)?),
+                };
+                ExprKind::Case { whens: rewritten, otherwise }
+            }
+            ExprKind::AnyOf { procedure, all, needle, array } => {
+                let needle = self.boxed_over(needle, keys)?;
+                ExprKind::AnyOf { procedure, all, needle, array: self.boxed_over(array, keys)? }
+            }
+            ExprKind::In { equal, needle, list } => {
+                let list = each(list)?;
+                ExprKind::In { equal, needle: self.boxed_over(needle, keys)?, list }
+            }
+            ExprKind::Subquery(mut subquery) => {
+                self.handed_groups(&mut subquery.nested, keys)?;
+                ExprKind::Subquery(subquery)
+            }
+        };
+        Ok(Expr { kind, ty, typmod })
+    }
+
+    /// Rewrites the outer references of a subquery.
+    fn handed_groups(&self, nested: &mut Nested, keys: &mut Keys) -> Result<()> {
+        for outer in &mut nested.outer {
+            let value = std::mem::replace(&mut outer.value, Expr::null(TypeId::UNKNOWN));
+            let (relation, attnum) = (outer.relation, outer.attnum);
+            keys.is_inside = value.kind == ExprKind::Column { relation, attnum };
+            outer.value = self.over_groups(value, keys)?;
+            keys.is_inside = false;
+        }
+        Ok(())
+    }
+
+    #[expect(clippy::boxed_local, reason = "the box is taken apart and made again")]
+    fn boxed_over(&self, expr: Box<Expr>, keys: &mut Keys) -> Result<Box<Expr>> {
+        self.over_groups(*expr, keys).map(Box::new)
+    }
+
+    fn determined_column(&self, relation: u16, attnum: u16, keys: &mut Keys) -> Result<Expr> {
+        let range = self.ranges.get(&relation).expect("the relation is in scope");
+        let column = range.column(relation, attnum);
+        if keys.determined.contains(&relation) {
+            self.note(|notes| notes.grouping_keys.extend(range.table.as_ref().map(|it| it.oid)));
+            keys.exprs.push(column.clone());
+            return key_reference(keys.exprs.len() - 1, &column);
+        }
+        let name =
+            range.columns.get(usize::from(attnum) - 1).map_or("tableoid", |column| &column.name);
+        let name = format!("\"{}.{name}\"", range.name);
+        let message = if keys.is_inside {
+            format!("subquery uses ungrouped column {name} from outer query")
+        } else {
+            let demand = "must appear in the GROUP BY clause or be used in an aggregate function";
+            format!("column {name} {demand}")
+        };
+        Err(self.error(sqlstate::GROUPING_ERROR, self.used_at(relation, attnum), message))
+    }
+}
+
+fn key_reference(at: usize, key: &Expr) -> Result<Expr> {
+    // The number of keys is limited like that of targets, but determined columns can exceed it.
+    let at = u16::try_from(at).map_err(|_| too_many_targets(GROUPED_MAX))?;
+    Ok(Expr { kind: ExprKind::GroupKey(at), ty: key.ty, typmod: key.typmod })
+}

@@ -1,0 +1,102 @@
+//! Reads of a sequence's state: a sequence in FROM, and the last values in `pg_sequences`.
+
+use pg_query::protobuf;
+use phantom_base::Result;
+use phantom_base::sync::Arc;
+use phantom_catalog::{Collation, STATE, Table, rights_to};
+use phantom_ir::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, Target};
+use phantom_types::{Datum, NO_TYPMOD, Right, TypeId, is_temporary};
+
+use crate::bind::scope::{RangeColumn, Scope};
+use crate::bind::{Binder, view};
+
+/// Binds a sequence in FROM, as one row with its current state.
+pub(in crate::bind) fn range_sequence(
+    binder: &mut Binder<'_>,
+    range: &protobuf::RangeVar,
+) -> Result<Option<(JoinTree, Scope)>> {
+    let found = binder.relation(&range.schemaname, &range.relname);
+    let Some(found) = found.filter(|table| table.sequence.is_some()) else { return Ok(None) };
+    view::record_read(binder, range, &found);
+    let oid = Expr::constant(Datum::Registered(TypeId::REGCLASS, found.oid), TypeId::REGCLASS);
+    let [last_value, is_called] = STATE.map(|call| ExprKind::Call(call, vec![oid.clone()]));
+    let of = |kind, ty| Expr { kind, ty, typmod: NO_TYPMOD };
+    let values = [
+        ("last_value", of(last_value, TypeId::INT8)),
+        // Leaders reserve values, and a sequence has no log to count them in.
+        ("log_cnt", Expr::constant(Datum::Int8(0), TypeId::INT8)),
+        ("is_called", of(is_called, TypeId::BOOL)),
+    ];
+    let (mut columns, mut targets) = (Vec::new(), Vec::new());
+    for (attnum, (name, expr)) in (1..).zip(values) {
+        let origin = (found.oid, attnum);
+        columns.push(RangeColumn {
+            name: name.to_owned(),
+            ty: expr.ty,
+            typmod: NO_TYPMOD,
+            collation: Collation::Default,
+            origin,
+            domain: None,
+            row_type: None,
+        });
+        targets.push(Target { expr, name: name.to_owned(), hidden: false, origin });
+    }
+    let rows = Rows::Query(Box::new(Nested::of(Query::select(Vec::new(), targets))));
+    let alias = range.alias.clone().unwrap_or_else(|| protobuf::Alias {
+        aliasname: range.relname.clone(),
+        colnames: Vec::new(),
+    });
+    binder.range_of(rows, columns, Some(&alias)).map(Some)
+}
+
+/// Supplies `pg_sequences.last_value`, if `scope` is that view's. The catalog does not store
+/// sequence positions, so a statement that uses the column fetches each one that its role may
+/// see.
+pub(in crate::bind) fn show_last_values(binder: &mut Binder<'_>, scope: &mut Scope) -> Result<()> {
+    let is_it = |table: &Table| table.schema == "pg_catalog" && table.name == "pg_sequences";
+    let Some(item) = scope.items.first_mut().filter(|it| it.table.as_deref().is_some_and(is_it))
+    else {
+        return Ok(());
+    };
+    let [schema, name, .., last] = item.columns.as_mut_slice() else { return Ok(()) };
+    (binder.dependencies.is_single_use, binder.dependencies.follows_catalog) = (true, true);
+
+    // Inside a view, the privileges of its owner apply.
+    let catalog = binder.context.catalog;
+    let role = binder
+        .views
+        .last()
+        .map(|view| view.access.owner)
+        .or(catalog.role(binder.context.role).map(|it| it.oid));
+    let may_see = |table: &&Arc<Table>| {
+        let rights = |role| catalog.rights_of(role, &catalog.access_of(table), rights_to(table));
+        table.sequence.is_some()
+            && !is_temporary(&table.schema)
+            && role.is_some_and(|role| rights(role) & Right::Select as u16 != 0)
+    };
+
+    // Build a CASE with one arm per visible sequence. An unused sequence stays NULL.
+    let of = |kind, ty| Expr { kind, ty, typmod: NO_TYPMOD };
+    let mut whens = Vec::new();
+    for sequence in catalog.tables().filter(may_see) {
+        let mut conditions = Vec::new();
+        for (column, text) in [(&*name, &sequence.name), (&*schema, &sequence.schema)] {
+            let text = Expr::constant(Datum::text(text), TypeId::NAME);
+            conditions.push(binder.binary_operator("=", column.value.clone(), text, -1)?);
+        }
+        let oid =
+            Expr::constant(Datum::Registered(TypeId::REGCLASS, sequence.oid), TypeId::REGCLASS);
+        let [last_value, is_called] = STATE.map(|call| ExprKind::Call(call, vec![oid.clone()]));
+        conditions.push(Expr::condition(is_called));
+        whens.push((Expr::condition(ExprKind::And(conditions)), of(last_value, TypeId::INT8)));
+    }
+
+    if !whens.is_empty() {
+        last.value = of(
+            ExprKind::Case { whens, otherwise: Some(Box::new(last.value.clone())) },
+            TypeId::INT8,
+        );
+        scope.visible.clone_from(&item.columns);
+    }
+    Ok(())
+}

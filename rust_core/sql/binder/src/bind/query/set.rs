@@ -1,0 +1,337 @@
+//! UNION, INTERSECT and EXCEPT, and VALUES as a query.
+
+use std::borrow::Cow;
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, SetOperation as Operation};
+use phantom_base::{Result, sqlstate};
+use phantom_ir::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, SetOperation};
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use super::nested::Selected;
+use crate::bind::described::{check_row_types, common_table};
+use crate::bind::dml::insert::queries_of;
+use crate::bind::expr::coerce::Context;
+use crate::bind::expr::collation::{self, clauses};
+use crate::bind::expr::domain_arrays::{DomainArray, convert_alternatives};
+use crate::bind::expr::domains::common_domain;
+use crate::bind::expr::domains::shared_domain;
+use crate::bind::expr::location_of;
+use crate::bind::scope::RangeColumn;
+use crate::bind::{Binder, inner, words};
+
+/// One side of a set operation.
+pub(in crate::bind) struct Arm {
+    /// The query.
+    pub selected: Selected,
+    /// The position of each column in the text.
+    pub locations: Vec<i32>,
+}
+
+impl Arm {
+    /// Whether a column ends in COLLATE.
+    fn has_collate(&self, at: usize) -> bool {
+        matches!(&self.selected.query.targets[at].expr.kind, ExprKind::Collate(it, _) if it.location.is_some())
+    }
+}
+
+impl Binder<'_> {
+    /// Binds a set operation, as a query that selects from it.
+    pub(super) fn set_query(&mut self, select: &protobuf::SelectStmt) -> Result<Selected> {
+        self.set_operation(select).map(|arm| arm.selected)
+    }
+
+    fn set_operation(&mut self, select: &protobuf::SelectStmt) -> Result<Arm> {
+        let places = match (select.op(), select.all) {
+            (Operation::SetopIntersect, true) => [Some("INTERSECT"), Some("INTERSECT")],
+            (Operation::SetopExcept, all) => [all.then_some("EXCEPT"), Some("EXCEPT")],
+            _ => [None, None],
+        };
+        let [left, right] = places;
+        let left = self.counted_arm(select.larg.as_deref(), left)?;
+        let right = self.counted_arm(select.rarg.as_deref(), right)?;
+        self.joined(select, left, right)
+    }
+
+    /// Binds one side. `counts` names the set operation if it counts that side's rows, which
+    /// forbids recursive references.
+    fn counted_arm(
+        &mut self,
+        select: Option<&protobuf::SelectStmt>,
+        counts: Option<&'static str>,
+    ) -> Result<Arm> {
+        match counts {
+            None => self.arm(select),
+            Some(place) => self.not_recursive((place, true), |binder| binder.arm(select)),
+        }
+    }
+
+    /// Combines the two sides of a set operation.
+    pub(in crate::bind) fn joined(
+        &mut self,
+        select: &protobuf::SelectStmt,
+        mut left: Arm,
+        mut right: Arm,
+    ) -> Result<Arm> {
+        let (name, operation) = match select.op() {
+            Operation::SetopIntersect => ("INTERSECT", SetOperation::Intersect),
+            Operation::SetopExcept => ("EXCEPT", SetOperation::Except),
+            _ => ("UNION", SetOperation::Union),
+        };
+        let columns = self.common_columns(name, &mut left, &mut right)?;
+        if !select.all || operation != SetOperation::Union {
+            clauses::check_compared(name, &columns)?;
+        }
+        let of = match joined_already(left.selected.query, operation, select.all) {
+            Ok(mut of) => {
+                of.push(right.selected.query);
+                of
+            }
+            Err(left) => vec![*left, right.selected.query],
+        };
+        let rows = Rows::Set { operation, all: select.all, of };
+        let selected = self.select_from(rows, columns);
+        Ok(Arm { selected, locations: left.locations })
+    }
+
+    /// Coerces both sides of a set operation to common types, and returns the result columns.
+    pub(super) fn common_columns(
+        &mut self,
+        name: &str,
+        left: &mut Arm,
+        right: &mut Arm,
+    ) -> Result<Vec<RangeColumn>> {
+        let width = left.selected.columns.len();
+        if width != right.selected.columns.len() {
+            let message = format!("each {name} query must have the same number of columns");
+            let location = right.locations.iter().copied().find(|at| *at >= 0).unwrap_or(-1);
+            return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
+        }
+
+        for at in 0..width {
+            let shape = |arm: &Arm| {
+                let column = arm.selected.columns.get(at).expect("the arms are equally wide");
+                let value = Expr { typmod: column.typmod, ..Expr::null(column.ty) };
+                (value, arm.locations.get(at).copied().unwrap_or(-1))
+            };
+            let (of_left, of_right) = (shape(left), shape(right));
+            let rows = [(&*left, of_left.1), (&*right, of_right.1)].map(|(arm, location)| {
+                let column = &arm.selected.columns[at];
+                let table = column.row_type.filter(|_| column.ty == TypeId::RECORD);
+                (table.or(column.ty.is_composite().then_some(column.ty.0)), location)
+            });
+            check_row_types(self, rows, name)?;
+            let ty =
+                self.common_type(&[(&of_left.0, of_left.1), (&of_right.0, of_right.1)], name)?;
+            let first = if of_left.0.ty == ty { &*left } else { &*right };
+            let array = DomainArray::in_statement(self, first.selected.columns[at].domain)
+                .filter(|it| it.ty == ty);
+            self.coerce_column(left, at, ty, array)?;
+            self.coerce_column(right, at, ty, array)?;
+            if of_left.0.ty == TypeId::UNKNOWN {
+                left.selected.columns[at].row_type = right.selected.columns[at].row_type;
+            } else if of_right.0.ty == TypeId::UNKNOWN {
+                right.selected.columns[at].row_type = left.selected.columns[at].row_type;
+            }
+        }
+
+        // A domain or modifier survives only if both sides share it.
+        let mut columns = left.selected.columns.clone();
+        for (at, (column, other)) in columns.iter_mut().zip(&right.selected.columns).enumerate() {
+            column.origin = (0, 0);
+            column.domain = shared_domain(column.domain, other.domain);
+            let tables = column.row_type.zip(other.row_type).map(<[u32; 2]>::from);
+            column.row_type = tables.and_then(|it| common_table(self.context.catalog, &it));
+            if column.typmod != other.typmod {
+                column.typmod = NO_TYPMOD;
+            }
+            column.collation = match (left.has_collate(at), right.has_collate(at)) {
+                (true, false) => column.collation,
+                (false, true) => other.collation,
+                _ => clauses::of_set_column(column.collation, other.collation)?,
+            };
+        }
+        Ok(columns)
+    }
+
+    /// A side of a set operation.
+    pub(super) fn arm(&mut self, select: Option<&protobuf::SelectStmt>) -> Result<Arm> {
+        let select = select.expect("a set operation has two sides");
+        let is_plain = select.sort_clause.is_empty()
+            && select.limit_count.is_none()
+            && select.limit_offset.is_none()
+            && select.locking_clause.is_empty()
+            && select.with_clause.is_none();
+        if is_plain && words::set_operation(select.op()).is_some() {
+            // The result columns of this side are not in scope for the next one.
+            let scope = self.level.scope.clone();
+            let arm = self.set_operation(select);
+            self.level.scope = scope;
+            return arm;
+        }
+        let selected = self.inside(|binder| binder.select(select, false))?;
+        let width = selected.columns.len();
+        let mut locations: Vec<i32> = match select.values_lists.first().and_then(|n| inner(Some(n)))
+        {
+            Some(Node::List(row)) => places(&row.items),
+            _ => places(&select.target_list),
+        };
+        if locations.len() != width {
+            // A star expands to several columns.
+            let first = locations.first().copied().unwrap_or(-1);
+            locations = vec![first; width];
+        }
+        Ok(Arm { selected, locations })
+    }
+
+    /// Coerces one column of a side to a type.
+    fn coerce_column(
+        &mut self,
+        arm: &mut Arm,
+        at: usize,
+        ty: TypeId,
+        array: Option<DomainArray<'_>>,
+    ) -> Result<()> {
+        let column = arm.selected.columns.get_mut(at).expect("the column is in range");
+        let array = array.filter(|it| column.domain != Some(it.tracked()));
+        if column.ty == ty && array.is_none() {
+            return Ok(());
+        }
+        let query = &arm.selected.query;
+        let compares = query.distinct || !query.sort.is_empty();
+        if compares && column.ty != TypeId::UNKNOWN {
+            // Wrap the query, so that it still sorts and compares in the original type.
+            let columns = std::mem::take(&mut arm.selected.columns);
+            let inner = std::mem::replace(&mut arm.selected.query, Query::select(vec![], vec![]));
+            let rows = Rows::Query(Box::new(Nested::of(inner)));
+            arm.selected = self.select_from(rows, columns);
+        }
+        let target = arm.selected.query.targets.get_mut(at).expect("a target for each column");
+        let value = std::mem::replace(&mut target.expr, Expr::null(ty));
+        let location = arm.locations.get(at).copied().unwrap_or(-1);
+        target.expr = match array {
+            Some(array) => array.cast(self, value, true)?,
+            None => self.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?,
+        };
+        let column = arm.selected.columns.get_mut(at).expect("the column exists");
+        (column.ty, column.typmod) = (ty, target.expr.typmod);
+        column.domain = array.map(DomainArray::tracked).or(column.domain);
+        Ok(())
+    }
+
+    /// VALUES as a query of its own.
+    pub(super) fn values_query(&mut self, select: &protobuf::SelectStmt) -> Result<Selected> {
+        // Bind all rows first: a column's type depends on every row.
+        let mut rows: Vec<Vec<(Expr, i32)>> = Vec::with_capacity(select.values_lists.len());
+        for list in &select.values_lists {
+            let Some(Node::List(list)) = inner(Some(list)) else {
+                return Err(self.unsupported(-1, words::of(inner(Some(list)))));
+            };
+            let mut row = Vec::with_capacity(list.items.len());
+            self.level.no_aggregates_in = Some("VALUES");
+            for item in expanded_values(self, list)?.iter() {
+                let node = inner(Some(item)).expect("a list of values has values");
+                row.push((self.expr(node)?, location_of(node)));
+            }
+            self.level.no_aggregates_in = None;
+            if rows.first().is_some_and(|first| first.len() != row.len()) {
+                let location = row.first().map_or(-1, |(_, location)| *location);
+                let message = "VALUES lists must all be the same length";
+                return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
+            }
+            rows.push(row);
+        }
+
+        // Coerce each column to its common type.
+        let width = rows.first().map_or(0, Vec::len);
+        let mut columns = Vec::with_capacity(width);
+        for at in 0..width {
+            let of_column: Vec<(&Expr, i32)> =
+                rows.iter().filter_map(|row| row.get(at)).map(|(value, at)| (value, *at)).collect();
+            let ty = self.common_type(&of_column, "VALUES")?;
+            convert_alternatives(self, ty, rows.iter_mut().map(|row| &mut row[at].0))?;
+            let domain = common_domain(self, rows.iter().map(|row| &row[at].0));
+            let mut typmod = None;
+            for row in &mut rows {
+                let (value, location) = row.get_mut(at).expect("rows are equally long");
+                let given = std::mem::replace(value, Expr::null(ty));
+                *value = self.coerce(given, ty, NO_TYPMOD, Context::Implicit, *location)?;
+                let same = typmod.is_none_or(|typmod| typmod == value.typmod);
+                typmod = Some(if same { value.typmod } else { NO_TYPMOD });
+            }
+            columns.push(RangeColumn {
+                name: format!("column{}", at + 1),
+                ty,
+                typmod: typmod.unwrap_or(NO_TYPMOD),
+                collation: collation::common(self, rows.iter_mut().map(|row| &mut row[at].0))?,
+                origin: (0, 0),
+                domain,
+                row_type: crate::bind::described::common_row_type(
+                    self,
+                    rows.iter().map(|row| &row[at].0),
+                ),
+            });
+        }
+
+        // Rows with subqueries must run as queries.
+        let rows: Vec<Vec<Expr>> =
+            rows.into_iter().map(|row| row.into_iter().map(|(value, _)| value).collect()).collect();
+
+        let has_queries = rows.iter().flatten().any(Expr::has_subquery);
+        let rows = if has_queries { queries_of(rows) } else { Rows::Values(rows) };
+        Ok(self.select_from(rows, columns))
+    }
+}
+
+/// The positions of a list's items in the text.
+pub(in crate::bind) fn places(nodes: &[protobuf::Node]) -> Vec<i32> {
+    let place = |node: &protobuf::Node| match inner(Some(node)) {
+        Some(Node::ResTarget(target)) => inner(target.val.as_deref()).map_or(-1, location_of),
+        Some(node) => location_of(node),
+        None => -1,
+    };
+    nodes.iter().map(place).collect()
+}
+
+/// Flattens a set operation of the wanted kind into its operands. Otherwise returns the query as
+/// `Err`.
+fn joined_already(
+    mut query: Query,
+    wanted: SetOperation,
+    wants_all: bool,
+) -> std::result::Result<Vec<Query>, Box<Query>> {
+    let is_bare = query.sort.is_empty()
+        && query.limit.is_none()
+        && query.offset.is_none()
+        && query.with.is_empty()
+        && query.windows.is_empty()
+        && !query.distinct;
+    if is_bare
+        && let [JoinTree::Derived(derived)] = query.from.as_mut_slice()
+        && let Rows::Set { operation, all, of } = &mut derived.rows
+        && (*operation, *all) == (wanted, wants_all)
+        && (1..).zip(&query.targets).all(|(wanted, target)| {
+            target.expr.kind == ExprKind::Column { relation: derived.relation, attnum: wanted }
+        })
+    {
+        return Ok(std::mem::take(of));
+    }
+    Err(Box::new(query))
+}
+
+/// The values of a row, with the columns of each `t.*`. In the views of earlier releases that is one value.
+fn expanded_values<'l>(
+    binder: &Binder<'_>,
+    list: &'l protobuf::List,
+) -> Result<Cow<'l, [protobuf::Node]>> {
+    let columns = |item: &protobuf::Node| binder.expanded_row(item.node.as_ref()?);
+    if !binder.views.is_empty() || list.items.iter().all(|it| columns(it).is_none()) {
+        return Ok(Cow::Borrowed(&list.items));
+    }
+    if binder.routines.is_printed {
+        return Err(binder
+            .unsupported(-1, "a star in the VALUES of a stored query")
+            .with_hint("List the columns."));
+    }
+    Ok(list.items.iter().flat_map(|it| columns(it).unwrap_or_else(|| vec![it.clone()])).collect())
+}

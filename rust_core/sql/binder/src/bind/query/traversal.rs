@@ -1,0 +1,278 @@
+//! SEARCH and CYCLE, which add columns to a recursive query: the order of the search, a cycle's mark, and the path.
+//!
+//! Each side of the UNION becomes a subquery. The recursive side also returns the added columns of the row that it has
+//! read, and the query around it computes their next values.
+
+use pg_query::protobuf::{self, CommonTableExpr, CteCycleClause, SelectStmt};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_ir::bound::{Expr, ExprKind, Nested, Query, Rows, Target, Test};
+use phantom_types::catalog::ROW_FIELD;
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
+
+use super::nested::Selected;
+use super::rows::column;
+use crate::bind::calls::builtin::call_by_name;
+use crate::bind::expr::array::of_elements;
+use crate::bind::expr::coerce::Context;
+use crate::bind::expr::collation::has_own_order;
+use crate::bind::expr::composites::named_row;
+use crate::bind::expr::location_of;
+use crate::bind::scope::{RangeColumn, Visible};
+use crate::bind::{Binder, inner, strings_of, words};
+
+/// The first field of a breadth-first order.
+const DEPTH: &str = "*DEPTH*";
+
+/// The content of an added column.
+enum Content {
+    /// The keys of all rows from the start.
+    Path,
+    /// The depth, followed by the row's keys.
+    Level,
+    /// Whether the path in the next column already has the row's keys.
+    Mark { if_cycle: Expr, otherwise: Expr },
+}
+
+struct AddedColumn {
+    column: RangeColumn,
+    /// The positions and names of the key columns.
+    keys: Vec<(usize, String)>,
+    content: Content,
+    /// Its description in errors.
+    role: &'static str,
+}
+
+/// The columns that the clauses of one query add. There are none without such clauses.
+#[derive(Default)]
+pub(super) struct Traversal(Vec<AddedColumn>);
+
+fn has_clauses(common: &CommonTableExpr) -> bool {
+    common.search_clause.is_some() || common.cycle_clause.is_some()
+}
+
+/// Refuses the clauses for a query that does not read itself.
+pub(super) fn refuse_clauses(binder: &Binder<'_>, common: &CommonTableExpr) -> Result<()> {
+    if has_clauses(common) {
+        return Err(binder.error(
+            sqlstate::SYNTAX_ERROR,
+            common.location,
+            "WITH query is not recursive",
+        ));
+    }
+    Ok(())
+}
+
+impl Traversal {
+    /// Binds the clauses of a UNION with these columns.
+    pub fn of(
+        binder: &mut Binder<'_>,
+        common: &CommonTableExpr,
+        union: &SelectStmt,
+        columns: &[RangeColumn],
+    ) -> Result<Self> {
+        let mut all = Self::default();
+        if !has_clauses(common) {
+            return Ok(all);
+        }
+        check_sides(union)?;
+
+        if let Some(search) = &common.search_clause {
+            let keys = binder
+                .at(search.location, keys(binder, "search", &search.search_col_list, columns))?;
+            let content = if search.search_breadth_first { Content::Level } else { Content::Path };
+            let added =
+                AddedColumn::new("search sequence", &search.search_seq_column, keys, content);
+            binder.at(search.location, all.add(added, columns))?;
+        }
+        if let Some(cycle) = &common.cycle_clause {
+            let keys =
+                binder.at(cycle.location, keys(binder, "cycle", &cycle.cycle_col_list, columns))?;
+            let mark = AddedColumn::new(
+                "cycle mark",
+                &cycle.cycle_mark_column,
+                keys.clone(),
+                mark(binder, cycle)?,
+            );
+            let path =
+                AddedColumn::new("cycle path", &cycle.cycle_path_column, keys, Content::Path);
+            binder.at(cycle.location, all.add(mark, columns))?;
+            binder.at(cycle.location, all.add(path, columns))?;
+        }
+        Ok(all)
+    }
+
+    fn add(&mut self, added: AddedColumn, columns: &[RangeColumn]) -> Result<()> {
+        let AddedColumn { role, column: RangeColumn { name, .. }, .. } = &added;
+        let message = if columns.iter().any(|it| it.name == *name) {
+            format!("{role} column name \"{name}\" already used in WITH query column list")
+        } else if let Some(other) = self.0.iter().find(|it| it.column.name == *name) {
+            format!("{} column name and {role} column name are the same", other.role)
+        } else {
+            self.0.push(added);
+            return Ok(());
+        };
+        Err(Error::new(sqlstate::SYNTAX_ERROR, message))
+    }
+
+    pub fn columns(&self) -> impl ExactSizeIterator<Item = RangeColumn> {
+        self.0.iter().map(|it| it.column.clone())
+    }
+
+    /// Adds the columns to the side that starts the recursion.
+    pub fn first_rows(&self, binder: &mut Binder<'_>, side: Selected) -> Query {
+        if self.0.is_empty() {
+            return side.query;
+        }
+        let mut query = around(binder, side);
+        for added in &self.0 {
+            let value = match &added.content {
+                Content::Path => of_elements(added.column.ty, vec![added.row(&query, None)]),
+                Content::Level => added.row(&query, Some(depth(0))),
+                Content::Mark { otherwise, .. } => otherwise.clone(),
+            };
+            query.targets.push(Target::of(value));
+        }
+        query
+    }
+
+    /// Adds the columns to the recursive side of the WITH query with this number.
+    pub fn next_rows(
+        &self,
+        binder: &mut Binder<'_>,
+        mut side: Selected,
+        number: u16,
+    ) -> Result<Query> {
+        if self.0.is_empty() {
+            return Ok(side.query);
+        }
+        let width = side.columns.len();
+        let working = working_relation(&side.query, number)?;
+        for (attnum, column) in (1..).skip(width).zip(self.columns()) {
+            side.query.targets.push(Target::of(Expr::column(working, attnum, column.ty)));
+            side.columns.push(column);
+        }
+
+        let mut query = around(binder, side);
+        let previous = query.targets.split_off(width);
+        for (at, added) in self.0.iter().enumerate() {
+            let old = previous[at].expr.clone();
+            let value = match &added.content {
+                Content::Path => {
+                    call_by_name(binder, "array_append", vec![old, added.row(&query, None)], -1)?
+                }
+                Content::Level => {
+                    let first = Expr::constant(Datum::Int4(0), TypeId::INT4);
+                    let name = Expr::constant(Datum::text(DEPTH), TypeId::TEXT);
+                    let old = Expr::call(ROW_FIELD, vec![old, first, name], TypeId::INT8);
+                    added.row(&query, Some(binder.binary_operator("+", old, depth(1), -1)?))
+                }
+                Content::Mark { if_cycle, otherwise } => {
+                    query.filter = Some(binder.binary_operator("<>", old, if_cycle.clone(), -1)?);
+                    let searched = vec![previous[at + 1].expr.clone(), added.row(&query, None)];
+                    let place = call_by_name(binder, "array_position", searched, -1)?;
+                    let whens = vec![(place.is(Test::Null), otherwise.clone())];
+                    let kind =
+                        ExprKind::Case { whens, otherwise: Some(Box::new(if_cycle.clone())) };
+                    Expr { kind, ..Expr::null(if_cycle.ty) }
+                }
+            };
+            query.targets.push(Target::of(value));
+        }
+        Ok(query)
+    }
+}
+
+impl AddedColumn {
+    fn new(role: &'static str, name: &str, keys: Vec<(usize, String)>, content: Content) -> Self {
+        let ty = match &content {
+            Content::Path => TypeId::RECORD.array().expect("records have arrays"),
+            Content::Level => TypeId::RECORD,
+            Content::Mark { if_cycle, .. } => if_cycle.ty,
+        };
+        Self { column: column(name, ty, NO_TYPMOD), keys, content, role }
+    }
+
+    /// The keys of a query's row as one value.
+    fn row(&self, query: &Query, depth: Option<Expr>) -> Expr {
+        let depth = depth.map(|value| Visible { name: DEPTH.to_owned(), value });
+        let keys = self.keys.iter().map(|(at, name)| Visible {
+            name: name.clone(),
+            value: query.targets[*at].expr.clone(),
+        });
+        named_row(depth.into_iter().chain(keys).collect())
+    }
+}
+
+fn depth(levels: i64) -> Expr {
+    Expr::constant(Datum::Int8(levels), TypeId::INT8)
+}
+
+fn around(binder: &mut Binder<'_>, side: Selected) -> Query {
+    binder.select_from(Rows::Query(Box::new(Nested::of(side.query))), side.columns).query
+}
+
+fn check_sides(union: &SelectStmt) -> Result<()> {
+    let sides = [
+        ("left", &union.larg, sqlstate::FEATURE_NOT_SUPPORTED),
+        ("right", &union.rarg, sqlstate::SYNTAX_ERROR),
+    ];
+    for (name, side, code) in sides {
+        if side.as_ref().is_some_and(|it| words::set_operation(it.op()).is_some()) {
+            let message = format!(
+                "with a SEARCH or CYCLE clause, the {name} side of the UNION must be a SELECT"
+            );
+            return Err(Error::new(code, message));
+        }
+    }
+    Ok(())
+}
+
+/// The FROM item by which the recursive side reads the rows of the previous round.
+fn working_relation(side: &Query, number: u16) -> Result<u16> {
+    if side.distinct || side.grouping.is_some() || side.targets.iter().any(|it| it.hidden) {
+        return Err(Error::unsupported("SEARCH or CYCLE with a grouped or sorted recursive term"));
+    }
+    let found = side.derived().find(|it| it.rows == Rows::Cte(number));
+    found.map(|it| it.relation).ok_or_else(|| {
+        Error::unsupported("SEARCH or CYCLE with the recursive reference in a subquery")
+    })
+}
+
+fn keys(
+    binder: &Binder<'_>,
+    clause: &str,
+    names: &[protobuf::Node],
+    columns: &[RangeColumn],
+) -> Result<Vec<(usize, String)>> {
+    let mut keys: Vec<(usize, String)> = Vec::new();
+    for name in strings_of(names) {
+        let Some(at) = columns.iter().position(|it| it.name == name) else {
+            let message = format!("{clause} column \"{name}\" not in WITH query column list");
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        };
+        if keys.iter().any(|(known, _)| *known == at) {
+            let message = format!("{clause} column \"{name}\" specified more than once");
+            return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+        }
+        if has_own_order(binder.context.catalog, columns[at].collation) {
+            return Err(Error::unsupported(format!(
+                "a {clause} column with a collation of its own"
+            )));
+        }
+        keys.push((at, name.to_owned()));
+    }
+    Ok(keys)
+}
+
+fn mark(binder: &mut Binder<'_>, cycle: &CteCycleClause) -> Result<Content> {
+    let nodes = [cycle.cycle_mark_value.as_deref(), cycle.cycle_mark_default.as_deref()];
+    let [first, second] = nodes.map(|it| inner(it).map_or(-1, location_of));
+    let if_cycle = binder.child(nodes[0])?;
+    let otherwise = binder.child(nodes[1])?;
+    let ty = binder.common_type(&[(&if_cycle, first), (&otherwise, second)], "CYCLE")?;
+    binder.comparable(ty, "equality", -1)?;
+    Ok(Content::Mark {
+        if_cycle: binder.coerce(if_cycle, ty, NO_TYPMOD, Context::Implicit, first)?,
+        otherwise: binder.coerce(otherwise, ty, NO_TYPMOD, Context::Implicit, second)?,
+    })
+}

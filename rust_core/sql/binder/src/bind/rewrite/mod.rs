@@ -1,0 +1,145 @@
+//! Rewrites a bound query for row security and for partitions.
+//!
+//! Both run after the statement's privileges are known, so neither policies nor partitions add to those on its
+//! own tables.
+
+pub mod bounds;
+pub(super) mod partitions;
+pub(super) mod policies;
+pub(super) mod selectors;
+pub(super) mod shared;
+
+use phantom_base::{Map, Result};
+use phantom_ir::bound::{
+    Derived, Expr, ExprKind, JoinKind, JoinTree, Query, ROW_KEY, Rows, Target,
+};
+
+use super::Binder;
+use super::scope::Range;
+use phantom_simplify::{Values, replace, replace_in};
+
+/// Visits the queries directly inside a query, until one fails.
+pub(super) fn try_inside(
+    query: &mut Query,
+    visit: &mut dyn FnMut(&mut Query) -> Result<()>,
+) -> Result<()> {
+    let mut result = Ok(());
+    query.for_each_query_mut(&mut |inside| {
+        if result.is_ok() {
+            result = visit(inside);
+        }
+    });
+    result
+}
+
+/// The items of FROM, without their joins.
+pub(super) fn items(from: &mut [JoinTree]) -> Vec<&mut JoinTree> {
+    let (mut pending, mut items): (Vec<_>, _) = (from.iter_mut().collect(), Vec::new());
+    while let Some(tree) = pending.pop() {
+        match tree {
+            JoinTree::Join { left, right, .. } => pending.extend([left.as_mut(), right]),
+            item => items.push(item),
+        }
+    }
+    items
+}
+
+/// The tables in a query's own FROM.
+fn tables_in_from(query: &mut Query) -> Vec<u16> {
+    let number =
+        |it: &mut JoinTree| if let JoinTree::Relation(number) = it { Some(*number) } else { None };
+    items(&mut query.from).into_iter().rev().filter_map(number).collect()
+}
+
+/// The conditions of WHERE and ON that a row of a table in FROM must satisfy in order to matter.
+fn conditions_on(query: &Query, relation: u16) -> Vec<Expr> {
+    let has_it = |tree: &JoinTree| tree.relations().0.contains(&relation);
+    let (mut found, mut tree) =
+        (Expr::split_all(query.filter.clone()), query.from.iter().find(|it| has_it(it)));
+    while let Some(JoinTree::Join { kind, left, right, on }) = tree {
+        let is_left = has_it(left);
+        match kind {
+            JoinKind::Inner => found.extend(Expr::split_all(on.clone())),
+            JoinKind::Full => found.clear(),
+            _ if is_left => {}
+            _ => found = Expr::split_all(on.clone()),
+        }
+        tree = Some(if is_left { left } else { right });
+    }
+    found
+}
+
+/// Runs `change` on a query without its checks and generated columns, whose relation 0 is the new row.
+fn without_rules(query: &mut Query, change: impl FnOnce(&mut Query)) {
+    let take = |it: &mut Query| (std::mem::take(&mut it.checks), std::mem::take(&mut it.generated));
+    let (own, of_with) =
+        (take(query), query.with.iter_mut().map(|it| take(&mut it.query)).collect::<Vec<_>>());
+    change(query);
+    (query.checks, query.generated) = own;
+    for (common, rules) in query.with.iter_mut().zip(of_with) {
+        (common.query.checks, common.query.generated) = rules;
+    }
+}
+
+/// Replaces a table in FROM with another item, and its columns with `values`.
+fn replace_item(query: &mut Query, relation: u16, item: JoinTree, values: &Values) {
+    without_rules(query, |it| replace_in(it, values));
+    if let Some(place) =
+        items(&mut query.from).into_iter().find(|it| **it == JoinTree::Relation(relation))
+    {
+        *place = item;
+    }
+}
+
+/// An expression with `values` in place of columns.
+pub(super) fn substituted(mut expr: Expr, values: &Values) -> Expr {
+    replace(&mut expr, values);
+    expr
+}
+
+fn select(from: JoinTree, values: impl IntoIterator<Item = Expr>, filter: Option<Expr>) -> Query {
+    Query { filter, ..Query::select(vec![from], values.into_iter().map(Target::of).collect()) }
+}
+
+fn add_columns(query: &Query, of: u16, found: &mut Map<u16, Expr>) {
+    query.for_each_expr(&mut |expr| {
+        expr.any(&mut |it| {
+            if let ExprKind::Column { relation, attnum } = it.kind
+                && relation == of
+            {
+                found.entry(attnum).or_insert_with(|| it.clone());
+            }
+            false
+        });
+    });
+    query.for_each_part(&mut |part| add_columns(part, of, found));
+}
+
+/// Replaces a table in FROM with derived rows. `rows` receives the columns that the query reads.
+fn derive_item(
+    binder: &mut Binder<'_>,
+    query: &mut Query,
+    (relation, range): (u16, &Range),
+    rows: impl FnOnce(Vec<Expr>) -> Rows,
+) {
+    let mut read = Map::new();
+    without_rules(query, |it| add_columns(it, relation, &mut read));
+    let columns = read
+        .keys()
+        .filter_map(|attnum| range.columns.get(usize::from(*attnum) - 1).cloned())
+        .collect();
+    let column = |attnum: &u16| {
+        if *attnum == ROW_KEY { bounds::row_key(relation) } else { range.column(relation, *attnum) }
+    };
+    let mut exprs: Vec<Expr> = read.keys().map(column).collect();
+    exprs.extend(exprs.is_empty().then(|| Expr::truth(true)));
+    let types = exprs.iter().map(|it| it.ty).collect();
+    let derived = Derived { types, ..binder.derived(&range.name, rows(exprs), columns) };
+    let moved = |attnum| ExprKind::Column { relation: derived.relation, attnum };
+    let values = read
+        .keys()
+        .zip(1..)
+        .map(|(attnum, at)| ((relation, *attnum), Expr { kind: moved(at), ..column(attnum) }))
+        .collect();
+    replace_item(query, relation, JoinTree::Derived(Box::new(derived)), &values);
+}

@@ -1,0 +1,438 @@
+//! Applies row security to a bound query.
+//!
+//! A table that is read becomes a subquery that filters it, and the target of a write gets the filter in its
+//! WHERE. The filter is marked (`Expr::is_policy`), so that it runs before any condition that could reveal a row.
+//! New rows are checked on their way to the writer.
+
+use pg_query::protobuf::node::Node;
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_catalog::{Policy, PolicyCondition, Table};
+use phantom_ir::bound::{
+    Checked, Command, Event, Expr, ExprKind, JoinTree, Nested, Query, Rows, Test,
+};
+use phantom_types::TypeId;
+use phantom_types::catalog::POLICY;
+
+use super::bounds::columns_as;
+use super::{derive_item, select, substituted, tables_in_from, try_inside};
+use crate::bind::expr::collation;
+use crate::bind::scope::{Range, Scope};
+use crate::bind::{Binder, inner, view};
+use phantom_statement::needs::{self, Need};
+use phantom_statement::schema::{StepKind, emptied_table_error};
+
+/// The deepest nesting of tables whose policies read each other.
+const NESTED_MAX: usize = 32;
+
+/// Leaves the checks of policies to the writers, if all new rows have the same ones, without subqueries or calls.
+/// The write can then have a point plan.
+pub(in crate::bind) fn merge_plain_checks(query: &mut Query) {
+    for common in &mut query.with {
+        merge_plain_checks(&mut common.query);
+    }
+    let conditions = |event| -> Vec<Expr> {
+        query
+            .checks
+            .iter()
+            .filter(|it| it.event() == Some(event))
+            .map(|it| it.condition.clone())
+            .collect()
+    };
+    let mut lists = vec![conditions(Event::Insert), conditions(Event::Update)];
+    lists.retain(|it| !it.is_empty());
+    lists.dedup();
+    if let [only] = lists.as_slice()
+        && !only.iter().any(|it| it.has_subquery() || it.has_call())
+    {
+        query.checks.retain(|it| it.event().is_none());
+        query.checks.extend(
+            only.iter().map(|it| Checked { name: "policy".to_owned(), condition: it.clone() }),
+        );
+    }
+}
+
+/// Applies policies to a statement. Returns the privileges that the statement and those policies need.
+pub(in crate::bind) fn apply(binder: &mut Binder<'_>, query: &mut Query) -> Result<Vec<Need>> {
+    let (seen, catalog) = (std::mem::take(&mut binder.seen), binder.context.catalog);
+    let mut tables = query.relations.iter().filter_map(|it| catalog.table_by_oid(it.table));
+    if !tables.any(|it| it.security.is_enabled || it.is_materialized() || it.is_in_partition_tree())
+    {
+        return Ok(needs::of(query, seen, catalog));
+    }
+    let (owners, compared) = (seen.owners.clone(), seen.compared.clone());
+    let unread = seen.unread.clone();
+    let needs = needs::of(query, seen, catalog);
+    binder.relations = std::mem::take(&mut query.relations);
+    let mut applier =
+        Applier { binder, owners, compared, unread, locked: Set::new(), active: Vec::new(), needs };
+    applier.query(query)?;
+    query.relations = std::mem::take(&mut applier.binder.relations);
+    collation::strip(query);
+    Ok(applier.needs)
+}
+
+struct Applier<'b, 'a> {
+    binder: &'b mut Binder<'a>,
+    /// The relations that views read, each with the view's owner.
+    owners: Map<u16, u32>,
+    /// The targets of ON CONFLICT with a conflict target.
+    compared: Vec<u16>,
+    /// See `Seen::unread`.
+    unread: Set<u16>,
+    /// The relations whose rows are locked.
+    locked: Set<u16>,
+    /// The tables in whose policies' subqueries the walk is.
+    active: Vec<u32>,
+    needs: Vec<Need>,
+}
+
+/// A relation whose policies apply.
+struct Restricted {
+    relation: u16,
+    table: Arc<Table>,
+    role: u32,
+}
+
+/// Conditions of which a row must satisfy one, and the name of the policy if that is restrictive.
+type Requirement<'t> = (Option<&'t str>, Vec<&'t PolicyCondition>);
+
+impl Restricted {
+    /// An expression that reads the table, and so keeps a condition without columns at its scan.
+    fn witness(&self) -> Option<Expr> {
+        let first = (1..).zip(&self.table.columns).find(|(_, it)| !it.is_dropped).map(|(at, _)| at);
+        let attnum = self.table.primary_key.first().copied().or(first)?;
+        Some(
+            Range::of_table("", Arc::clone(&self.table))
+                .column(self.relation, attnum)
+                .is(Test::Null),
+        )
+    }
+
+    /// The marked condition, and copies of its comparisons of a column with a value, for keys and shards.
+    fn filter(&self, visible: Expr) -> Vec<Expr> {
+        let is_fixed =
+            |it: &Expr| !it.reads_columns() && !it.is_volatile() && !it.has_volatile_call();
+        let mut copies = Expr::split_all(Some(visible.clone()));
+        copies.retain(|it| {
+            let mut varying = Vec::new();
+            it.for_each_operand(&mut |operand| {
+                varying.extend((!is_fixed(operand)).then_some(operand));
+            });
+            it.is_leakproof()
+                && matches!(varying[..], [column] if column.size() <= 2 && !column.may_be_volatile())
+        });
+        [vec![self.marked(visible)], copies].concat()
+    }
+
+    fn marked(&self, condition: Expr) -> Expr {
+        Expr::call(
+            POLICY,
+            vec![condition, self.witness().unwrap_or_else(|| Expr::truth(true))],
+            TypeId::BOOL,
+        )
+    }
+}
+
+impl Applier<'_, '_> {
+    fn table(&self, relation: u16) -> Arc<Table> {
+        self.binder.table_of(relation)
+    }
+
+    fn query(&mut self, query: &mut Query) -> Result<()> {
+        self.locked.extend(query.locks.iter().filter(|_| !query.is_merge()).map(|it| it.relation));
+        try_inside(query, &mut |inside| self.query(inside))?;
+        let is_write =
+            matches!(query.command, Command::Insert(_) | Command::Update { .. } | Command::Delete);
+        for relation in tables_in_from(query) {
+            if !is_write || relation != query.target {
+                self.read(query, relation)?;
+            }
+        }
+        if is_write { self.write(query) } else { Ok(()) }
+    }
+
+    /// The relation with its role, if policies apply to it.
+    fn restricted(&mut self, relation: u16) -> Result<Option<Restricted>> {
+        let (table, context) = (self.table(relation), self.binder.context);
+        // Memberships and BYPASSRLS decide the plan, even that of an exempt role.
+        self.binder.dependencies.follows_catalog |= table.security.is_enabled;
+        let current = || context.catalog.role(context.role).map_or(u32::MAX, |it| it.oid);
+        let role = self.owners.get(&relation).copied().unwrap_or_else(current);
+        let is_owner = || context.catalog.acts_for(role, table.access.owner);
+        if !context.catalog.is_restricted(&table, role)
+            || self.binder.is_maintained(relation)
+            || relation == 0 && self.binder.routines.is_action && is_owner()
+        {
+            return Ok(None);
+        }
+        if context.settings.refuses_policies() {
+            let message = format!(
+                "query would be affected by row-level security policy for table \"{}\"",
+                table.name
+            );
+            let hint = "To disable the policy for the table's owner, use ALTER TABLE NO FORCE ROW LEVEL SECURITY.";
+            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
+                .with_hint(if is_owner() { hint } else { "" }));
+        }
+        Ok(Some(Restricted { relation, table, role }))
+    }
+
+    /// Filters a table in FROM.
+    fn read(&mut self, query: &mut Query, relation: u16) -> Result<()> {
+        let (table, is_locked) = (self.table(relation), self.locked.contains(&relation));
+        check_readable(&table, is_locked)?;
+        if self.binder.exemptions.as_ref().is_some_and(|it| it.emptied == Some(table.oid)) {
+            return Err(emptied_table_error(&table.name));
+        }
+        let filter = if table.partitioning.is_some()
+            && self.binder.named_with_only.contains(&relation)
+        {
+            vec![Expr::truth(false)]
+        } else if self.binder.is_maintained(relation)
+            && self.binder.exemptions.as_ref().is_some_and(|step| step.reads_misplaced)
+        {
+            self.binder.partition_bound(&table)?.map(|it| it.is(Test::False)).into_iter().collect()
+        } else if let Some(of) =
+            self.restricted(relation)?.filter(|_| !self.unread.contains(&relation))
+        {
+            let commands =
+                if is_locked { &[Policy::UPDATE, Policy::SELECT][..] } else { &[Policy::SELECT] };
+            of.filter(self.visible(&of, commands)?)
+        } else {
+            return Ok(());
+        };
+        let range = self.binder.ranges[&relation].clone();
+
+        derive_item(self.binder, query, (relation, &range), |values| {
+            let rows = select(JoinTree::Relation(relation), values, Expr::all(filter));
+            Rows::Query(Box::new(Nested::of(rows)))
+        });
+        Ok(())
+    }
+
+    fn write(&mut self, query: &mut Query) -> Result<()> {
+        let (table, target) = (self.table(query.target), query.target);
+        if table.is_materialized() && self.binder.step_kind() != Some(StepKind::Refresh) {
+            let message = format!("cannot change materialized view \"{}\"", table.name);
+            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
+        }
+        if table.partitioning.is_some()
+            && self.binder.named_with_only.contains(&target)
+            && !matches!(query.command, Command::Insert(_))
+        {
+            query.filter = Some(Expr::truth(false));
+        }
+        let Some(of) = self.restricted(target)? else { return Ok(()) };
+        let reads = needs::reads_target(query) && !self.unread.contains(&target)
+            || self.compared.contains(&target);
+        let with = |command| if reads { vec![command, Policy::SELECT] } else { vec![command] };
+        let (inserting, updating) = (with(Policy::INSERT), with(Policy::UPDATE));
+        let commands = match &mut query.command {
+            Command::Insert(insert) => {
+                if let Some(update) = &mut insert.update {
+                    let allowed = Expr::all(self.assertions(&of, &updating, Some("new"))?)
+                        .expect("a check exists");
+                    // Even a leakproof WHERE would reveal the row's values, by whether the statement fails.
+                    update.filter = Some(
+                        update.filter.take().unwrap_or_else(|| Expr::truth(true)).only_if(allowed),
+                    );
+                }
+                [Some(inserting), insert.update.as_ref().map(|_| updating)]
+            }
+            Command::Update { .. } => {
+                self.restrict_target(query, &of, &updating)?;
+                [None, Some(updating)]
+            }
+            _ => return self.restrict_target(query, &of, &with(Policy::DELETE)),
+        };
+        let new_row = columns_as((&table, target), (&table, 0));
+        for (event, commands) in [Event::Insert, Event::Update].into_iter().zip(commands) {
+            for condition in self.assertions(&of, &commands.unwrap_or_default(), None)? {
+                query.checks.push(Checked::on_event(event, substituted(condition, &new_row)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Hides rows from an UPDATE or a DELETE. MERGE fails on a row that it sees but may not change.
+    fn restrict_target(
+        &mut self,
+        query: &mut Query,
+        of: &Restricted,
+        commands: &[&str],
+    ) -> Result<()> {
+        if query.is_merge() {
+            query.filter = Expr::all(self.assertions(of, &commands[..1], Some("target"))?);
+            return Ok(());
+        }
+        let visible = self.visible(of, commands)?;
+        let mut own = Expr::split_all(query.filter.take());
+        // A volatile policy must run once for a row, so the conditions that could reveal the row follow it in one CASE.
+        let follows = |it: &mut Expr| {
+            visible.is_volatile()
+                && !it.is_leakproof()
+                && !it.has_subquery()
+                && !reads(it, |relation| relation != of.relation)
+        };
+        let following = Expr::all(own.extract_if(.., follows).collect());
+        let mut filter = of.filter(visible.clone());
+        if let Some(following) = following {
+            filter[0] = of.marked(following.only_if(visible.clone()));
+        }
+
+        // A scan may check such a policy last, so each expression that could reveal a row checks it again.
+        let guard = |it: &mut Expr| {
+            if !it.is_leakproof() && reads(it, |relation| relation == of.relation) {
+                *it = it.clone().only_if(of.marked(visible.clone()));
+            }
+        };
+        if visible.has_subquery() || visible.may_be_volatile() {
+            own.iter_mut().for_each(guard);
+        }
+
+        query.filter = Expr::all([filter, own].concat());
+        Ok(())
+    }
+
+    /// The requirements of some commands on existing rows, or on new ones.
+    fn requirements<'t>(
+        &self,
+        of: &'t Restricted,
+        commands: &[&str],
+        is_new: bool,
+    ) -> Vec<Requirement<'t>> {
+        let mut all = Vec::new();
+        for command in commands {
+            let policies = of
+                .table
+                .security
+                .policies
+                .iter()
+                .filter(|it| it.applies(command, of.role, self.binder.context.catalog));
+
+            // New rows use WITH CHECK if the policy has one, and otherwise USING.
+            let condition = |it: &'t Policy| {
+                it.check
+                    .as_ref()
+                    .filter(|_| is_new && *command != Policy::SELECT)
+                    .or(it.using.as_ref())
+            };
+
+            // Any one permissive policy must hold, and every restrictive one. PostgreSQL tries the former from the last name on.
+            let (permissive, restrictive): (Vec<_>, Vec<_>) =
+                policies.partition(|it| it.is_permissive);
+            let named = restrictive
+                .into_iter()
+                .filter_map(|it| Some((Some(it.name.as_str()), vec![condition(it)?])));
+            for requirement in
+                [(None, permissive.into_iter().rev().filter_map(condition).collect())]
+                    .into_iter()
+                    .chain(named)
+            {
+                if !all.contains(&requirement) {
+                    all.push(requirement);
+                }
+            }
+        }
+        all
+    }
+
+    /// The condition under which some commands see a row.
+    fn visible(&mut self, of: &Restricted, commands: &[&str]) -> Result<Expr> {
+        let all =
+            self.requirements(of, commands, false).into_iter().map(|(_, it)| self.any_of(of, &it));
+        Ok(Expr::all(all.collect::<Result<_>>()?).expect("a command has a requirement"))
+    }
+
+    /// Conditions that fail for a forbidden new row or, with the word for it, for a forbidden `existing` row.
+    fn assertions(
+        &mut self,
+        of: &Restricted,
+        commands: &[&str],
+        existing: Option<&str>,
+    ) -> Result<Vec<Expr>> {
+        let (row, clause) = existing.map_or(("new", ""), |it| (it, " (USING expression)"));
+        let all = self.requirements(of, commands, existing.is_none()).into_iter().map(|(name, conditions)| {
+            let (name, table) = (name.map_or_else(String::new, |it| format!(" \"{it}\"")), &of.table.name);
+            let message = format!("{row} row violates row-level security policy{name}{clause} for table \"{table}\"");
+            Ok(self.any_of(of, &conditions)?.or_fail(sqlstate::INSUFFICIENT_PRIVILEGE, &message, of.witness()))
+        });
+        all.collect()
+    }
+
+    fn any_of(&mut self, of: &Restricted, conditions: &[&PolicyCondition]) -> Result<Expr> {
+        let bound =
+            conditions.iter().map(|it| self.condition(of, it).map_err(|it| it.with_position(0)));
+        let mut bound = bound.collect::<Result<Vec<_>>>()?;
+        if bound.len() > 1 {
+            return Ok(Expr::condition(ExprKind::Or(bound)));
+        }
+        Ok(bound.pop().unwrap_or_else(|| Expr::truth(false)))
+    }
+
+    /// Binds a stored condition, and applies policies to the tables that it reads.
+    fn condition(&mut self, of: &Restricted, stored: &PolicyCondition) -> Result<Expr> {
+        // The condition is stored as the WHERE clause of a query on the table.
+        let parsed = phantom_parser::parse(&stored.query.text)?.pop().map(|it| it.node);
+        let (Some(Node::SelectStmt(parsed)), Some(named)) = (parsed, stored.query.tables.first())
+        else {
+            return Err(Error::internal("a policy has no query"));
+        };
+        let node = inner(parsed.where_clause.as_deref())
+            .ok_or_else(|| Error::internal("a policy has no condition"))?;
+
+        // Bind it like a view, isolated from the statement's scope.
+        let bound = self.binder.isolated(None, |binder| {
+            binder.views.push(Arc::new(stored.as_view(&of.table, of.role)));
+            let table = view::table_at_creation(binder, &named.schema, &named.name)
+                .expect("the query reads the policy's table");
+            binder.level.scope =
+                Scope::of(of.relation, &Range::of_table(&named.name, table), false);
+            let mut bound = binder.condition(node, "POLICY", "policy expressions")?;
+            binder.assign_each([&mut bound]).map(|()| bound)
+        })?;
+
+        // Its subqueries may lead back to this table's policies.
+        if bound.has_subquery()
+            && (self.active.contains(&of.table.oid) || self.active.len() >= NESTED_MAX)
+        {
+            let message =
+                format!("infinite recursion detected in policy for relation \"{}\"", of.table.name);
+            return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+        }
+
+        // Record the privileges that it needs, and apply the policies of the tables that it reads.
+        let (seen, relations) =
+            (std::mem::take(&mut self.binder.seen), self.binder.relations.clone());
+        let mut query =
+            Query { filter: Some(bound), relations, ..Query::select(Vec::new(), Vec::new()) };
+        self.owners.extend(seen.owners.clone());
+        self.needs.extend(needs::of(&query, seen, self.binder.context.catalog));
+        self.active.push(of.table.oid);
+        self.query(&mut query)?;
+        self.active.pop();
+        Ok(query.filter.expect("the filter was set"))
+    }
+}
+
+pub(in crate::bind) fn reads(expr: &Expr, is_meant: impl Fn(u16) -> bool) -> bool {
+    expr.any(&mut |it| matches!(it.kind, ExprKind::Column { relation, .. } if is_meant(relation)))
+}
+
+/// Refuses to read a materialized view without rows, or to lock the rows of any.
+fn check_readable(table: &Table, is_locked: bool) -> Result<()> {
+    let name = &table.name;
+    match table.is_populated {
+        Some(false) => Err(Error::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            format!("materialized view \"{name}\" has not been populated"),
+        )
+        .with_hint("Use the REFRESH MATERIALIZED VIEW command.")),
+        Some(true) if is_locked => Err(Error::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("cannot lock rows in materialized view \"{name}\""),
+        )),
+        _ => Ok(()),
+    }
+}

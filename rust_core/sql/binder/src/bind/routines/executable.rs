@@ -1,0 +1,80 @@
+//! Decides whether a call can run inside the executor, inlined or as a pure routine.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
+use phantom_catalog::Volatility;
+use phantom_ir::bound::{Expr, ExprKind};
+use phantom_statement::needs::Need;
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use crate::bind::Binder;
+use crate::bind::stored::checks;
+use phantom_statement::routine::{Callee, Shape};
+
+/// A call as an expression that the executor can evaluate; `None` if the session should run it.
+///
+/// # Errors
+/// `0A000` if that is not possible in an expression that a table stores.
+pub(super) fn executable_call(
+    binder: &mut Binder<'_>,
+    name: &[&str],
+    callee: &Arc<Callee>,
+    arguments: &[Expr],
+) -> Result<Option<Expr>> {
+    let routine = callee.routine().expect("a call names a routine");
+    if binder.routines.is_printed {
+        let kind = ExprKind::Pure(Arc::new(super::pure::empty(routine)), arguments.to_vec());
+        return Ok(Some(Expr { kind, ty: callee.columns[0].ty, typmod: NO_TYPMOD }));
+    }
+    let is_immutable = routine.volatility == Volatility::Immutable;
+    let clause = binder.level.no_aggregates_in.filter(|_| binder.is_kept());
+    let is_stored = clause.is_some_and(|it| it != checks::WHERE);
+    if is_stored && !is_immutable {
+        // Otherwise the caller refuses it, in the words of its clause.
+        return Ok(super::zones::immutable_by_body(binder, callee, arguments));
+    }
+    // The only column of a body in SQL may be the result, or its only field.
+    let result = binder.context.catalog.user_type_by_oid(callee.columns[0].ty.0);
+    if clause.is_none() && result.is_some_and(|it| it.ty().is_composite() && it.columns.len() == 1)
+    {
+        return Ok(None);
+    }
+    if !callee.domains.is_empty() && !super::pure::applies_domains(binder) {
+        return Ok(None);
+    }
+    // The session reports better errors, so it runs the calls that a statement makes only once.
+    let is_repeated = clause.is_some()
+        || binder.is_default()
+        || !binder.routines.inlining.is_empty()
+        || arguments.iter().any(Expr::reads_columns);
+    let is_scalar = callee.parameters.iter().all(|it| matches!(it, Shape::Scalar(..)));
+    let may_be_pure = is_repeated && is_scalar && callee.columns[0].ty != TypeId::VOID;
+    let mut found = None;
+    if may_be_pure && is_immutable {
+        found = super::zones::immutable_call(binder, name, callee, arguments, is_stored);
+    }
+    if found.is_none() && clause.is_none() {
+        found = binder.inlined(callee, arguments, false);
+    }
+    if found.is_none() && may_be_pure && !is_immutable {
+        let zone = &binder.context.eval.format.time_zone;
+        found = binder.pure_call(callee, arguments, false, zone);
+    }
+    if found.is_none() && clause.is_none() {
+        found = super::subqueries::inlined_condition(binder, callee, arguments);
+    }
+    let Some(clause) = clause.filter(|_| found.is_none()) else { return Ok(found) };
+    Err(Error::unsupported(format!("a call of function {} in {clause}", routine.name)).with_detail(
+        "Such a function can only compute its result from its arguments, with built-in functions and others of its kind.",
+    ))
+}
+
+/// Records the privilege for a call. In the body of an aggregate, its owner needs it.
+pub(super) fn require_execute(binder: &mut Binder<'_>, routine: u32) {
+    if let by @ Some(_) = binder.variables().and_then(|it| it.aggregate_owner) {
+        binder.seen.others.push(Need { by, ..Need::execute(routine) });
+    } else if !binder.is_kept() {
+        // The expressions of a table are bound for every statement, also for those that only read it.
+        binder.seen.routines.insert(routine);
+    }
+}

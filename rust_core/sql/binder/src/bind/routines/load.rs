@@ -1,0 +1,371 @@
+//! Loads a routine: finds its program, and resolves the declared types of its variables.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, TypeName};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_catalog::Collation;
+use phantom_catalog::{Declared, Language, Mode, Routine, Table};
+use phantom_ir::bound::{Expr, ExprKind};
+use phantom_types::TypeId;
+
+use crate::bind::access::check_usage;
+use crate::bind::expr::collation;
+use crate::bind::expr::domains;
+use crate::bind::names::qualified;
+use crate::bind::stored::{domain_rules, parsed};
+use crate::bind::{Binder, strings_of};
+use phantom_statement::routine::program::{
+    Conflict, Instruction, Kind, Op, Program, Query, Variable,
+};
+use phantom_statement::routine::{Callee, Code, Loaded, Shape, fields_of, no_field};
+
+/// The program of a body in SQL: it runs each statement, and returns the rows of the last.
+fn program_of_sql(routine: &Routine, callee: &Callee) -> Result<Program> {
+    let mut program = Program::default();
+    program.conflict = Conflict::UseColumn;
+    program.add_name(&routine.name, None);
+    for parameter in routine.inputs() {
+        program.declare(parameter.name.as_deref().unwrap_or_default(), Kind::Parameter);
+    }
+    let is_void = !callee.is_row && callee.columns.iter().all(|it| it.ty == TypeId::VOID);
+    let statements =
+        phantom_parser::parse(&routine.source).map_err(|error| error.with_position(0))?;
+    for (line, statement) in (1..).zip(&statements) {
+        let sql = program.sql(&routine.source[statement.start..][..statement.length]);
+        let query = Query::Static { sql };
+        let op = if line as usize == statements.len() && !is_void {
+            Op::ReturnQuery { query }
+        } else {
+            discarding(query)
+        };
+        program.code.push(Instruction { line, what: String::new(), op });
+    }
+    program.code.push(Instruction { line: 0, what: String::new(), op: Op::Return { value: None } });
+    Ok(program)
+}
+
+/// The program of a trigger's WHEN, or of a foreign key's action. Both read `old` and `new`.
+fn program_over_rows(text: &str, is_condition: bool) -> Program {
+    let mut program = Program::default();
+    program.declare("new", Kind::Special);
+    program.declare("old", Kind::Special);
+    let sql = program.sql(text);
+    let ops = if is_condition {
+        vec![Op::Return { value: Some(sql) }]
+    } else {
+        vec![discarding(Query::Static { sql }), Op::Return { value: None }]
+    };
+    program.code.extend(ops.into_iter().map(|op| Instruction { line: 0, what: String::new(), op }));
+    program
+}
+
+/// Runs a statement, and discards its rows.
+fn discarding(query: Query) -> Op {
+    let (outputs, named_outputs) = Default::default();
+    Op::Run { query, into: None, strict: false, discards: true, outputs, named_outputs }
+}
+
+/// The stored program of a routine in PL/pgSQL.
+pub(in crate::bind) fn program_of(routine: &Routine) -> Result<Program> {
+    let json = routine.program.as_deref().ok_or_else(|| {
+        let message = format!("the body of {} {} has a syntax error", routine.kind(), routine.name);
+        Error::new(sqlstate::SYNTAX_ERROR, message)
+            .with_hint("Create it again with check_function_bodies on to see the error.")
+    })?;
+    Program::decode(json)
+}
+
+impl Binder<'_> {
+    /// A routine's signature, without its schema if that is in the search path.
+    fn name_in_errors(&self, routine: &Routine) -> String {
+        let signature = routine.signature(self.context.catalog);
+        let is_visible = self.context.settings.path().iter().any(|it| **it == *routine.schema);
+        let prefix = format!("{}.", phantom_types::quoted(&routine.schema));
+        signature.strip_prefix(&prefix).filter(|_| is_visible).unwrap_or(&signature).to_owned()
+    }
+
+    /// Loads a callee. `compiled` is the program of a DO.
+    pub(super) fn load(&mut self, callee: &Arc<Callee>, compiled: Option<&str>) -> Result<Loaded> {
+        let routine = callee.routine();
+        if let Some(routine) = routine {
+            super::bound_names::check(routine, self.context.catalog)?;
+        }
+        let is_sql = routine.is_some_and(|it| it.language == Language::Sql);
+        let (program, name) = match (&callee.code, routine) {
+            (_, Some(it)) if is_sql => (program_of_sql(it, callee)?, it.name.clone()),
+            (_, Some(it)) => (program_of(it)?, self.name_in_errors(it)),
+            (Code::Condition(text, _), _) => (program_over_rows(text, true), String::new()),
+            (Code::Action(text, _), _) => (program_over_rows(text, false), String::new()),
+            _ => (Program::decode(compiled.unwrap_or_default())?, "inline_code_block".to_owned()),
+        };
+        // A body in SQL has no variables for its outputs.
+        let all = routine.into_iter().flat_map(|it| &it.parameters).zip(&callee.parameters);
+        let parameters: Vec<_> = all.filter(|(it, _)| !is_sql || it.mode.is_input()).collect();
+        let slots = |is: fn(Mode) -> bool| -> Vec<usize> {
+            (0..parameters.len()).filter(|at| is(parameters[*at].0.mode)).collect()
+        };
+        let mut declared: Vec<Option<Shape>> = Vec::with_capacity(program.variables.len());
+        let mut domains =
+            self.domain_casts(callee, parameters.iter().map(|(it, _)| it.declared))?;
+        for (slot, variable) in program.variables.iter().enumerate() {
+            let domain = self.declared_domain(variable, &domains)?;
+            domains.extend(domain.map(|cast| (slot, cast)));
+            let shape = match (parameters.get(slot), domains.get(&slot)) {
+                (_, Some(cast)) => Ok(Some(Shape::of(cast.ty))),
+                (Some((_, shape)), _) => {
+                    Ok(Some((*shape).clone()).filter(|it| *it != Shape::Unassigned))
+                }
+                _ => self.declared_shape(variable, &declared, callee),
+            };
+            let context = || format!("compilation of PL/pgSQL function \"{name}\"");
+            declared.push(shape.map_err(|error| error.with_position(0).with_context(context()))?);
+        }
+        if declared.len() < parameters.len() {
+            return Err(Error::internal("a routine's program lacks its parameters"));
+        }
+        let mut results: Vec<Declared> =
+            routine.into_iter().flat_map(|it| it.outputs()).map(|it| it.declared).collect();
+        results.extend(routine.filter(|_| results.is_empty()).map(|it| it.result));
+        let mut result_domains = self.domain_casts(callee, results.iter().copied())?;
+        for (at, result) in results.into_iter().enumerate() {
+            if let Declared::Scalar(ty) = result
+                && ty.is_composite()
+            {
+                result_domains
+                    .extend(domain_rules::parameter_check(self, ty, None)?.map(|it| (at, it)));
+            }
+        }
+        Ok(Loaded {
+            result_domains,
+            element_checks: element_checks(self, callee)?,
+            field_checks: field_checks(self, &declared)?,
+            collations: collations(self, &program, callee, &domains)?,
+            domains,
+            callee: Arc::clone(callee),
+            inputs: slots(Mode::is_input),
+            outputs: slots(Mode::is_output).into_iter().filter(|_| !is_sql).collect(),
+            positional: parameters.len(),
+            program,
+            declared,
+            name,
+            is_sql,
+        })
+    }
+
+    /// The casts to those of some types that are domains, by position.
+    fn domain_casts(
+        &mut self,
+        callee: &Callee,
+        types: impl Iterator<Item = Declared>,
+    ) -> Result<Map<usize, Expr>> {
+        let mut casts = Map::new();
+        for (at, declared) in types.enumerate() {
+            if let Declared::Domain(oid) = domains::resolved(callee, declared) {
+                casts.insert(at, domain_rules::parameter_as_domain(self, oid)?);
+            } else if let Some(array) =
+                domains::resolved_array(self.context.catalog, callee, declared)
+            {
+                // A NULL may come from an argument, to which an outer join has added it.
+                let value = Expr { kind: ExprKind::Param(0), ..Expr::null(array.ty) };
+                casts.insert(at, array.cast(self, value, false)?);
+            }
+        }
+        Ok(casts)
+    }
+
+    /// The cast to a variable's type, if that is a domain. `declared_shape` reports unknown types.
+    fn declared_domain(
+        &mut self,
+        variable: &Variable,
+        earlier: &Map<usize, Expr>,
+    ) -> Result<Option<Expr>> {
+        let oid = match &variable.kind {
+            Kind::Type { text } => type_name_of(text)
+                .ok()
+                .and_then(|name| domain_rules::domain_named(self, &name)?.domain),
+            Kind::ColumnType { names } => names.split_last().and_then(|(name, table)| {
+                let table = self.declared_table(table).ok()?;
+                table.column(table.attnum(name)?)?.domain
+            }),
+            Kind::VariableType { slot, field: None } => return Ok(earlier.get(slot).cloned()),
+            _ => None,
+        };
+        oid.map(|oid| domain_rules::parameter_as_domain(self, oid)).transpose()
+    }
+
+    /// The declared type of a variable; `None` if it takes the type of each value.
+    fn declared_shape(
+        &mut self,
+        variable: &Variable,
+        earlier: &[Option<Shape>],
+        callee: &Callee,
+    ) -> Result<Option<Shape>> {
+        let of_field = |shape: &Shape, record: &str, name: &str| {
+            let Shape::Row(fields) = shape else { return Err(no_field(record, name)) };
+            let found = fields.iter().find(|it| it.name == name);
+            found.map(|it| Shape::Scalar(it.ty, it.typmod)).ok_or_else(|| no_field(record, name))
+        };
+        Ok(Some(match &variable.kind {
+            Kind::Parameter | Kind::Record | Kind::Inferred => return Ok(None),
+            Kind::Cursor => Shape::of(TypeId::REFCURSOR),
+            Kind::Special => special_shape(&variable.name, callee),
+            Kind::Type { text } => self.shape_named(text)?,
+            Kind::RowType { names } => Shape::Row(fields_of(&*self.declared_table(names)?)),
+            Kind::ColumnType { names } => {
+                let (name, table) =
+                    names.split_last().ok_or_else(|| Error::internal("no column"))?;
+                let table = self.declared_table(table)?;
+                let column = table.attnum(name).and_then(|attnum| table.column(attnum));
+                column.map(|it| Shape::Scalar(it.ty, it.typmod)).ok_or_else(|| {
+                    let message = format!("invalid type name \"{}%TYPE\"", names.join("."));
+                    Error::new(sqlstate::SYNTAX_ERROR, message)
+                })?
+            }
+            Kind::VariableType { slot, field } => {
+                match (earlier.get(*slot).cloned().flatten(), field) {
+                    (Some(shape), Some(name)) => of_field(&shape, &variable.name, name)?,
+                    (shape, _) => return Ok(shape),
+                }
+            }
+        }))
+    }
+
+    /// The type that a declaration names: that of a value, or the row type of a table.
+    fn shape_named(&mut self, text: &str) -> Result<Shape> {
+        let name = type_name_of(text)?;
+        match (self.resolve_type(&name), self.table_named(&name)) {
+            (Ok((ty, _)), _) if ty.is_pseudo() || ty == TypeId::UNKNOWN => {
+                Err(Error::unsupported(format!("a variable of type {}", ty.name())))
+            }
+            (Ok((ty, typmod)), _) => Ok(Shape::Scalar(ty, typmod)),
+            (Err(_), Some(table)) => Ok(Shape::Row(fields_of(&table))),
+            (Err(error), None) => Err(error),
+        }
+    }
+
+    /// The table or view whose row type a type name means.
+    pub(in crate::bind) fn table_named(&self, name: &TypeName) -> Option<Arc<Table>> {
+        let words = strings_of(&name.names);
+        let (schema, relation) = qualified(&words, self.database()).ok()?;
+        schema.map_or(Ok(()), |it| check_usage(self, it)).ok()?;
+        let is_hidden = |table: &Table| {
+            let mut earlier = self.path().into_iter().take_while(|it| {
+                *it != table.schema && !phantom_types::is_temporary(&table.schema)
+            });
+            TypeId::from_name(relation).is_some()
+                || earlier.any(|it| self.context.catalog.user_type(it, relation).is_some())
+        };
+        let table = self
+            .relation(schema.unwrap_or_default(), relation)
+            .filter(|it| schema.is_some() || !is_hidden(it));
+        table.filter(|it| name.array_bounds.is_empty() && it.sequence.is_none())
+    }
+
+    fn declared_table(&self, names: &[String]) -> Result<Arc<Table>> {
+        if let [.., schema, _] = names {
+            check_usage(self, schema)?;
+        }
+        let word = |name: &String| protobuf::Node {
+            node: Some(Node::String(protobuf::String { sval: name.clone() })),
+        };
+        let name = TypeName { names: names.iter().map(word).collect(), ..TypeName::default() };
+        self.table_named(&name).ok_or_else(|| {
+            let message = format!("relation \"{}\" does not exist", names.join("."));
+            Error::new(sqlstate::UNDEFINED_TABLE, message)
+        })
+    }
+}
+
+/// The type of a variable that the interpreter sets.
+fn special_shape(name: &str, callee: &Callee) -> Shape {
+    Shape::of(match (name, &callee.code) {
+        (
+            "new" | "old",
+            Code::Trigger(_, table) | Code::Condition(_, table) | Code::Action(_, table),
+        ) => {
+            return Shape::Row(fields_of(table));
+        }
+        ("found", _) => TypeId::BOOL,
+        ("tg_name" | "tg_relname" | "tg_table_name" | "tg_table_schema", _) => TypeId::NAME,
+        ("tg_relid", _) => TypeId::OID,
+        ("tg_nargs", _) => TypeId::INT4,
+        ("tg_argv", _) => TypeId::TEXT_ARRAY,
+        _ => TypeId::TEXT,
+    })
+}
+
+/// Parses the type in a declaration.
+fn type_name_of(text: &str) -> Result<TypeName> {
+    let name = match parsed(&format!("NULL::{text}"))? {
+        Node::TypeCast(cast) => cast.type_name,
+        _ => None,
+    };
+    name.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, format!("invalid type name \"{text}\"")))
+}
+
+/// The value of `Loaded::element_checks`.
+fn element_checks(binder: &mut Binder<'_>, callee: &Callee) -> Result<Map<u32, Expr>> {
+    let check = |oid: &u32| Ok((*oid, domain_rules::parameter_as_domain(binder, *oid)?));
+    callee.domains.values().map(check).collect()
+}
+
+/// The value of `Loaded::field_checks` for variables of these types.
+fn field_checks(
+    binder: &mut Binder<'_>,
+    declared: &[Option<Shape>],
+) -> Result<Map<(usize, usize), Expr>> {
+    let mut checks = Map::new();
+    for (slot, shape) in declared.iter().enumerate() {
+        let fields: Vec<_> = match shape {
+            Some(Shape::Row(fields)) => fields.iter().map(|it| (it.ty, it.domain)).collect(),
+            Some(Shape::Scalar(ty, _)) if ty.is_composite() => {
+                let composite = binder.context.catalog.user_type_by_oid(ty.0);
+                composite.iter().flat_map(|it| &it.columns).map(|it| (it.ty, it.domain)).collect()
+            }
+            _ => continue,
+        };
+        for (at, (ty, domain)) in fields.into_iter().enumerate() {
+            let check = domain_rules::parameter_check(
+                binder,
+                ty,
+                domain.filter(|it| domains::is_known(*it)),
+            )?;
+            checks.extend(check.map(|it| ((slot, at), it)));
+        }
+    }
+    Ok(checks)
+}
+
+/// The value of `Loaded::collations`. As in PostgreSQL, COLLATE beats the call's collation, and that beats the type's.
+fn collations(
+    binder: &mut Binder<'_>,
+    program: &Program,
+    callee: &Callee,
+    domains: &Map<usize, Expr>,
+) -> Result<Map<usize, Collation>> {
+    // A body of the standard has had its collations since it was created.
+    let is_bound = callee.routine().is_some_and(|it| it.standard_body.is_some());
+    let mut all = Map::new();
+    for (slot, variable) in program.variables.iter().enumerate() {
+        let words: Vec<&str> = variable.collation.iter().map(String::as_str).collect();
+        let own = match &variable.kind {
+            _ if !words.is_empty() => Some(collation::named(binder, &words)?),
+            Kind::ColumnType { names } => names.split_last().and_then(|(name, table)| {
+                let table = binder.declared_table(table).ok()?;
+                Some(table.column(table.attnum(name)?)?.collation)
+            }),
+            Kind::VariableType { slot, field: None } => all.get(slot).copied(),
+            _ if is_bound || callee.collation.is_default() => {
+                domains.get(&slot).and_then(|it| collation::of_domain_cast(binder, it))
+            }
+            _ => Some(callee.collation),
+        };
+        let own = own.unwrap_or(Collation::Default);
+        // In an inlined body, even the default must replace the collations of the arguments.
+        if !own.is_default() || !callee.collation.is_default() {
+            all.insert(slot, collation::resolved(binder, own));
+        }
+    }
+    Ok(all)
+}

@@ -1,0 +1,133 @@
+//! Evaluates a volatile value once where a CASE compares it several times: the subject of a simple CASE, or a field
+//! in a comparison of rows.
+//!
+//! The value becomes the argument of a pure routine whose body is the CASE. If that cannot be pure, the value becomes a
+//! subquery, whose copies share one result.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
+use phantom_catalog::Volatility;
+use phantom_ir::bound::{
+    Expr, ExprKind, Nested, Outer, Pure, PureOp, Query, Rows, Subquery, SubqueryKind, Target,
+};
+use phantom_types::NO_TYPMOD;
+
+use super::pure::{DEPTH_MAX, depth_of};
+use crate::bind::Binder;
+use crate::bind::expr::collation;
+use crate::bind::query::rows::column;
+use crate::bind::rewrite::substituted;
+use phantom_statement::internal_requests::is_internal_request;
+use phantom_statement::{SessionUse, is_asked};
+
+/// The relation whose columns stand for the subjects.
+const SUBJECTS: u16 = u16::MAX - 2;
+const ARGUMENTS_MAX: usize = 100;
+
+/// A CASE in which each of `subjects` is evaluated once. Each condition has one copy of them, and so has ELSE if
+/// `else_compares`.
+///
+/// # Errors
+/// `0A000` in a default whose CASE cannot be pure.
+pub(in crate::bind) fn with_subjects_once(
+    binder: &mut Binder<'_>,
+    mut subjects: Vec<Expr>,
+    case: Expr,
+    else_compares: bool,
+) -> Result<Expr> {
+    subjects.retain(Expr::may_be_volatile);
+    let routines = &binder.routines;
+    if subjects.is_empty() || routines.is_printed || routines.is_explained || binder.is_kept() {
+        return Ok(case);
+    }
+
+    // Replace the copies with placeholders.
+    let mut marked = case.clone();
+    let ExprKind::Case { whens, otherwise } = &mut marked.kind else { return Ok(case) };
+    if whens.len() == 1 && !else_compares {
+        return Ok(case);
+    }
+    let mut arguments: Vec<_> =
+        (1..).zip(&subjects).map(|(at, it)| Expr::column(SUBJECTS, at, it.ty)).collect();
+    let conditions = whens.iter_mut().map(|(condition, _)| condition);
+    for comparison in conditions.chain(otherwise.as_deref_mut().filter(|_| else_compares)) {
+        for (subject, placeholder) in subjects.iter().zip(&arguments) {
+            replace_first(comparison, subject, &mut Some(placeholder.clone()));
+        }
+    }
+
+    let mut body = marked.clone();
+    extract(&mut body, &mut arguments);
+    let mut uses_session =
+        |it: &Expr| is_asked(it) || is_internal_request(it) || SessionUse::of(it).is_some();
+    let is_pure = !body.has_call() && !body.has_subquery() && !body.any(&mut uses_session);
+    if is_pure && depth_of(&body) <= DEPTH_MAX && arguments.len() <= ARGUMENTS_MAX {
+        arguments.splice(..subjects.len(), subjects);
+        return pure_call(binder, body, arguments);
+    }
+
+    if !subjects.iter().any(Expr::is_volatile) {
+        return Ok(case);
+    }
+    if binder.is_default() {
+        return Err(Error::unsupported(
+            "a default that compares a volatile value and also calls a routine",
+        ));
+    }
+    let values = (1..).zip(subjects).map(|(at, it)| ((SUBJECTS, at), shared(binder, it)));
+    Ok(substituted(marked, &values.collect()))
+}
+
+fn replace_first(expr: &mut Expr, old: &Expr, new: &mut Option<Expr>) {
+    match new.take_if(|_| expr == old) {
+        Some(new) => *expr = new,
+        None => expr.for_each_operand_mut(&mut |operand| replace_first(operand, old, new)),
+    }
+}
+
+/// Replaces each value from outside the expression with a parameter.
+fn extract(expr: &mut Expr, arguments: &mut Vec<Expr>) {
+    if !matches!(
+        expr.kind,
+        ExprKind::Column { .. }
+            | ExprKind::Param(_)
+            | ExprKind::GroupKey(_)
+            | ExprKind::AggregateRef(_)
+    ) {
+        return expr.for_each_operand_mut(&mut |operand| extract(operand, arguments));
+    }
+    let slot = arguments.iter().position(|it| it == expr).unwrap_or_else(|| {
+        arguments.push(expr.clone());
+        arguments.len() - 1
+    });
+    expr.kind = ExprKind::Param(slot as u16);
+}
+
+fn pure_call(binder: &mut Binder<'_>, mut body: Expr, arguments: Vec<Expr>) -> Result<Expr> {
+    binder.assign_each([&mut body])?;
+    collation::strip_from(&mut body);
+    let ty = body.ty;
+    let pure = Pure {
+        routine: 0,
+        is_variadic: false,
+        volatility: Volatility::Volatile,
+        is_strict: false,
+        ignores_session: false,
+        zone: None,
+        slots: arguments.len() as u16,
+        code: vec![PureOp::Return(body)],
+    };
+    Ok(Expr { kind: ExprKind::Pure(Arc::new(pure), arguments), ty, typmod: NO_TYPMOD })
+}
+
+/// A subquery that returns its outer value.
+fn shared(binder: &mut Binder<'_>, value: Expr) -> Expr {
+    let ty = value.ty;
+    let relation =
+        binder.derived("", Rows::Values(Vec::new()), vec![column("", ty, NO_TYPMOD)]).relation;
+    let query = Query::select(Vec::new(), vec![Target::of(Expr::column(relation, 1, ty))]);
+    let nested = Nested { query, outer: vec![Outer { relation, attnum: 1, value }] };
+    let subquery = Subquery { number: binder.next_subquery, kind: SubqueryKind::Scalar, nested };
+    binder.next_subquery += 1;
+    Expr { kind: ExprKind::Subquery(Box::new(subquery)), ty, typmod: NO_TYPMOD }
+}

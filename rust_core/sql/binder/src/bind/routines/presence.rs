@@ -1,0 +1,82 @@
+//! Distinguishes NULL from a row of NULLs in the result of a call.
+//!
+//! A call returns a row as separate columns, and in FROM both look alike. Where the row is one value, the call
+//! returns either no row for NULL, or a presence column after the fields: true, or NULL if the row is.
+
+use phantom_base::Result;
+use phantom_base::sync::Arc;
+use phantom_ir::bound::{Expr, ExprKind, Rows, SetCall};
+use phantom_types::catalog::POPULATE_ROW;
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
+
+use super::inline::either;
+use super::rows::RowValue;
+use crate::bind::Binder;
+use crate::bind::expr::coerce::Context;
+use crate::bind::expr::composites::named_row;
+use crate::bind::query::nested::Selected;
+use crate::bind::query::populated;
+use crate::bind::query::rows::column;
+use crate::bind::scope::{RangeColumn, Visible};
+
+/// The name of the presence column.
+pub(in crate::bind) const PRESENCE: &str = "........pg.presence........";
+
+/// Changes a call so that its result shows NULL. `base` is the first argument of `json_populate_record`
+/// and related functions.
+pub(super) fn mark_null(
+    binder: &mut Binder<'_>,
+    call: &mut SetCall,
+    base: Option<RowValue>,
+) -> Result<()> {
+    if let Some(base) = base {
+        return mark_populated(binder, call, base);
+    }
+    let callee =
+        binder.routines.callee(call.procedure).expect("the call names a routine").marking_null();
+    call.types.extend(callee.returns_set().then_some(TypeId::BOOL));
+    call.procedure = binder.routines.number(Arc::new(callee));
+    Ok(())
+}
+
+/// Adds the presence to a populated row, as a field that is true in the base row.
+fn mark_populated(binder: &mut Binder<'_>, call: &mut SetCall, base: RowValue) -> Result<()> {
+    // The result is NULL if both arguments are. A substitute for the source then clears the field.
+    if call.procedure == POPULATE_ROW && !base.is_present() {
+        let source = call.arguments[1].clone();
+        let ty = source.ty;
+        let text = match ty {
+            TypeId::HSTORE => format!("{PRESENCE}=>NULL"),
+            _ => format!("{{\"{PRESENCE}\":null}}"),
+        };
+        let text = Expr::constant(Datum::text(&text), TypeId::TEXT);
+        let clearing = binder.coerce(text, ty, NO_TYPMOD, Context::Explicit, -1)?;
+        let substitute = either(base.presence, Expr::null(ty), clearing);
+        call.arguments[1].kind = ExprKind::Coalesce(vec![source, substitute]);
+    }
+
+    let fields = base.values.into_iter().chain([(PRESENCE.to_owned(), Expr::truth(true))]);
+    call.arguments[0] = named_row(fields.map(|(name, value)| Visible { name, value }).collect());
+    call.arguments.push(Expr::constant(Datum::text(PRESENCE), TypeId::TEXT));
+    call.arguments.push(Expr::constant(Datum::Int4(NO_TYPMOD), TypeId::INT4));
+    call.types.push(TypeId::BOOL);
+    binder.assign_each(&mut call.arguments)
+}
+
+/// A query of the fields that a call returns. After `mark_null`, it has no row for NULL.
+pub(super) fn select_fields(
+    binder: &mut Binder<'_>,
+    call: SetCall,
+    mut columns: Vec<RangeColumn>,
+) -> Result<Selected> {
+    let has_presence = call.types.len() > columns.len();
+    columns.extend(has_presence.then(|| column(PRESENCE, TypeId::BOOL, NO_TYPMOD)));
+    let rows =
+        populated::checked(binder, Rows::Calls { of: vec![call], counted: false }, &columns)?;
+    let mut selected = binder.select_from(rows, columns);
+    if has_presence {
+        selected.columns.pop();
+        selected.query.filter = selected.query.targets.pop().map(|it| it.expr);
+    }
+    Ok(selected)
+}

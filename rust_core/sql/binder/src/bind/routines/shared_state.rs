@@ -1,0 +1,204 @@
+//! Finds the sequences and tables through which a set-returning function and the reader of its rows may affect each other,
+//! and the settings that a routine may change.
+//!
+//! Bodies are bound only when they run, so this search goes by the words of their texts.
+
+use phantom_base::Set;
+use phantom_catalog::{
+    CatalogSnapshot, ChangedSettings, ColumnDefault, Routine, Table, Volatility,
+};
+use phantom_ir::bound::{Expr, ExprKind, Query, Rows};
+use phantom_types::Datum;
+
+use crate::bind::Binder;
+use crate::bind::expr::domains::names_in_text;
+use phantom_statement::SessionUse;
+
+/// The sequences and tables that some code may use.
+#[derive(Default)]
+pub(super) struct SharedState {
+    sequences: Set<u32>,
+    tables: Set<u32>,
+    /// Whether it uses a sequence that its text does not name.
+    has_any_sequence: bool,
+    /// The same for a table.
+    has_any_table: bool,
+    /// The routines and views that have been searched.
+    searched: Set<u32>,
+    pub changed_settings: ChangedSettings,
+}
+
+impl SharedState {
+    /// The state that a query uses besides the tables that it reads at its own snapshot.
+    pub fn of_text(catalog: &CatalogSnapshot, text: &str) -> Self {
+        let mut state = Self::default();
+        state.add_texts(catalog, vec![(text, false)]);
+        state
+    }
+
+    /// The state that some routines use.
+    pub fn of_routines<'c>(
+        catalog: &'c CatalogSnapshot,
+        routines: impl Iterator<Item = &'c Routine>,
+    ) -> Self {
+        let mut state = Self::default();
+        state.add_texts(catalog, routines.map(body_of).collect());
+        state
+    }
+
+    /// The state that a statement uses while it writes a row.
+    pub fn of_write(binder: &Binder<'_>, statement: &Query) -> Self {
+        let catalog = binder.context.catalog;
+        let mut state = Self::default();
+        let mut texts = Vec::new();
+        for table in statement.target_tables().filter_map(|it| catalog.table_by_oid(it)) {
+            for table in catalog.partition_tree(table) {
+                state.add_table(catalog, table, &mut texts);
+            }
+        }
+        state.add_calls(binder, statement, &mut texts);
+        state.add_texts(catalog, texts);
+        state
+    }
+
+    /// The state that the calls of a query use at any depth, except the set with this relation and function number.
+    pub fn of_other_calls(binder: &Binder<'_>, query: &Query, except: (u16, u32)) -> Self {
+        let mut state = Self::default();
+        let mut texts = Vec::new();
+        state.add_calls(binder, query, &mut texts);
+        for_other_sets(binder, query, except, &mut |routine| texts.push(body_of(routine)));
+        state.add_texts(binder.context.catalog, texts);
+        state
+    }
+
+    pub fn is_empty(&self) -> bool {
+        !self.has_sequence() && !self.has_table()
+    }
+
+    pub fn overlaps(&self, other: &Self) -> bool {
+        let covers = |wide: &Self, narrow: &Self| {
+            wide.has_any_sequence && narrow.has_sequence()
+                || wide.has_any_table && narrow.has_table()
+        };
+        !self.sequences.is_disjoint(&other.sequences)
+            || !self.tables.is_disjoint(&other.tables)
+            || covers(self, other)
+            || covers(other, self)
+    }
+
+    fn has_sequence(&self) -> bool {
+        self.has_any_sequence || !self.sequences.is_empty()
+    }
+
+    fn has_table(&self) -> bool {
+        self.has_any_table || !self.tables.is_empty()
+    }
+
+    /// Adds the sequences of a query's expressions, and lists the bodies of the routines that they call.
+    fn add_calls<'b>(
+        &mut self,
+        binder: &'b Binder<'_>,
+        query: &Query,
+        texts: &mut Vec<(&'b str, bool)>,
+    ) {
+        let mut add = |expr: &Expr| {
+            let ExprKind::Call(number, arguments) = &expr.kind else { return false };
+            if let Some(routine) = binder.routines.callee(*number).and_then(|it| it.routine()) {
+                texts.push(body_of(routine));
+            } else if let Some(SessionUse::Sequence | SessionUse::Reported) = SessionUse::of(expr) {
+                match arguments.first().map(|it| &it.kind) {
+                    Some(ExprKind::Const(Datum::Registered(_, oid))) => {
+                        self.sequences.insert(*oid);
+                    }
+                    _ => self.has_any_sequence = true,
+                }
+            }
+            false
+        };
+        query.for_each_expr(&mut |expr| _ = expr.any(&mut add));
+        query.for_each_query(&mut |inside| self.add_calls(binder, inside, texts));
+    }
+
+    /// Adds a table that may be written, and lists the texts of its defaults and triggers.
+    fn add_table<'c>(
+        &mut self,
+        catalog: &'c CatalogSnapshot,
+        table: &'c Table,
+        texts: &mut Vec<(&'c str, bool)>,
+    ) {
+        if !self.tables.insert(table.oid) {
+            return;
+        }
+        for default in table.columns.iter().filter_map(|it| it.default.as_ref()) {
+            match default {
+                ColumnDefault::Expression(text) => texts.push((text, false)),
+                ColumnDefault::Sequence(oid, _) => _ = self.sequences.insert(*oid),
+            }
+        }
+        let functions = table.triggers.iter().filter_map(|it| catalog.routine(it.function));
+        texts.extend(functions.map(|it| body_of(it)));
+        texts.extend(view_text(table).map(|it| (it, true)));
+    }
+
+    /// Searches texts, each with whether it is volatile. Only such code writes, or sees the writes of its statement.
+    fn add_texts<'c>(&mut self, catalog: &'c CatalogSnapshot, mut texts: Vec<(&'c str, bool)>) {
+        while let Some((text, is_volatile)) = texts.pop() {
+            self.changed_settings.add_text(text);
+            let words = names_in_text(text);
+            let has_word = |any: &[&str]| any.iter().any(|it| words.contains(*it));
+            let mut names_sequence = false;
+
+            // A standard body names its objects by OID.
+            let named = words.iter().flat_map(|it| catalog.find_name(it).chain(it.parse().ok()));
+            for oid in named.collect::<Set<u32>>() {
+                match catalog.table_by_oid(oid) {
+                    Some(table) if table.sequence.is_some() => {
+                        names_sequence = true;
+                        self.sequences.insert(oid);
+                    }
+                    Some(table) if is_volatile => self.add_table(catalog, table, &mut texts),
+                    table if self.searched.insert(oid) => {
+                        texts.extend(table.and_then(|it| view_text(it)).map(|it| (it, false)));
+                        texts.extend(catalog.routine(oid).map(|it| body_of(it)));
+                    }
+                    _ => {}
+                }
+            }
+
+            let is_dynamic = is_volatile && has_word(&["execute"]);
+            self.has_any_table |= is_dynamic;
+            self.has_any_sequence |= is_dynamic
+                || has_word(&["lastval", "pg_get_serial_sequence"])
+                || has_word(&["nextval", "currval", "setval"]) && !names_sequence;
+        }
+    }
+}
+
+/// Visits the set-returning routines of a query at any depth, except the one with this relation and function number.
+pub(super) fn for_other_sets<'b>(
+    binder: &'b Binder<'_>,
+    query: &Query,
+    except: (u16, u32),
+    visit: &mut dyn FnMut(&'b Routine),
+) {
+    for derived in query.derived() {
+        let Rows::Calls { of, .. } = &derived.rows else { continue };
+        for call in of.iter().filter(|it| (derived.relation, it.procedure) != except) {
+            if let Some(routine) =
+                binder.routines.callee(call.procedure).and_then(|it| it.routine())
+            {
+                visit(routine);
+            }
+        }
+    }
+    query.for_each_query(&mut |inside| for_other_sets(binder, inside, except, visit));
+}
+
+/// The text that a query of a relation runs.
+pub(super) fn view_text(relation: &Table) -> Option<&str> {
+    relation.view.as_ref().filter(|_| !relation.is_materialized()).map(|it| it.text.as_str())
+}
+
+fn body_of(routine: &Routine) -> (&str, bool) {
+    (&routine.source, routine.volatility == Volatility::Volatile)
+}

@@ -1,0 +1,256 @@
+//! The variables of a routine, as the binder sees them.
+//!
+//! A variable is any expression: a parameter in a statement that a routine runs, or an argument in an inlined
+//! body. A row is a FROM item of the outermost scope, so that `NEW.*` and `to_jsonb(NEW)` bind like a table's row.
+
+use pg_query::protobuf;
+use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_catalog::Collation;
+use phantom_ir::bound::{Expr, ExprKind, JoinTree, Rows, SetCall};
+use phantom_types::catalog::PACKED_ROWS;
+use phantom_types::{Datum, TypeId};
+
+use super::rows::RowValue;
+use crate::bind::Binder;
+use crate::bind::expr::collation;
+use crate::bind::query::rows::column;
+use crate::bind::scope::{Item, RangeColumn, Scope, Visible};
+use phantom_statement::routine::Fields;
+use phantom_statement::routine::program::Conflict;
+
+/// The value of a variable.
+#[derive(Clone, Debug)]
+pub(super) enum VariableValue {
+    Scalar(Expr),
+    Row(RowValue),
+    /// A record that has no fields yet.
+    Unassigned,
+}
+
+/// The variables that one text can read.
+#[derive(Default)]
+pub(in crate::bind) struct Variables {
+    /// The value of each slot.
+    values: Vec<VariableValue>,
+    /// The slots by label and name. An unqualified name has the empty label.
+    slots: Map<(String, String), usize>,
+    /// The number of leading slots that `$1`, `$2`, .. refer to.
+    positional: usize,
+    conflict: Conflict,
+    /// The rows, as FROM items. Those among the positional slots are also named `$1`, `$2`, ..
+    pub scope: Scope,
+    /// See `Callee::aggregate_owner`.
+    pub(super) aggregate_owner: Option<u32>,
+    /// The transition tables: name, columns, and packed rows.
+    pub(super) tables: Vec<(String, Fields, Expr)>,
+}
+
+impl Variables {
+    /// See `Environment` for the arguments.
+    pub(super) fn new(
+        names: &[(String, Option<usize>)],
+        values: Vec<VariableValue>,
+        positional: usize,
+        conflict: Conflict,
+    ) -> Self {
+        let mut variables = Self { values, positional, conflict, ..Self::default() };
+        let (mut unlabelled, mut labels) = (Vec::new(), Set::new());
+        for (name, slot) in names {
+            match slot {
+                Some(slot) => {
+                    variables.add("", name, *slot);
+                    unlabelled.push((name, *slot));
+                }
+                None if labels.insert(name) => {
+                    unlabelled.drain(..).for_each(|(own, slot)| variables.add(name, own, slot));
+                }
+                None => unlabelled.clear(),
+            }
+        }
+        (0..positional).for_each(|slot| variables.add("", &format!("${}", slot + 1), slot));
+        variables
+    }
+
+    /// Gives the scalar variables their `Loaded::collations`.
+    pub(super) fn collated(mut self, collations: &Map<usize, Collation>) -> Self {
+        for (slot, own) in collations {
+            if let Some(VariableValue::Scalar(value)) = self.values.get_mut(*slot)
+                && collation::is_collatable(value.ty)
+            {
+                *value = collation::implicit(value.clone(), *own);
+            }
+        }
+        self
+    }
+
+    /// Adds a name, unless an inner one hides it.
+    fn add(&mut self, label: &str, name: &str, slot: usize) {
+        let key = (label.to_owned(), name.to_owned());
+        if self.slots.contains_key(&key) {
+            return;
+        }
+        self.slots.insert(key, slot);
+        let row = match self.values.get(slot) {
+            Some(VariableValue::Row(row)) if label.is_empty() => row.clone(),
+            Some(VariableValue::Unassigned) if label.is_empty() => RowValue::null(&[]),
+            _ => return,
+        };
+        self.scope.items.push(Item {
+            name: name.to_owned(),
+            aliased: true,
+            table: None,
+            schema: None,
+            may_lack: !row.is_present(),
+            witness: Some(row.presence),
+            is_scalar: false,
+            is_join: false,
+            row_type: None,
+            columns: row.values.into_iter().map(|(name, value)| Visible { name, value }).collect(),
+        });
+    }
+
+    fn named(&self, label: &str, name: &str) -> Option<&VariableValue> {
+        self.values.get(*self.slots.get(&(label.to_owned(), name.to_owned()))?)
+    }
+
+    /// The value of `name`, `label.name`, `row.field` or `label.row.field`, if a variable has that name.
+    pub(in crate::bind) fn find(&self, words: &[&str]) -> Option<Result<Expr>> {
+        let (row, name, field) = match *words {
+            [name] => return self.named("", name)?.scalar().map(Ok),
+            [first, second] => match self.named("", first) {
+                Some(row @ (VariableValue::Row(_) | VariableValue::Unassigned)) => {
+                    (row, first, second)
+                }
+                _ => return self.named(first, second)?.scalar().map(Ok),
+            },
+            [label, name, field] => (self.named(label, name)?, name, field),
+            _ => return None,
+        };
+        row.field(name, field)
+    }
+
+    /// The value of the variable in a slot, or of its field.
+    pub(super) fn target(&self, slot: usize, field: Option<&str>) -> Option<Result<Expr>> {
+        let held = self.values.get(slot)?;
+        let name = self.slots.iter().find(|(_, it)| **it == slot).map_or("", |((_, name), _)| name);
+        field.map_or_else(|| held.scalar().map(Ok), |field| held.field(name, field))
+    }
+}
+
+impl VariableValue {
+    fn scalar(&self) -> Option<Expr> {
+        if let Self::Scalar(value) = self { Some(value.clone()) } else { None }
+    }
+
+    /// A field of the row that is called `name`; `None` unless it is a row.
+    fn field(&self, name: &str, field: &str) -> Option<Result<Expr>> {
+        Some(match self {
+            Self::Scalar(_) => return None,
+            Self::Unassigned => Err(phantom_statement::routine::not_assigned(name)),
+            Self::Row(row) => {
+                let found = row.values.iter().find(|(it, _)| it == field);
+                found
+                    .map(|(_, value)| value.clone())
+                    .ok_or_else(|| phantom_statement::routine::no_field(name, field))
+            }
+        })
+    }
+}
+
+impl<'a> Binder<'a> {
+    /// The variables that the current text can read. Views and stored expressions see none.
+    pub(in crate::bind) fn variables(&self) -> Option<&Variables> {
+        let is_stored = || self.is_kept() || self.is_default() || !self.views.is_empty();
+        self.routines.variables.as_ref().filter(|_| !is_stored())
+    }
+
+    /// Decides between the column that a name has resolved to, and a variable of that name.
+    pub(in crate::bind) fn column_or_variable(
+        &self,
+        words: &[&str],
+        column: Result<Expr>,
+    ) -> Result<Expr> {
+        let Some(variables) = self.variables() else { return column };
+        let Some(variable) = variables.find(words) else { return column };
+        let is_missing = |error: &Error| error.sqlstate != sqlstate::AMBIGUOUS_COLUMN;
+        match (column, variable, variables.conflict) {
+            (Err(error), variable, _) if is_missing(&error) => variable,
+            (_, variable @ Ok(_), Conflict::UseVariable) => variable,
+            (Ok(column), Ok(variable), Conflict::Error) if column != variable => {
+                let message = format!("column reference \"{}\" is ambiguous", words.join("."));
+                Err(Error::new(sqlstate::AMBIGUOUS_COLUMN, message)
+                    .with_detail("It could refer to either a PL/pgSQL variable or a table column."))
+            }
+            (column, ..) => column,
+        }
+    }
+
+    /// The value of `$number` in a routine; `None` outside one.
+    pub(in crate::bind) fn positional_variable(&self, number: i32) -> Option<Result<Expr>> {
+        let variables = self.routines.variables.as_ref()?;
+        let slot = usize::try_from(number - 1).ok().filter(|slot| *slot < variables.positional);
+        Some(match slot.and_then(|slot| variables.values.get(slot)) {
+            Some(held) => held.scalar().ok_or_else(|| Error::unsupported("a row value")),
+            None => Err(Error::new(
+                sqlstate::UNDEFINED_PARAMETER,
+                format!("there is no parameter ${number}"),
+            )),
+        })
+    }
+
+    /// Binds a FROM item that names a transition table.
+    pub(in crate::bind) fn range_transition(
+        &mut self,
+        range: &protobuf::RangeVar,
+    ) -> Result<Option<(JoinTree, Scope)>> {
+        let mut tables = self.variables().into_iter().flat_map(|it| &it.tables);
+        let found = tables.find(|(name, ..)| range.schemaname.is_empty() && *name == range.relname);
+        let Some((_, fields, packed)) = found else { return Ok(None) };
+        let rows = packed_rows(packed.clone(), fields.iter().map(|it| it.ty).collect(), false);
+        let columns = fields
+            .iter()
+            .map(|it| RangeColumn { domain: it.domain, ..column(&it.name, it.ty, it.typmod) })
+            .collect();
+        let own = protobuf::Alias { aliasname: range.relname.clone(), colnames: Vec::new() };
+        self.range_of(rows, columns, Some(range.alias.as_ref().unwrap_or(&own))).map(Some)
+    }
+
+    /// Runs `bind` for a text of its own, such as a routine's body. It sees `variables`, and nothing of the
+    /// statement around it.
+    pub(in crate::bind) fn isolated<T>(
+        &mut self,
+        variables: Option<Variables>,
+        bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
+    ) -> Result<T> {
+        use std::mem::{replace, take};
+        let variables = replace(&mut self.routines.variables, variables);
+        let around =
+            (take(&mut self.common), take(&mut self.views), take(&mut self.sublink_depths));
+        let (outer, scope, notes) =
+            (take(&mut self.outer), take(&mut self.level.scope), self.notes.take());
+        let of_view = (self.read.len(), self.unqualified.len(), take(&mut self.origin));
+        let written = take(&mut self.routines.written);
+        let bound = self.inside(|binder| {
+            binder.level.no_aggregates_in = Some("a routine's body");
+            bind(binder)
+        });
+        self.routines.written = written;
+        self.read.truncate(of_view.0);
+        self.unqualified.truncate(of_view.1);
+        (self.outer, self.level.scope, self.notes, self.origin) = (outer, scope, notes, of_view.2);
+        (self.common, self.views, self.sublink_depths) = around;
+        self.routines.variables = variables;
+        bound
+    }
+}
+
+/// The rows that a `bytea` value holds. With `counted`, a last column numbers them.
+pub(super) fn packed_rows(packed: Expr, types: Vec<TypeId>, counted: bool) -> Rows {
+    let call = SetCall { procedure: PACKED_ROWS, arguments: vec![packed], types };
+    Rows::Calls { of: vec![call], counted }
+}
+
+/// Whether an expression is the constant true.
+pub(super) fn is_true(expr: &Expr) -> bool {
+    matches!(expr.kind, ExprKind::Const(Datum::Bool(true)))
+}

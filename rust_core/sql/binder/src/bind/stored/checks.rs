@@ -1,0 +1,127 @@
+//! The CHECK constraints of a table, bound from their stored text.
+
+use pg_query::protobuf::node::Node;
+use phantom_base::sync::Arc;
+use phantom_base::{Result, sqlstate};
+use phantom_catalog::{Check, Table};
+use phantom_ir::bound::{Checked, Command, Expr, Test};
+use phantom_types::{Right, TypeId, kept_calls};
+
+use super::{domain_rules, row_scope};
+use crate::bind::Binder;
+use crate::bind::expr::domains::domain_of;
+use crate::bind::routines::index_domains::{conflict_checks, key_checks};
+use crate::bind::stored::constants::bind_stored;
+use phantom_statement::schema::StepKind;
+
+pub(in crate::bind) const WHERE: &str = "check constraints";
+
+/// Binds the condition of a CHECK over a row of its table.
+pub fn check_condition(binder: &mut Binder<'_>, table: &Arc<Table>, node: &Node) -> Result<Expr> {
+    row_scope::over_table(binder, table, |binder| {
+        let bound = binder.condition(node, "CHECK", WHERE)?;
+        binder.assign_each([&mut bound.clone()])?;
+        Ok(bound)
+    })
+}
+
+/// Binds the stored condition of a table's constraint.
+pub fn bound_check(binder: &mut Binder<'_>, table: &Arc<Table>, check: &Check) -> Result<Expr> {
+    bind_stored(binder, &check.text(table, false), |binder, node| {
+        check_condition(binder, table, node)
+    })
+}
+
+/// Binds a table's CHECK constraints, in the order in which PostgreSQL evaluates them.
+pub(in crate::bind) fn checks_of(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+) -> Result<Vec<Checked>> {
+    if binder.step_kind() == Some(StepKind::Copy) {
+        return Ok(Vec::new());
+    }
+    let mut checks: Vec<&Check> = table.checks.iter().collect();
+    checks.sort_by(|one, other| one.name.cmp(&other.name));
+    let mut conditions = domain_rules::domain_checks(binder, table)?;
+    for check in checks {
+        let condition = bound_check(binder, table, check)?;
+        conditions.push(Checked { name: check.name.clone(), condition });
+    }
+    conditions.extend(key_checks(binder, table)?);
+    if !conditions.is_empty() {
+        let exprs = conditions.iter_mut().map(|check| &mut check.condition);
+        row_scope::over_table(binder, table, |binder| binder.assign_each(exprs))?;
+    }
+    conditions.extend(
+        binder.partition_bound(table)?.map(|condition| Checked { name: String::new(), condition }),
+    );
+    Ok(conditions)
+}
+
+/// Like `checks_of`, for a table that the current role writes. If the role may not execute a routine that they call,
+/// the first row fails.
+pub(in crate::bind) fn checks_for_role(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+    command: &Command,
+) -> Result<Vec<Checked>> {
+    let mut checks = checks_of(binder, table)?;
+    checks.extend(conflict_checks(binder, table, command)?);
+    let catalog = binder.context.catalog;
+    let role = catalog.role(binder.context.role).filter(|_| binder.step_kind().is_none());
+    let Some(role) = role else { return Ok(checks) };
+
+    let calls = table.checks.iter().flat_map(|it| kept_calls(&it.condition));
+    for routine in calls.filter_map(|(_, oid)| catalog.routine(oid)) {
+        binder.dependencies.follows_catalog = true;
+        let execute = Right::Execute as u16;
+        if catalog.rights_of(role.oid, &routine.granted_access(), execute) & execute == 0 {
+            let message = format!("permission denied for function {}", routine.name);
+            let failure =
+                Expr::null(TypeId::BOOL).or_fail(sqlstate::INSUFFICIENT_PRIVILEGE, &message, None);
+            // Without the test, it would count as the check of a policy.
+            let condition = failure.is(Test::True);
+            checks.insert(0, Checked { name: routine.name.clone(), condition });
+            break;
+        }
+    }
+    Ok(checks)
+}
+
+fn require_calls(binder: &mut Binder<'_>, checks: &[Check]) {
+    binder
+        .seen
+        .routines
+        .extend(checks.iter().flat_map(|it| kept_calls(&it.condition)).map(|(_, oid)| oid));
+}
+
+/// Requires EXECUTE on the routines that the constraints of a domain call, and those of the domains under it.
+pub(super) fn require_calls_of_domain(binder: &mut Binder<'_>, oid: u32) {
+    let catalog = binder.context.catalog;
+    let named = |oid: u32| catalog.user_type_by_oid(TypeId(oid).user_type()?.0);
+    for domain in std::iter::successors(named(oid), |it| named(it.base()?.domain?)) {
+        require_calls(binder, &domain.checks);
+    }
+}
+
+/// The same for the domains of the columns that a write assigns.
+pub(in crate::bind) fn require_calls_of_write(
+    binder: &mut Binder<'_>,
+    table: &Table,
+    command: &Command,
+) {
+    if binder.step_kind().is_some() {
+        return;
+    }
+    for (attnum, domain) in
+        (1..).zip(&table.columns).filter_map(|(attnum, it)| Some((attnum, it.domain?)))
+    {
+        // A value that has the domain already is not checked again.
+        let is_converted =
+            |(at, value): &(u16, Expr)| *at == attnum && domain_of(binder, value) != Some(domain);
+        if !matches!(command, Command::Update { assignments } if !assignments.iter().any(is_converted))
+        {
+            require_calls_of_domain(binder, domain);
+        }
+    }
+}

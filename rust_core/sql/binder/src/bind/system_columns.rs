@@ -1,0 +1,115 @@
+//! `ctid`, `xmin` and `xmax`, where they can be true. Rows have keys and timestamps instead of places and transaction IDs.
+
+use phantom_base::{Error, Result, sqlstate};
+use phantom_catalog::Table;
+use phantom_catalog::system::NO_COLOCATION;
+use phantom_ir::bound::{Expr, ExprKind, IS_UPDATED, Query};
+use phantom_types::catalog::{CHECKED_TID, TID_OF_KEY};
+use phantom_types::{Datum, TypeId};
+
+use super::Binder;
+use super::routines::{for_all_nodes, for_all_queries};
+use super::scope::Item;
+
+/// The value of an unqualified system column.
+pub(super) fn bare(binder: &Binder<'_>, name: &str) -> Result<Option<Expr>> {
+    for scope in binder.scopes() {
+        match scope.items.iter().filter(|it| it.table.is_some()).collect::<Vec<_>>()[..] {
+            [] => {}
+            [only] => return Ok(value(binder, only, name)),
+            _ => {
+                return Err(Error::new(
+                    sqlstate::AMBIGUOUS_COLUMN,
+                    format!("column reference \"{name}\" is ambiguous"),
+                ));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// The value of an item's system column; `None` if it has none here.
+pub(super) fn value(binder: &Binder<'_>, item: &Item, name: &str) -> Option<Expr> {
+    let table = item.table.as_ref().filter(|_| !binder.is_kept())?;
+    let is_new = matches!(binder.origin, super::Origin::Definition(_));
+    let is_stored = !binder.views.is_empty();
+    if (is_new || is_stored) && !(name == "ctid" && (is_stored || binder.defines_view)) {
+        return None;
+    }
+    if table.colocation == NO_COLOCATION {
+        return (name == "xmin").then(|| Expr::null(TypeId::XID));
+    }
+
+    let relation = item.row_type?.relation;
+    let level = [&binder.level]
+        .into_iter()
+        .chain(binder.outer.iter().rev())
+        .find(|it| it.scope.relations.contains(&relation))?;
+    match name {
+        "xmax" if level.returned_insert == Some(relation) && table.partitioning.is_none() => {
+            let [zero, one] = [0_u32, 1].map(|it| {
+                Expr::constant(Datum::packed(TypeId::XID, it.to_be_bytes()), TypeId::XID)
+            });
+            let whens = vec![(Expr::column(relation, IS_UPDATED, TypeId::BOOL), one)];
+            Some(Expr {
+                kind: ExprKind::Case { whens, otherwise: Some(Box::new(zero)) },
+                ..Expr::null(TypeId::XID)
+            })
+        }
+        "ctid" if !level.has_new_rows => {
+            // In a view, the item has only the columns from its creation.
+            let table = binder.context.catalog.table_by_oid(table.oid).unwrap_or(table);
+            let values = hashed_columns(binder, table, relation)?;
+            Some(Expr::call(
+                TID_OF_KEY,
+                [item.row_key()?].into_iter().chain(values).collect(),
+                TypeId::TID,
+            ))
+        }
+        _ => None,
+    }
+}
+
+/// The values in a row's `ctid`, which must be the same through all of its parents. `None` if a child has other columns.
+fn hashed_columns(binder: &Binder<'_>, table: &Table, relation: u16) -> Option<Vec<Expr>> {
+    fn names(table: &Table) -> impl Iterator<Item = &str> {
+        table.columns.iter().filter(|it| !it.is_dropped).map(|it| it.name.as_str())
+    }
+    let catalog = binder.context.catalog;
+    if table.has_children()
+        && !binder.named_with_only.contains(&relation)
+        && catalog.descendants(table).iter().any(|it| names(it).ne(names(table)))
+    {
+        return None;
+    }
+    let root = catalog.ancestors(table).last().map_or(table, |it| it);
+    let column = |name| {
+        let attnum = table.attnum(name)?;
+        Some(Expr::column(relation, attnum, table.column(attnum)?.ty))
+    };
+    names(root).map(column).collect()
+}
+
+/// Makes a query that reads `ctid` fail if it meets a `tid` such as `(0,2)`, which names no row here.
+pub(super) fn refuse_places(query: &mut Query) {
+    let mut reads_ctid = false;
+    for_all_nodes(query, &mut |it| reads_ctid |= matches!(it.kind, ExprKind::Call(TID_OF_KEY, _)));
+    if reads_ctid {
+        for_all_queries(query, &mut |query| {
+            query.for_each_expr_mut(&mut |it| check_tids(it, false));
+        });
+    }
+}
+
+fn check_tids(expr: &mut Expr, is_compared: bool) {
+    let is_comparison = expr.ty == TypeId::BOOL && !matches!(expr.kind, ExprKind::Subquery(_));
+    expr.for_each_operand_mut(&mut |it| check_tids(it, is_comparison));
+    let may_be_place = match expr.kind {
+        ExprKind::Const(_) | ExprKind::Param(_) | ExprKind::CastByText(_) => true,
+        ExprKind::Call(TID_OF_KEY, _) => false,
+        _ => is_compared,
+    };
+    if may_be_place && matches!(expr.ty, TypeId::TID | TypeId::TID_ARRAY) {
+        *expr = Expr::call(CHECKED_TID, vec![expr.clone()], expr.ty);
+    }
+}

@@ -1,0 +1,249 @@
+//! A user-defined type: an enum type with its ordered labels, a composite type or a domain.
+//!
+//! Its OID is even and its array type has the next one, so a `TypeId` alone tells them apart. Rows
+//! store *positions* (`phantom_types::Label`), which never change: labels can be inserted and
+//! renamed, but not removed.
+
+use minicbor::data::Type;
+use minicbor::decode::Error as DecodeError;
+use minicbor::{Decoder, Encoder};
+use phantom_base::Map;
+use phantom_base::sync::Arc;
+use phantom_types::{Label, TypeId};
+
+use super::descriptor::{counted, skip, types_in};
+use super::namespace::CATALOG_SET;
+use super::routine::routines_in;
+use super::{Access, Check, Column, ColumnDefault};
+use super::{CatalogSnapshot, Term};
+
+/// A user-defined type. Its OID tells its kind.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UserType {
+    /// Its OID; never reused.
+    pub oid: u32,
+    /// Incremented by each change.
+    pub version: u32,
+    /// The schema that it is in.
+    pub schema: String,
+    /// Its name.
+    pub name: String,
+    /// Its labels by their positions, which are above 0.
+    pub labels: Arc<[Label]>,
+    /// The text of COMMENT ON.
+    pub comment: Option<String>,
+    /// Its owner and grants.
+    pub access: Access,
+    /// The attributes of a composite type. A domain has one, with its base type, default and NOT NULL.
+    pub columns: Vec<Column>,
+    /// The CHECK constraints of a domain, in which `$1` is the value.
+    pub checks: Vec<Check>,
+}
+
+impl UserType {
+    /// The number of CBOR fields after those that all objects have.
+    const OWN_FIELDS: u64 = 3;
+
+    /// The type of its values.
+    pub fn ty(&self) -> TypeId {
+        TypeId(self.oid)
+    }
+
+    /// The texts of a domain's default and CHECK constraints.
+    pub fn stored_expressions(&self) -> impl Iterator<Item = &str> {
+        let defaults = self.columns.iter().filter_map(|column| match &column.default {
+            Some(ColumnDefault::Expression(text)) => Some(text),
+            _ => None,
+        });
+        defaults.chain(self.checks.iter().map(|check| &check.condition)).map(String::as_str)
+    }
+
+    /// The OIDs of the user-defined types that it is made of, and of the routines that it calls.
+    pub fn dependencies(&self) -> phantom_base::Set<u32> {
+        let of_columns =
+            self.columns.iter().filter_map(|column| Some(column.declared_type().user_type()?.0));
+        let named = self.stored_expressions().flat_map(|it| types_in(it).chain(routines_in(it)));
+        of_columns.chain(named).collect()
+    }
+
+    /// Its effective access. Until the first GRANT or REVOKE, PUBLIC has USAGE.
+    pub fn granted_access(&self) -> Access {
+        let mut access = self.access.clone();
+        access.grants.get_or_insert_with(|| super::DefaultAccess::built_in("T", self.access.owner));
+        access
+    }
+
+    /// The base type, default and NOT NULL, if it is a domain.
+    pub fn base(&self) -> Option<&Column> {
+        self.columns.first().filter(|_| self.ty().is_domain())
+    }
+
+    /// The reserved schema that holds the type names of `schema`, so that they do not collide with
+    /// table names.
+    pub fn names_of(schema: &str) -> String {
+        format!("pg_type.{schema}")
+    }
+
+    pub(super) fn write(
+        &self,
+        out: &mut Encoder<&mut Vec<u8>>,
+    ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
+        let is_enum = self.ty().is_enum();
+        let kind = match self.base() {
+            Some(_) => super::object::DOMAIN,
+            None if is_enum => super::object::ENUMERATION,
+            None => super::object::COMPOSITE,
+        };
+        out.array(8 + Self::OWN_FIELDS + 2 * u64::from(!is_enum))?;
+        out.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?.u32(CATALOG_SET)?.u8(kind)?;
+        out.str(&self.schema)?.str(&self.name)?.array(self.labels.len() as u64)?;
+        for label in &*self.labels {
+            out.array(3)?.u32(label.oid)?.u32(label.position)?.str(&label.text)?;
+        }
+        match &self.comment {
+            Some(comment) => out.str(comment)?,
+            None => out.null()?,
+        };
+        out.encode(&self.access)?;
+        if is_enum {
+            return Ok(());
+        }
+        out.array(self.columns.len() as u64)?;
+        self.columns.iter().try_for_each(|column| column.write(out))?;
+        out.array(self.checks.len() as u64)?;
+        self.checks.iter().try_for_each(|check| check.write(out))
+    }
+
+    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let fields = counted(input)?;
+        if fields < 8 + Self::OWN_FIELDS {
+            return Err(DecodeError::message("type has too few fields"));
+        }
+
+        // The header has the layout of a table's descriptor. Types use only part of it.
+        input.skip()?;
+        let (oid, version) = (input.u32()?, input.u32()?);
+        skip(input, 6, 3)?;
+        let (schema, name) = (input.str()?.to_owned(), input.str()?.to_owned());
+
+        // The labels of an enum, whose positions must ascend.
+        let mut labels: Vec<Label> = Vec::new();
+        for _ in 0..counted(input)? {
+            let fields = counted(input)?;
+            let (oid, position) = (input.u32()?, input.u32()?);
+            let text = input.str()?.to_owned();
+            skip(input, fields, 3)?;
+            if position <= labels.last().map_or(0, |last| last.position) {
+                return Err(DecodeError::message("enum labels are out of order"));
+            }
+            labels.push(Label { oid, position, text });
+        }
+
+        let mut comment = None;
+        if input.datatype()? == Type::Null {
+            input.null()?;
+        } else {
+            comment = Some(input.str()?.to_owned());
+        }
+        let access = input.decode()?;
+        if TypeId(oid).user_type() != Some(TypeId(oid)) {
+            return Err(DecodeError::message(format!("invalid user type OID {oid}")));
+        }
+
+        // Only domains and composite types have columns and checks.
+        let (mut columns, mut checks, is_enum) = (Vec::new(), Vec::new(), TypeId(oid).is_enum());
+        if !is_enum {
+            columns =
+                (0..counted(input)?).map(|_| Column::read(input)).collect::<Result<_, _>>()?;
+            checks = (0..counted(input)?).map(|_| Check::read(input)).collect::<Result<_, _>>()?;
+        }
+        skip(input, fields, 8 + Self::OWN_FIELDS + 2 * u64::from(!is_enum))?;
+        let labels = labels.into();
+        Ok(Self { oid, version, schema, name, labels, comment, access, columns, checks })
+    }
+}
+
+impl CatalogSnapshot {
+    /// Whether any domain exists.
+    pub fn has_domains(&self) -> bool {
+        self.find(Term::Domain).next().is_some()
+    }
+
+    /// A column without a name or constraints, of a domain or of its array type. A domain over an array has no
+    /// array type here.
+    pub fn domain_column(&self, oid: u32) -> Option<Column> {
+        let base = self.user_type_by_oid(TypeId(oid).user_type()?.0)?.base()?;
+        let ty = if TypeId(oid).is_array() { base.ty.array()? } else { base.ty };
+        Some(Column {
+            domain: Some(oid),
+            typmod: base.typmod,
+            collation: base.collation,
+            ..Column::new("", ty)
+        })
+    }
+
+    /// The domain of the elements, for an array of a domain and for the domains over such an array.
+    pub fn element_domain(&self, oid: u32) -> Option<u32> {
+        let mut bases =
+            std::iter::successors(Some(oid), |it| self.user_type_by_oid(*it)?.base()?.domain);
+        bases.find_map(|it| Some(TypeId(it).element()?.0))
+    }
+
+    /// A type and the types of all its parts, as far as users have defined them.
+    pub fn types_within(&self, ty: TypeId) -> Vec<&UserType> {
+        let mut found = Map::new();
+        let mut pending = vec![ty];
+        while let Some(ty) = pending.pop() {
+            if let Some(of) = ty.user_type().and_then(|it| self.user_type_by_oid(it.0))
+                && found.insert(of.oid, &**of).is_none()
+            {
+                pending.extend(of.columns.iter().map(Column::declared_type));
+            }
+        }
+        found.into_values().collect()
+    }
+
+    /// The types with these OIDs, and those that depend on them, directly or not.
+    pub fn types_depending_on(&self, mut pending: Vec<u32>) -> Vec<&UserType> {
+        let mut found = Map::new();
+        while let Some(oid) = pending.pop() {
+            if let Some(of) = self.user_type_by_oid(oid)
+                && found.insert(oid, &**of).is_none()
+            {
+                pending.extend(self.find(Term::DependsOn(oid)));
+            }
+        }
+        found.into_values().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::objects::Object;
+
+    #[test]
+    fn the_bytes_are_those_of_the_python_half() {
+        let label = |oid, position, text: &str| Label { oid, position, text: text.to_owned() };
+        let mood = UserType {
+            oid: 20_002,
+            version: 3,
+            schema: "public".to_owned(),
+            name: "mood".to_owned(),
+            labels: vec![label(20_004, 1 << 19, "sad"), label(20_005, 1 << 20, "happy")].into(),
+            comment: Some("how".to_owned()),
+            access: Access::of(20_001),
+            ..UserType::default()
+        };
+        let bytes = Object::from(mood.clone()).encode();
+        let hex = bytes.iter().fold(String::new(), |hex, byte| hex + &format!("{byte:02x}"));
+        assert_eq!(hex, include_str!("../../../../../tests/unit/catalog/mood.hex").trim());
+        for wrong in [
+            UserType { oid: 20_003, ..mood.clone() },
+            UserType { labels: vec![label(1, 0, "")].into(), ..mood.clone() },
+            UserType { labels: vec![label(1, 7, "a"), label(2, 7, "b")].into(), ..mood },
+        ] {
+            assert!(Object::decode(&Object::from(wrong).encode()).is_err());
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Resolves the names in statements on collations. The control plane does the rest.
+
+use pg_query::protobuf::ObjectType::ObjectCollation;
+use pg_query::protobuf::node::Node;
+use phantom_base::Result;
+use phantom_catalog::Collation;
+
+use super::user_type::new_type_name;
+use phantom_binder::bind::expr::collation::{find, named};
+use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_statement::schema::Delegated;
+
+/// Returns whether the statement is about collations.
+pub(super) fn resolve(binder: &mut Binder<'_>, node: &Node, bound: &mut Delegated) -> Result<bool> {
+    let names: Vec<Vec<&str>> = match node {
+        Node::DefineStmt(it) if it.kind() == ObjectCollation => {
+            bound.new_schema = Some(new_type_name(binder, &strings_of(&it.defnames))?.0);
+            let copied = it.definition.iter().filter_map(|option| match &option.node {
+                Some(Node::DefElem(option)) if option.defname == "from" => {
+                    Some(words(option.arg.as_deref()))
+                }
+                _ => None,
+            });
+            copied.collect()
+        }
+        Node::AlterCollationStmt(it) => vec![strings_of(&it.collname)],
+        Node::RenameStmt(it) if it.rename_type() == ObjectCollation => {
+            vec![words(it.object.as_deref())]
+        }
+        Node::AlterOwnerStmt(it) if it.object_type() == ObjectCollation => {
+            vec![words(it.object.as_deref())]
+        }
+        Node::AlterObjectSchemaStmt(it) if it.object_type() == ObjectCollation => {
+            vec![words(it.object.as_deref())]
+        }
+        Node::CommentStmt(it) if it.objtype() == ObjectCollation => {
+            vec![words(it.object.as_deref())]
+        }
+        Node::DropStmt(it) if it.remove_type() == ObjectCollation => {
+            it.objects.iter().map(Some).map(words).collect()
+        }
+        _ => return Ok(false),
+    };
+    let may_lack = matches!(node, Node::DropStmt(it) if it.missing_ok);
+    let resolve = |name: Vec<&str>| {
+        let found = if may_lack { find(binder, &name)? } else { Some(named(binder, &name)?) };
+        Ok(found.map(Collation::stored))
+    };
+    bound.collations = Some(names.into_iter().map(resolve).collect::<Result<_>>()?);
+    binder.dependencies.is_single_use = true;
+    Ok(true)
+}
+
+pub(super) fn words(name: Option<&pg_query::protobuf::Node>) -> Vec<&str> {
+    match inner(name) {
+        Some(Node::List(list)) => strings_of(&list.items),
+        Some(Node::TypeName(name)) => strings_of(&name.names),
+        Some(Node::String(name)) => vec![&name.sval],
+        _ => vec![""],
+    }
+}

@@ -1,0 +1,344 @@
+//! Binds CREATE INDEX, index expressions and the predicates of partial indexes.
+//!
+//! Expressions and predicates are stored like CHECK conditions (`check`), and bound again for each
+//! statement on the table. Writes evaluate them and scans match them against their conditions, so
+//! they must be immutable.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, SortByDir, SortByNulls};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_catalog::PATTERN_CLASSES;
+use phantom_catalog::{
+    Collation, DeferrableKey, Deferral, Formula, Inverted, InvertedKind, KeyExpression, Method,
+    Table,
+};
+use phantom_ir::bound::{Expr, ExprKind, IndexFormulas, is_call, shown};
+use phantom_types::{Datum, TypeId, kept_calls};
+
+use super::column::Key;
+use super::table::{check_order, check_width};
+use super::{alter, hnsw, inverted};
+use phantom_binder::bind::expr::collation::{self, is_collatable};
+use phantom_binder::bind::expr::location_of;
+use phantom_binder::bind::names::key_name;
+use phantom_binder::bind::rewrite::bounds::KEY_CLAUSE;
+use phantom_binder::bind::stored::formulas::{self, EXPRESSIONS, PREDICATES};
+use phantom_binder::bind::stored::row_scope;
+use phantom_binder::bind::stored::type_usage::storing;
+use phantom_binder::bind::{Binder, inner, strings_of, words};
+use phantom_statement::Body;
+use phantom_statement::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange, TableName};
+
+impl Key {
+    /// The index of a UNIQUE constraint, or of a deferrable primary key.
+    pub fn into_index(self) -> NewIndex {
+        let key = |column| NewIndexKey { column, ..NewIndexKey::default() };
+        NewIndex {
+            name: self.name,
+            keys: self.columns.into_iter().map(key).collect(),
+            is_unique: self.deferral == Deferral::Never,
+            deferrable: DeferrableKey::of(self.deferral, self.is_primary),
+            is_constraint: true,
+            nulls_are_equal: self.nulls_are_equal,
+            included: self.included,
+            parameters: self.parameters,
+            ..NewIndex::default()
+        }
+    }
+}
+
+/// A bound index expression or predicate.
+pub(super) struct Over {
+    /// The form that is evaluated.
+    pub expr: Expr,
+    pub collation: Collation,
+    pub is_call: bool,
+    /// The stored form.
+    pub formula: Formula,
+}
+
+impl Over {
+    /// Whether it calls a routine. `expr` may have inlined the present body, which can be replaced.
+    fn may_change(&self) -> bool {
+        !kept_calls(&self.formula.text).is_empty()
+    }
+}
+
+pub(crate) fn create_index(binder: &mut Binder<'_>, create: &protobuf::IndexStmt) -> Result<Body> {
+    if matches!(create.access_method.as_str(), "hnsw" | "ivfflat") {
+        return hnsw::create_hnsw(binder, create);
+    }
+    let range = create.relation.as_ref().expect("CREATE INDEX names a table");
+    let name = alter::changed_name(binder, range)?;
+    let table = binder.context.catalog.table(&name.0, &name.1).cloned();
+    let (index, formulas) = new_index(binder, create, &name, table.as_ref())?;
+
+    let over = table.filter(|_| !index.is_plain()).map(|table| (table, formulas));
+    let create = CreateIndex {
+        table: name,
+        index,
+        over,
+        if_not_exists: create.if_not_exists,
+        is_concurrent: create.concurrent,
+        is_only: create.relation.as_ref().is_some_and(|it| !it.inh),
+    };
+    Ok(Body::Schema(SchemaChange::CreateIndex(create)))
+}
+
+/// Binds the definition of an index that has entries.
+pub(super) fn new_index(
+    binder: &mut Binder<'_>,
+    create: &protobuf::IndexStmt,
+    name: &TableName,
+    table: Option<&Arc<Table>>,
+) -> Result<(NewIndex, IndexFormulas)> {
+    let kind =
+        InvertedKind::all_in(binder.context.catalog).find(|it| it.name() == create.access_method);
+    if kind.is_none() && !matches!(create.access_method.as_str(), "" | "btree") {
+        return Err(absent_method(binder, &create.access_method));
+    }
+    if !matches!(create.table_space.as_str(), "" | "pg_default") {
+        return Err(Error::unsupported("TABLESPACE"));
+    }
+
+    kind.map_or(Ok(()), |kind| super::inverted::check_form(kind, create))?;
+    let inverted = kind.map(|kind| Inverted { kind, classes: Vec::new() });
+    let mut index = NewIndex {
+        name: create.idxname.clone(),
+        method: inverted.map_or(Method::BTree, Method::Inverted),
+        is_unique: create.unique,
+        nulls_are_equal: create.nulls_not_distinct,
+        parameters: super::hints::parameters(&create.options, true)?,
+        ..NewIndex::default()
+    };
+    // The operator classes depend on the table's columns, and on the extensions.
+    binder.dependencies.is_single_use |= kind.is_some();
+    let mut formulas = add_predicate(binder, create, name, table, &mut index)?;
+    for element in &create.index_params {
+        let Some(Node::IndexElem(element)) = inner(Some(element)) else {
+            return Err(Error::unsupported(words::of(inner(Some(element)))));
+        };
+        add_key(binder, element, (name, table), (&mut index, &mut formulas))?;
+    }
+    index.included = create.index_including_params.iter().map(included).collect::<Result<_>>()?;
+    check_width(index.keys.len() + index.included.len())?;
+    index.name_expressions();
+    Ok((index, formulas))
+}
+
+/// Gives an index the predicate of its WHERE, if it has one. Returns that as its only formula.
+pub(super) fn add_predicate(
+    binder: &mut Binder<'_>,
+    create: &protobuf::IndexStmt,
+    name: &TableName,
+    table: Option<&Arc<Table>>,
+    index: &mut NewIndex,
+) -> Result<IndexFormulas> {
+    let mut formulas = IndexFormulas::default();
+    if let Some(condition) = inner(create.where_clause.as_deref()) {
+        let over = index_formula(binder, known(table, name)?, condition, PREDICATES)?;
+        // A predicate that is always true is dropped.
+        if over.expr.kind != ExprKind::Const(Datum::Bool(true)) || over.may_change() {
+            (index.condition, formulas.condition) = (Some(over.formula), Some(over.expr));
+        }
+    }
+    Ok(formulas)
+}
+
+fn absent_method(binder: &Binder<'_>, name: &str) -> Error {
+    if name == "spgist" {
+        return Error::unsupported(format!("an index USING {name}"));
+    }
+    let message = format!("access method \"{name}\" does not exist");
+    binder.error(sqlstate::UNDEFINED_OBJECT, -1, message)
+}
+
+/// Adds a column or an expression to the keys of an index.
+fn add_key(
+    binder: &mut Binder<'_>,
+    element: &protobuf::IndexElem,
+    (name, table): (&TableName, Option<&Arc<Table>>),
+    (index, formulas): (&mut NewIndex, &mut IndexFormulas),
+) -> Result<()> {
+    let mut column = element.name.clone();
+    let mut of = None;
+    let mut wanted = None;
+    if let Some(node) = inner(element.expr.as_deref()) {
+        let table = known(table, name)?;
+        let over = index_formula(binder, table, node, EXPRESSIONS)?;
+        let own = match over.expr.kind {
+            ExprKind::Column { attnum, .. } if !over.may_change() => table.column(attnum),
+            _ => None,
+        };
+        of = Some((over.expr.ty, over.collation));
+        if let Some(own) = own {
+            // A column in parentheses is still a plain column.
+            column.clone_from(&own.name);
+            of = Some((own.ty, own.collation));
+            wanted = matches!(node, Node::CollateClause(_)).then_some(over.collation);
+        } else {
+            let (formula, is_call) = (over.formula, over.is_call);
+            let (name, ty, collation) = (key_name(node), over.expr.ty, over.collation);
+            index.expressions.push(KeyExpression { name, ty, collation, formula, is_call });
+            formulas.expressions.push(over.expr);
+        }
+    } else if let Some(table) = table {
+        let own = table.attnum(&column).and_then(|attnum| table.column(attnum));
+        let own = own.ok_or_else(|| {
+            let message = format!("column \"{column}\" does not exist");
+            Error::new(sqlstate::UNDEFINED_COLUMN, message)
+        })?;
+        of = Some((own.ty, own.collation));
+    }
+    match (&mut index.method, of) {
+        (Method::Inverted(Inverted { kind, classes }), Some((ty, _))) => {
+            classes.push(inverted::inverted_class(binder, *kind, element, ty)?);
+        }
+        (_, Some((ty, _))) => check_order(ty)?,
+        (_, None) => {}
+    }
+    if !element.collation.is_empty() {
+        wanted = Some(collation::named(binder, &strings_of(&element.collation))?);
+    }
+    let (ty, own) = of.unwrap_or((TypeId::TEXT, Collation::Default));
+    if wanted.is_some() && !is_collatable(ty) {
+        let message = format!("collations are not supported by type {}", binder.type_name(ty));
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+    }
+    let collation = wanted.filter(|it| *it != own).map(Collation::stored);
+    let pattern_class = if index.method.is_ordered() && of.is_some() {
+        pattern_class(element, ty, wanted.unwrap_or(own))?
+    } else {
+        None
+    };
+
+    let descending = element.ordering() == SortByDir::SortbyDesc;
+    let nulls_first = match element.nulls_ordering() {
+        SortByNulls::SortbyNullsFirst => true,
+        SortByNulls::SortbyNullsLast => false,
+        _ => descending,
+    };
+    index.keys.push(NewIndexKey { column, descending, nulls_first, pattern_class, collation });
+    Ok(())
+}
+
+/// Binds an index expression or predicate.
+///
+/// # Errors
+/// `42P17` if it is not immutable.
+pub(super) fn index_formula(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+    node: &Node,
+    clause: &'static str,
+) -> Result<Over> {
+    let asked = std::mem::take(&mut binder.dependencies.asks_session);
+    binder.routines.indirect.clear();
+    let (bound, (settled, collation)) = row_scope::over_table(binder, table, |binder| {
+        let bound = storing(binder, |binder| formulas::over_row(binder, node, clause))?;
+        Ok((bound.clone(), formulas::settled(binder, bound)?))
+    })?;
+    let asks = std::mem::replace(&mut binder.dependencies.asks_session, asked);
+    let one = clause.trim_end_matches('s');
+    if asks || !settled.is_immutable() {
+        let message = format!("functions in {one} must be marked IMMUTABLE");
+        return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+    }
+    if settled.ty == TypeId::RECORD && clause != KEY_CLAUSE {
+        let message = format!("{one} has pseudo-type record");
+        return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
+    if let Some(ty) = shown_by_settings(&settled) {
+        let what = format!("the text of type {} in an {one}", ty.sql_name());
+        return Err(binder.unsupported(location_of(node), what));
+    }
+    let names = |expr: &Expr| match expr.kind {
+        ExprKind::Column { attnum, .. } => format!("${attnum}"),
+        _ => String::new(),
+    };
+    let formula =
+        Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) }
+            .with_indirect_calls(&binder.routines.indirect);
+    // Bind the stored text again, since later writes will evaluate that.
+    let Ok(expr) = formulas::bound_formula(binder, table, &formula, clause) else {
+        let what = format!("storing this expression in an {one}");
+        return Err(binder.unsupported(location_of(node), what));
+    };
+    Ok(Over { expr, collation, is_call: is_call(&bound), formula })
+}
+
+/// The name of a column of INCLUDE.
+fn included(node: &protobuf::Node) -> Result<String> {
+    let Some(Node::IndexElem(element)) = inner(Some(node)) else {
+        return Err(Error::unsupported(words::of(inner(Some(node)))));
+    };
+    let what = match element {
+        _ if element.expr.is_some() => {
+            let message = "expressions are not supported in included columns";
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        _ if !element.collation.is_empty() => "a collation",
+        _ if !element.opclass.is_empty() => "an operator class",
+        _ if element.ordering() != SortByDir::SortbyDefault => "ASC/DESC options",
+        _ if element.nulls_ordering() != SortByNulls::SortbyNullsDefault => {
+            "NULLS FIRST/LAST options"
+        }
+        _ => return Ok(element.name.clone()),
+    };
+    let message = format!("including column does not support {what}");
+    Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message))
+}
+
+pub(super) fn known<'t>(
+    table: Option<&'t Arc<Table>>,
+    (_, name): &TableName,
+) -> Result<&'t Arc<Table>> {
+    let message = || format!("relation \"{name}\" does not exist");
+    table.ok_or_else(|| Error::new(sqlstate::UNDEFINED_TABLE, message()))
+}
+
+/// Whether an operator class orders a type as its default class does.
+pub(super) fn is_usual_class(name: &str, ty: TypeId) -> bool {
+    let name = if name == "varchar_ops" { "text_ops" } else { name };
+    TypeId::operator_classes()
+        .any(|(of, it)| it.name == name && (of == ty || of.is_text() && ty.is_text()))
+}
+
+/// Checks the operator class of a B-tree's key, and returns its position if it is a class for patterns.
+fn pattern_class(
+    element: &protobuf::IndexElem,
+    ty: TypeId,
+    collation: Collation,
+) -> Result<Option<u8>> {
+    let Some(name) = strings_of(&element.opclass).pop() else { return Ok(None) };
+    if !element.opclassopts.is_empty() {
+        let message = format!("operator class {name} has no options");
+        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    }
+    let position = PATTERN_CLASSES.iter().position(|(known, _)| *known == name);
+    if position.is_some() && !collation.is_deterministic() {
+        let message =
+            format!("nondeterministic collations are not supported for operator class \"{name}\"");
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+    if position.is_none() && !is_usual_class(name, ty) && name != "citext_pattern_ops" {
+        return Err(Error::unsupported(format!("operator class {name}")));
+    }
+    Ok(position.map(|at| at as u8))
+}
+
+/// Finds a cast to text whose output depends on settings, although PostgreSQL treats it as
+/// immutable. Returns its source type.
+fn shown_by_settings(expr: &Expr) -> Option<TypeId> {
+    let mut found = None;
+    expr.any(&mut |expr| {
+        if let ExprKind::CastByText(of) = &expr.kind
+            && (of.ty.is_float() || of.ty == TypeId::BYTEA)
+        {
+            found = Some(of.ty);
+        }
+        found.is_some()
+    });
+    found
+}

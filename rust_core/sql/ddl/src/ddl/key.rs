@@ -1,0 +1,242 @@
+//! ALTER TABLE additions that need more than a new descriptor: primary keys and column sequences.
+//!
+//! Rows are stored by primary key, so adding one rewrites the table (`rewrite`).
+
+use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_catalog::{Column, Identity, Index, NEXTVAL, Table};
+use phantom_ir::bound::{Expr, ExprKind};
+use phantom_types::{Datum, TEMPORARY, is_temporary, quoted};
+
+use super::column::Key;
+use super::rewrite::is_null;
+use super::{alter, sequence};
+use phantom_binder::bind::Binder;
+use phantom_binder::bind::stored::defaults;
+use phantom_statement::schema::{Action, NewIndex, Step, TableName, object_name};
+
+/// A name for the primary key or a sequence of a table, which no relation has once `draft` has replaced it.
+pub(super) fn free_name(
+    binder: &mut Binder<'_>,
+    draft: &Table,
+    column: &str,
+    label: &str,
+) -> String {
+    binder.dependencies.is_single_use = true;
+    let is_taken = |name: &String| match binder.context.catalog.holder(&draft.schema, name) {
+        Some(holder) if holder.oid == draft.oid => {
+            draft.primary_key_name == *name || draft.indexes.iter().any(|it| it.name == *name)
+        }
+        holder => holder.is_some() || draft.indexes.iter().any(|it| it.name == *name),
+    };
+    let labels = [label.to_owned()].into_iter().chain((1..).map(|n| format!("{label}{n}")));
+    let mut names = labels.map(|label| object_name(&draft.name, column, &label));
+    names.find(|name| !is_taken(name)).expect("some numbered name is unused")
+}
+
+/// The table that a foreign key refers to. A bare name may mean the table that is being created.
+pub(super) fn parent_name(binder: &Binder<'_>, range: &protobuf::RangeVar) -> Result<TableName> {
+    let found = alter::changed_name(binder, range)?;
+    let is_meant = |(schema, name): &&TableName| {
+        let place = |schema: &str| binder.path().iter().position(|it| *it == schema);
+        let is_there = binder.context.catalog.has_name(&found);
+        let comes_first = is_temporary(schema)
+            || place(schema)
+                .is_some_and(|own| !is_there || place(&found.0).is_some_and(|other| own < other));
+        let may_be_it =
+            range.schemaname.is_empty() || range.schemaname == TEMPORARY && is_temporary(schema);
+        *name == range.relname && may_be_it && comes_first
+    };
+    Ok(binder.creating.as_ref().filter(is_meant).cloned().unwrap_or(found))
+}
+
+/// ADD PRIMARY KEY or UNIQUE .. USING INDEX.
+pub(super) fn key_using_index(
+    binder: &mut Binder<'_>,
+    constraint: &protobuf::Constraint,
+    table: &Table,
+) -> Result<Vec<Action>> {
+    super::table::refuse_key_options(constraint)?;
+    let (wanted, location) = (&constraint.indexname, constraint.location);
+    let refuse = |code, message: String| Err(binder.error(code, location, message));
+    let found = table.indexes.iter().find(|index| index.name == *wanted);
+    let Some(index) = found.filter(|index| !index.is_constraint) else {
+        let holder = binder.context.catalog.holder(&table.schema, wanted);
+        let (code, why) = match holder {
+            _ if found.is_some() || *wanted == table.primary_key_name => (
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "is already associated with a constraint".to_owned(),
+            ),
+            Some(other) if other.name == *wanted => {
+                return refuse(
+                    sqlstate::WRONG_OBJECT_TYPE,
+                    format!("\"{wanted}\" is not an index"),
+                );
+            }
+            Some(other) if other.oid != table.oid => (
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                format!("does not belong to table \"{}\"", table.name),
+            ),
+            _ => (sqlstate::UNDEFINED_OBJECT, "does not exist".to_owned()),
+        };
+        return refuse(code, format!("index \"{wanted}\" {why}"));
+    };
+    let unsorted = index.keys.iter().position(|key| {
+        key.descending || key.nulls_first || key.collation.is_some() || key.pattern_class.is_some()
+    });
+    let flaw = match unsorted {
+        _ if !index.is_unique => Some(format!("\"{wanted}\" is not a unique index")),
+        _ if !index.expressions.is_empty() => {
+            Some(format!("index \"{wanted}\" contains expressions"))
+        }
+        _ if index.condition.is_some() => Some(format!("\"{wanted}\" is a partial index")),
+        Some(at) => Some(format!(
+            "index \"{wanted}\" column number {} does not have default sorting behavior",
+            at + 1
+        )),
+        None => None,
+    };
+    if let Some(message) = flaw {
+        let detail = "Cannot create a primary key or unique constraint using such an index.";
+        return Err(binder
+            .error(sqlstate::WRONG_OBJECT_TYPE, location, message)
+            .with_detail(detail));
+    }
+    let name = if constraint.conname.is_empty() { wanted } else { &constraint.conname };
+    let is_primary = constraint.contype() == protobuf::ConstrType::ConstrPrimary;
+
+    if constraint.deferrable {
+        return rebuilt_as_deferrable(binder, constraint, table, index, name);
+    }
+    let name_of = |attnum| Some(table.column(attnum)?.name.clone());
+    let key = is_primary.then(|| Action::AddKey {
+        name: name.clone(),
+        columns: index.columns().filter_map(name_of).collect(),
+        included: index.included.iter().copied().filter_map(name_of).collect(),
+    });
+    let uses = Action::UseIndex { index: wanted.clone(), name: name.clone(), is_primary };
+    Ok([uses].into_iter().chain(key).collect())
+}
+
+/// USING INDEX .. DEFERRABLE. The entries of a unique index cannot repeat, so another index replaces it.
+fn rebuilt_as_deferrable(
+    binder: &mut Binder<'_>,
+    constraint: &protobuf::Constraint,
+    table: &Table,
+    index: &Index,
+    name: &str,
+) -> Result<Vec<Action>> {
+    let name_of = |attnum| Some(table.column(attnum)?.name.clone());
+    let key = Key {
+        name: name.to_owned(),
+        nulls_are_equal: index.nulls_are_equal,
+        included: index.included.iter().copied().filter_map(name_of).collect(),
+        parameters: table
+            .parameters(index.oid, 0)
+            .map(|it| (it.name.clone(), it.value.clone()))
+            .collect(),
+        ..Key::of(constraint, index.columns().filter_map(name_of).collect())?
+    };
+    let mut actions = vec![
+        Action::UseIndex { index: index.name.clone(), name: name.to_owned(), is_primary: false },
+        Action::DropConstraint { name: name.to_owned(), if_exists: false, cascades: false },
+    ];
+    actions.extend(deferrable_key(binder, key, table));
+    Ok(actions)
+}
+
+/// The actions that add a deferrable key. It is named here, for the error of `duplicate_probes`.
+pub(super) fn deferrable_key(binder: &mut Binder<'_>, mut key: Key, table: &Table) -> Vec<Action> {
+    if key.name.is_empty() {
+        key.name = if key.is_primary {
+            free_name(binder, table, "", "pkey")
+        } else {
+            free_name(binder, table, &[&key.columns[..], &key.included].concat().join("_"), "key")
+        };
+    }
+    let required = key.columns.iter().filter(|_| key.is_primary);
+    let mut actions: Vec<Action> = required.cloned().map(Action::SetNotNull).collect();
+    actions.push(Action::AddIndex(key.into_index()));
+    actions
+}
+
+/// The steps that look for duplicates in new deferrable keys, whose indexes accept them.
+pub(super) fn duplicate_probes(table: &Table, actions: &[Action]) -> Vec<Step> {
+    let probe = |action: &Action| {
+        let Action::AddIndex(index @ NewIndex { deferrable: Some(_), exclusion: None, .. }) =
+            action
+        else {
+            return None;
+        };
+        let names: Vec<String> = index.keys.iter().map(|key| quoted(&key.column)).collect();
+        let shown = |it: &String| {
+            format!("CASE WHEN {} THEN 'null' ELSE pg_catalog.concat({it}) END", is_null(it))
+        };
+        let values = names.iter().map(shown).collect::<Vec<_>>().join(" || ', ' || ");
+        let columns = names.join(", ");
+        let text = format!(
+            "SELECT 'Key ({})=(' || {values} || ') is duplicated.' FROM {} \
+             WHERE {} OR pg_catalog.num_nulls({columns}) = 0 \
+             GROUP BY {columns} HAVING pg_catalog.count(*) > 1 LIMIT 1",
+            columns.replace('\'', "''"),
+            super::inherit::name_of(table),
+            index.nulls_are_equal,
+        );
+
+        let message = format!("could not create unique index \"{}\"", index.name);
+        let refusal = Error::new(sqlstate::UNIQUE_VIOLATION, message)
+            .with_table(&table.schema, &table.name)
+            .with_constraint(&index.name);
+        Some(Step { refusal: Some(refusal), ..Step::of(text) })
+    };
+    actions.iter().filter_map(probe).collect()
+}
+
+/// ADD GENERATED .. AS IDENTITY.
+pub(super) fn added_identity(
+    binder: &mut Binder<'_>,
+    constraint: &protobuf::Constraint,
+    draft: &Table,
+    column: String,
+) -> Result<Action> {
+    let known = draft.attnum(&column).and_then(|it| draft.column(it));
+    let identity = match constraint.generated_when.as_str() {
+        "a" => Identity::Always,
+        _ => Identity::ByDefault,
+    };
+    let ty = known.map(|known| known.ty);
+    let mut options = constraint.options.clone();
+    options.retain(|it| super::hints::persistence_word(it).is_none());
+    let (sequence, name) = sequence::identity_options(binder, &options, ty)?;
+    let name = name.unwrap_or_else(|| free_name(binder, draft, &column, "seq"));
+    Ok(Action::AddIdentity { column, identity, name, sequence, fills_rows: false })
+}
+
+/// The sequence that a DEFAULT calls `nextval` on, if the column owns it.
+pub(super) fn own_sequence(
+    binder: &mut Binder<'_>,
+    value: &Node,
+    column: &Column,
+    (schema, table): &TableName,
+) -> Result<Option<u32>> {
+    let bound =
+        defaults::default_value(binder, value, column).map_err(|error| error.with_position(0))?;
+    let mut drawn = &bound;
+    // Its value may be cast to the column's type.
+    while let ExprKind::Call(oid, of) = &drawn.kind
+        && *oid != NEXTVAL
+        && let [only] = of.as_slice()
+    {
+        drawn = only;
+    }
+    let ExprKind::Call(NEXTVAL, of) = &drawn.kind else { return Ok(None) };
+    let Some(Expr { kind: ExprKind::Const(Datum::Registered(_, oid)), .. }) = of.first() else {
+        return Ok(None);
+    };
+    let catalog = binder.context.catalog;
+    let table = catalog.table(schema, table);
+    let place = table.and_then(|table| Some((table.oid, table.attnum(&column.name)?)));
+    let owner = catalog.table_by_oid(*oid).and_then(|table| table.sequence?.owner);
+    Ok((owner.is_some() && owner == place).then_some(*oid))
+}

@@ -1,0 +1,527 @@
+//! PARTITION BY, FOR VALUES, and the checks of ATTACH and DETACH PARTITION.
+
+use pg_query::NodeRef;
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, PartitionBoundSpec, PartitionStrategy};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_catalog::{
+    BoundValue, Collation, Hint, KeyExpression, Partition, PartitionBound, Partitioning, Strategy,
+    Table,
+};
+use phantom_ir::bound::{Expr, ExprKind};
+use phantom_ir::partition_map::PartitionMap;
+use phantom_ir::scalar::{NoColumns, Scope};
+use phantom_types::{NO_TYPMOD, TypeId, format, is_temporary, quoted};
+
+use super::table::{check_order, check_width};
+use super::{alter, index, trigger};
+use phantom_binder::bind::expr::coerce::{Context, can_coerce};
+use phantom_binder::bind::expr::collation;
+use phantom_binder::bind::expr::location_of;
+use phantom_binder::bind::names::SYSTEM_COLUMNS;
+use phantom_binder::bind::rewrite::bounds::KEY_CLAUSE;
+use phantom_binder::bind::stored::{formulas, parsed};
+use phantom_binder::bind::{Binder, inner, objects, strings_of};
+use phantom_statement::schema::{Action, HintTarget};
+
+/// The greatest modulus of a hash partition. A statement lists the partition of every remainder.
+const MODULUS_MAX: u32 = 16_384;
+/// The most levels of partitions, which are expanded recursively.
+const LEVELS_MAX: usize = 16;
+
+fn invalid(message: impl Into<String>) -> Error {
+    Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message)
+}
+
+fn invalid_bound(message: impl Into<String>) -> Error {
+    Error::new(sqlstate::INVALID_TABLE_DEFINITION, message)
+}
+
+/// PARTITION BY.
+pub(super) fn partitioning(
+    binder: &mut Binder<'_>,
+    spec: &protobuf::PartitionSpec,
+    table: Table,
+) -> Result<Partitioning> {
+    let strategy = match spec.strategy() {
+        PartitionStrategy::List if spec.part_params.len() > 1 => {
+            return Err(invalid(
+                "cannot use \"list\" partition strategy with more than one column",
+            ));
+        }
+        PartitionStrategy::List => Strategy::List,
+        PartitionStrategy::Hash => Strategy::Hash,
+        _ => Strategy::Range,
+    };
+    check_width(spec.part_params.len())?;
+    let (table, mut keys) = (Arc::new(table), Vec::new());
+    for element in &spec.part_params {
+        let Some(Node::PartitionElem(element)) = inner(Some(element)) else { continue };
+        let at = element.location;
+        let node = binder.at(at, key_node(element, &table))?;
+        let over = index::index_formula(binder, &table, &node, KEY_CLAUSE)
+            .map_err(|it| it.with_position(0))?;
+        let (ty, read) = (over.expr.ty, over.formula.columns());
+        if ty == TypeId::RECORD {
+            return Err(invalid_bound(format!(
+                "partition key column {} has pseudo-type record",
+                keys.len() + 1
+            )));
+        }
+        if read.is_empty() {
+            return Err(invalid("cannot use constant expression as partition key"));
+        }
+        if let Some(column) =
+            read.iter().filter_map(|it| table.column(*it)).find(|it| it.generated.is_some())
+        {
+            let detail = format!("Column \"{}\" is a generated column.", column.name);
+            return Err(binder.located(
+                at,
+                invalid("cannot use generated column in partition key").with_detail(detail),
+            ));
+        }
+        check_order(ty)?;
+        if strategy == Strategy::Hash && !ty.is_hashable() {
+            return Err(binder.unsupported(
+                at,
+                format!("a hash partition key of type {}", binder.type_name(ty)),
+            ));
+        }
+        // Replacing the function would leave rows in the wrong partitions.
+        if !phantom_types::kept_calls(&over.formula.text).is_empty() {
+            return Err(binder.unsupported(at, "a user-defined function in a partition key"));
+        }
+        keys.push(KeyExpression {
+            name: String::new(),
+            ty,
+            collation: key_collation(binder, element, ty, over.collation)?,
+            formula: over.formula,
+            is_call: over.is_call,
+        });
+    }
+    Ok(Partitioning { strategy, keys, partitions: Vec::new() })
+}
+
+/// The expression of a part of the key.
+fn key_node(element: &protobuf::PartitionElem, table: &Table) -> Result<Node> {
+    let name = element.name.as_str();
+    match inner(element.expr.as_deref()) {
+        Some(node) => Ok(node.clone()),
+        None if table.attnum(name).is_some() => parsed(&quoted(name)),
+        None if SYSTEM_COLUMNS.contains(&name) => {
+            Err(invalid(format!("cannot use system column \"{name}\" in partition key")))
+        }
+        None => Err(Error::new(
+            sqlstate::UNDEFINED_COLUMN,
+            format!("column \"{name}\" named in partition key does not exist"),
+        )),
+    }
+}
+
+/// Checks the operator class and the COLLATE of a key whose value has the collation `own`. Keys compare as bytes.
+fn key_collation(
+    binder: &mut Binder<'_>,
+    element: &protobuf::PartitionElem,
+    ty: TypeId,
+    own: Collation,
+) -> Result<Collation> {
+    if let Some(name) =
+        strings_of(&element.opclass).pop().filter(|it| !index::is_usual_class(it, ty))
+    {
+        return Err(binder
+            .unsupported(element.location, format!("operator class {name} in a partition key")));
+    }
+    if element.collation.is_empty() {
+        return Ok(own);
+    }
+    let named = collation::named(binder, &strings_of(&element.collation))?;
+    if !collation::is_collatable(ty) {
+        let message = format!("collations are not supported by type {}", binder.type_name(ty));
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+    }
+    match collation::resolved(binder, named) {
+        same if same == own => Ok(own),
+        Collation::C | Collation::Posix => Ok(named),
+        _ => Err(Error::unsupported(format!("COLLATE \"{}\" in a partition key", named.name()))),
+    }
+}
+
+/// FOR VALUES of a partition `name`, which must not overlap the others of `parent`.
+pub(super) fn new_bound(
+    binder: &mut Binder<'_>,
+    spec: &PartitionBoundSpec,
+    parent: &Table,
+    name: &str,
+) -> Result<PartitionBound> {
+    let catalog = binder.context.catalog;
+    let Some((map, by)) = PartitionMap::of(catalog, parent).zip(parent.partitioning.as_ref())
+    else {
+        return Err(invalid(format!("\"{}\" is not partitioned", parent.name)));
+    };
+    let name_of = |oid| catalog.table_by_oid(oid).map_or("", |it| &it.name);
+    let bound = match by.strategy {
+        Strategy::Hash if spec.is_default => {
+            return Err(invalid_bound("a hash-partitioned table may not have a default partition"));
+        }
+        _ if spec.is_default && map.rest == parent.oid => return Ok(PartitionBound::Default),
+        _ if spec.is_default => {
+            let message = format!(
+                "partition \"{name}\" conflicts with existing default partition \"{}\"",
+                name_of(map.rest)
+            );
+            return Err(binder.located(spec.location, invalid(message)));
+        }
+        other if !other.name().starts_with(&spec.strategy) => {
+            let message = format!("invalid bound specification for a {} partition", other.name());
+            return Err(binder.located(spec.location, invalid_bound(message)));
+        }
+        Strategy::Hash => hash_bound(spec, &catalog.partitions(parent))?,
+        Strategy::List => {
+            let values =
+                spec.listdatums.iter().map(|it| bound_value(binder, it, &by.keys[0], parent));
+            let (mut values, mut seen) = (values.collect::<Result<Vec<_>>>()?, Set::new());
+            values.retain(|it| seen.insert(it.clone()));
+            PartitionBound::List(values)
+        }
+        Strategy::Range => PartitionBound::Range(
+            range_end(binder, ("FROM", &spec.lowerdatums), &by.keys, parent)?,
+            range_end(binder, ("TO", &spec.upperdatums), &by.keys, parent)?,
+        ),
+    };
+    for (at, span) in map.spans(&bound).iter().enumerate() {
+        let location = inner(spec.listdatums.get(at).or(spec.lowerdatums.first()))
+            .map_or(spec.location, location_of);
+        if span.0 >= span.1 {
+            return Err(binder.located(
+                location,
+                invalid(format!("empty range bound specified for partition \"{name}\"")),
+            ));
+        }
+        if let Some(other) = map.overlapping(span).map(name_of) {
+            return Err(binder.located(
+                location,
+                invalid(format!("partition \"{name}\" would overlap partition \"{other}\"")),
+            ));
+        }
+    }
+    Ok(bound)
+}
+
+fn range_end(
+    binder: &mut Binder<'_>,
+    (clause, nodes): (&str, &[protobuf::Node]),
+    keys: &[KeyExpression],
+    table: &Table,
+) -> Result<Vec<BoundValue>> {
+    if nodes.len() != keys.len() {
+        return Err(invalid_bound(format!(
+            "{clause} must specify exactly one value per partitioning column"
+        )));
+    }
+    let mut values: Vec<BoundValue> = Vec::new();
+    for (node, key) in nodes.iter().zip(keys) {
+        let value = match &node.node {
+            Some(Node::ColumnRef(it)) if strings_of(&it.fields) == ["minvalue"] => BoundValue::Min,
+            Some(Node::ColumnRef(it)) if strings_of(&it.fields) == ["maxvalue"] => BoundValue::Max,
+            _ => bound_value(binder, node, key, table)?,
+        };
+        if value == BoundValue::Null {
+            return Err(invalid("cannot specify NULL in range bound"));
+        }
+        if let Some(last @ (BoundValue::Min | BoundValue::Max)) = values.last()
+            && *last != value
+        {
+            let word = if *last == BoundValue::Min { "MINVALUE" } else { "MAXVALUE" };
+            let message = format!("every bound following {word} must also be {word}");
+            return Err(binder.error(
+                sqlstate::DATATYPE_MISMATCH,
+                inner(Some(node)).map_or(-1, location_of),
+                message,
+            ));
+        }
+        values.push(value);
+    }
+    Ok(values)
+}
+
+fn bound_value(
+    binder: &mut Binder<'_>,
+    node: &protobuf::Node,
+    key: &KeyExpression,
+    table: &Table,
+) -> Result<BoundValue> {
+    let node = inner(Some(node)).expect("the grammar gives a value");
+    if let Some((NodeRef::ColumnRef(column), ..)) =
+        node.nodes().into_iter().find(|it| matches!(it.0, NodeRef::ColumnRef(_)))
+    {
+        let message = "cannot use column reference in partition bound expression";
+        return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, column.location, message));
+    }
+    let (value, at) = (formulas::over_row(binder, node, "partition bound")?, location_of(node));
+    let mut is_open = |it: &Expr| {
+        matches!(it.kind, ExprKind::Subquery(_) | ExprKind::Param(_))
+            || phantom_statement::is_asked(it)
+    };
+    if value.any(&mut is_open) || value.may_be_volatile() {
+        return Err(binder
+            .unsupported(at, "a subquery, a parameter or a volatile call in a partition bound"));
+    }
+    if !can_coerce(value.ty, key.ty, Context::Assignment) {
+        let (ty, column) = (binder.type_name(key.ty), key.formula.text(table, false));
+        let message =
+            format!("specified value cannot be cast to type {ty} for column \"{column}\"");
+        return Err(binder.error(sqlstate::DATATYPE_MISMATCH, at, message));
+    }
+    let typmod = key.column().and_then(|it| table.column(it)).map_or(NO_TYPMOD, |it| it.typmod);
+    let value = binder.coerce(value, key.ty, typmod, Context::Assignment, at)?;
+    let value = Scope::new(&[], &binder.context.eval_now())
+        .value(&formulas::settled(binder, value)?.0, &NoColumns)?;
+    if value.is_null() {
+        return Ok(BoundValue::Null);
+    }
+    let mut bytes = Vec::new();
+    format::write_binary(&value, &mut bytes);
+    Ok(BoundValue::Binary(bytes))
+}
+
+/// ATTACH PARTITION or DETACH PARTITION.
+pub(super) fn set_partition(
+    binder: &mut Binder<'_>,
+    command: &protobuf::AlterTableCmd,
+    parent: &Table,
+) -> Result<Action> {
+    let Some(Node::PartitionCmd(command)) = inner(command.def.as_deref()) else {
+        unreachable!("the command names a partition")
+    };
+    let (catalog, of) = (binder.context.catalog, &parent.name);
+    if parent.partitioning.is_none() {
+        return Err(invalid(format!("table \"{of}\" is not partitioned")));
+    }
+    let child = trigger::triggered(binder, command.name.as_ref())?;
+    binder.dependencies.relations.extend(catalog.partition_tree(&child).into_iter().cloned());
+    let name = &child.name;
+    let Some(spec) = &command.bound else {
+        let mut siblings =
+            catalog.partitions(parent).into_iter().filter_map(|it| it.partition.as_ref());
+        if command.concurrent && siblings.any(|it| it.bound == PartitionBound::Default) {
+            let message = "cannot detach partitions concurrently when a default partition exists";
+            return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        if child.partition.as_ref().is_some_and(|it| it.parent == parent.oid) {
+            let is_concurrent = command.concurrent;
+            return Ok(Action::SetPartition { child: child.oid, bound: None, is_concurrent });
+        }
+        return Err(Error::new(
+            sqlstate::UNDEFINED_TABLE,
+            format!("relation \"{name}\" is not a partition of relation \"{of}\""),
+        ));
+    };
+    check_attachable(&child, parent)?;
+    if child.of_type().is_some() {
+        return Err(Error::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            "cannot attach a typed table as partition",
+        ));
+    }
+    check_indexes_complete(catalog, &child, parent)?;
+    let below = catalog.partition_tree(&child);
+    if below.iter().any(|it| it.oid == parent.oid) {
+        return Err(Error::new(sqlstate::DUPLICATE_TABLE, "circular inheritance not allowed")
+            .with_detail(format!("\"{of}\" is already a child of \"{name}\".")));
+    }
+    if below
+        .iter()
+        .any(|it| catalog.ancestors(it).chain(catalog.ancestors(parent)).count() >= LEVELS_MAX)
+    {
+        return Err(Error::new(
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
+            format!("partitions can have at most {LEVELS_MAX} levels"),
+        ));
+    }
+    let bound = new_bound(binder, spec, parent, name)?;
+    check_definition(&child, parent)?;
+    let bound = Some(Partition { parent: parent.oid, bound });
+    Ok(Action::SetPartition { child: child.oid, bound, is_concurrent: false })
+}
+
+/// Refuses a new partition with an index that would stand for its parent's, but that its own partitions lack.
+fn check_indexes_complete(
+    catalog: &phantom_catalog::CatalogSnapshot,
+    child: &Table,
+    parent: &Table,
+) -> Result<()> {
+    let key = Some(&parent.primary_key_name).filter(|it| !it.is_empty());
+    let mut own = parent
+        .indexes
+        .iter()
+        .map(|it| &it.name)
+        .chain(key)
+        .filter_map(|it| child.name_like(parent, it));
+    let Some(name) = own.find(|it| !catalog.is_index_complete(child, it)) else { return Ok(()) };
+    Err(Error::unsupported(format!("attaching a table with the invalid index \"{name}\""))
+        .with_hint("Drop the index, or attach those of its partitions to it."))
+}
+
+/// The action of ALTER INDEX .. ATTACH PARTITION.
+pub(super) fn attach_index(
+    binder: &Binder<'_>,
+    command: &protobuf::PartitionCmd,
+    parent: &Table,
+    index: &str,
+) -> Result<Action> {
+    if command.bound.is_some() {
+        return Err(invalid(format!("\"{index}\" is not a partitioned table")));
+    }
+    let (schema, name) =
+        alter::changed_name(binder, command.name.as_ref().expect("the grammar names an index"))?;
+    if binder.context.catalog.table(&schema, &name).is_some() {
+        return Err(invalid(format!("\"{name}\" is not an index")));
+    }
+    let child = objects::indexed_table(binder, &[&schema, &name])?;
+    let message = format!("cannot attach index \"{name}\" as a partition of index \"{index}\"");
+    if child.partition.as_ref().is_none_or(|it| it.parent != parent.oid) {
+        let detail = format!(
+            "Index \"{name}\" is not an index on any partition of table \"{}\".",
+            parent.name
+        );
+        return Err(
+            Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_detail(detail)
+        );
+    }
+    // Of several equal indexes, any may be named.
+    let mut alone = Table::clone(&child);
+    alone.indexes.retain(|it| it.name == name);
+    let mut wanted = parent.clone();
+    wanted.indexes.retain(|it| it.name == index);
+    wanted.hints.clear();
+    if alone.name_like(&wanted, index) == Some(&name) {
+        Ok(Action::SetHint(HintTarget::Index(index.to_owned()), Hint::unattached(child.oid), None))
+    } else {
+        Err(invalid(message).with_detail("The index definitions do not match."))
+    }
+}
+
+fn hash_bound(spec: &PartitionBoundSpec, siblings: &[&Arc<Table>]) -> Result<PartitionBound> {
+    let [modulus, remainder] = [spec.modulus, spec.remainder].map(i32::unsigned_abs);
+    if modulus == 0 {
+        return Err(invalid_bound(
+            "modulus for hash partition must be an integer value greater than zero",
+        ));
+    }
+    if remainder >= modulus {
+        return Err(invalid_bound("remainder for hash partition must be less than modulus"));
+    }
+    if modulus > MODULUS_MAX {
+        return Err(Error::new(
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
+            format!("the modulus of a hash partition can be at most {MODULUS_MAX}"),
+        ));
+    }
+    for sibling in siblings {
+        if let Some(Partition { bound: PartitionBound::Hash(other, _), .. }) = sibling.partition
+            && !modulus.max(other).is_multiple_of(modulus.min(other))
+        {
+            let (fails, name) =
+                (if modulus > other { "divisible by" } else { "a factor of" }, &sibling.name);
+            return Err(invalid("every hash partition modulus must be a factor of the next larger modulus")
+                .with_detail(format!("The new modulus {modulus} is not {fails} {other}, the modulus of existing partition \"{name}\".")));
+        }
+    }
+    Ok(PartitionBound::Hash(modulus, remainder))
+}
+
+/// Checks that a relation is of a kind that can become a partition of `parent`.
+fn check_attachable(child: &Table, parent: &Table) -> Result<()> {
+    let (name, of) = (&child.name, &parent.name);
+    let lifetime = |it: &Table| if is_temporary(&it.schema) { "temporary" } else { "permanent" };
+    let shards = |it: &Table| {
+        (
+            it.is_reference(),
+            it.hashing().map(|of| (of.map.clone(), it.column(of.column).map(|it| it.name.clone()))),
+        )
+    };
+    let message = match () {
+        () if child.kind() != "table" || child.oid < phantom_types::FIRST_USER_OID => {
+            format!("\"{name}\" is not a table")
+        }
+        () if child.partition.is_some() => format!("\"{name}\" is already a partition"),
+        () if !child.inheritance.parents.is_empty() => {
+            "cannot attach inheritance child as partition".to_owned()
+        }
+        () if child.has_children() => "cannot attach inheritance parent as partition".to_owned(),
+        () if lifetime(child) != lifetime(parent)
+            || is_temporary(&child.schema) && child.schema != parent.schema =>
+        {
+            format!(
+                "cannot attach a {} relation as partition of {} relation \"{of}\"",
+                lifetime(child),
+                lifetime(parent)
+            )
+        }
+        () if !child.is_plain() && shards(child) != shards(parent) => {
+            return Err(invalid_bound(format!("table \"{name}\" is not distributed like \"{of}\""))
+                .with_hint("Call undistribute_table() first. A local table is distributed when it is attached."));
+        }
+        () => return Ok(()),
+    };
+    Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message))
+}
+
+/// Checks that a table has the columns and the CHECK constraints of its new parent.
+pub(super) fn check_definition(child: &Table, parent: &Table) -> Result<()> {
+    let (table, mismatch) =
+        (&child.name, |message| Error::new(sqlstate::DATATYPE_MISMATCH, message));
+    if let Some(extra) =
+        child.columns.iter().find(|it| !it.is_dropped && parent.attnum(&it.name).is_none())
+        && parent.partitioning.is_some()
+    {
+        return Err(mismatch(format!(
+            "table \"{table}\" contains column \"{}\" not found in parent \"{}\"",
+            extra.name, parent.name
+        ))
+        .with_detail("The new partition may contain only the columns present in parent."));
+    }
+    for wanted in parent.columns.iter().filter(|it| !it.is_dropped) {
+        let (name, generation) =
+            (&wanted.name, wanted.generated.as_ref().map(|it| it.text(parent, false)));
+        return Err(mismatch(match child.attnum(name).and_then(|it| child.column(it)) {
+            None => format!("child table is missing column \"{name}\""),
+            Some(it)
+                if (it.ty, it.typmod, it.domain) != (wanted.ty, wanted.typmod, wanted.domain) =>
+            {
+                format!("child table \"{table}\" has different type for column \"{name}\"")
+            }
+            Some(it) if it.collation != wanted.collation => {
+                let message = format!(
+                    "child table \"{table}\" has different collation for column \"{name}\""
+                );
+                return Err(Error::new(sqlstate::COLLATION_MISMATCH, message));
+            }
+            Some(it) if wanted.not_null && !it.not_null => {
+                format!("column \"{name}\" in child table must be marked NOT NULL")
+            }
+            Some(it) if generation.is_some() && it.generated.is_none() => {
+                format!("column \"{name}\" in child table must be a generated column")
+            }
+            Some(it) if it.generated.as_ref().map(|it| it.text(child, false)) != generation => {
+                format!("column \"{name}\" in child table has a conflicting generation expression")
+            }
+            Some(_) => continue,
+        }));
+    }
+    for wanted in parent.inheritable_checks() {
+        let name = &wanted.name;
+        return Err(match child.inheritable_checks().find(|it| it.name == *name) {
+            None => mismatch(format!("child table is missing constraint \"{name}\"")),
+            Some(it) if it.text(child, false) != wanted.text(parent, false) => mismatch(format!(
+                "child table \"{table}\" has different definition for check constraint \"{name}\""
+            )),
+            Some(it) if it.is_not_valid && !wanted.is_not_valid => invalid(format!(
+                "constraint \"{name}\" conflicts with NOT VALID constraint on child table \"{table}\""
+            )),
+            Some(_) => continue,
+        });
+    }
+    Ok(())
+}

@@ -1,0 +1,154 @@
+//! Binds CREATE, ALTER, DROP and COMMENT of functions and procedures.
+//!
+//! The binder resolves names and types. The control plane applies the options, compiles PL/pgSQL
+//! and decides about replacement and dependents.
+
+mod aggregate;
+mod create;
+pub(super) mod lookup;
+pub(super) mod options;
+pub(super) mod signature;
+mod standard;
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, DropBehavior, ObjectType};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_catalog::Routine;
+
+pub(super) use lookup::{Consulted, RoutineKind};
+use phantom_binder::bind::temporary::refuse_moves;
+use phantom_binder::bind::{Binder, inner, objects, strings_of};
+use phantom_statement::Body;
+use phantom_statement::schema::{RoutineAction, RoutineChange, SchemaChange};
+
+/// Binds a statement if it is about functions or procedures.
+pub(crate) fn routine_statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
+    let kind = match node {
+        Node::CreateFunctionStmt(create) => {
+            return create::create_routine(binder, create).map(Some);
+        }
+        Node::DefineStmt(define) if define.kind() == ObjectType::ObjectAggregate => {
+            return aggregate::create(binder, define).map(Some);
+        }
+        Node::AlterFunctionStmt(it) => it.objtype(),
+        Node::RenameStmt(it) => it.rename_type(),
+        Node::AlterObjectSchemaStmt(it) => it.object_type(),
+        Node::AlterOwnerStmt(it) => it.object_type(),
+        Node::CommentStmt(it) => it.objtype(),
+        Node::DropStmt(it) => it.remove_type(),
+        _ => ObjectType::Undefined,
+    };
+    let Some(kind) = RoutineKind::of(kind) else { return Ok(None) };
+    let name = match node {
+        Node::DropStmt(drop) => return drop_routines(binder, drop, kind).map(Some),
+        Node::AlterFunctionStmt(it) => it.func.as_ref(),
+        Node::RenameStmt(it) => with_arguments(it.object.as_deref()),
+        Node::AlterObjectSchemaStmt(it) => with_arguments(it.object.as_deref()),
+        Node::AlterOwnerStmt(it) => with_arguments(it.object.as_deref()),
+        Node::CommentStmt(it) => with_arguments(it.object.as_deref()),
+        _ => None,
+    };
+    let mut consulted = Consulted::new();
+    let name = name.expect("the grammar gives a name");
+    let routine = lookup::existing_routine(binder, name, kind, &mut consulted)?;
+    let action = routine_action(binder, node, &routine)?;
+    let tag = if matches!(action, RoutineAction::Comment(_)) { "COMMENT" } else { kind.tags().0 };
+    let (targets, notices) = (vec![routine], Vec::new());
+    let qualified = vec![strings_of(&name.objname).join(".")];
+    Ok(Some(change(RoutineChange { tag, targets, consulted, qualified, notices, action })))
+}
+
+fn routine_action(
+    binder: &mut Binder<'_>,
+    node: &Node,
+    routine: &Routine,
+) -> Result<RoutineAction> {
+    Ok(match node {
+        Node::AlterFunctionStmt(_) if routine.aggregate.is_some() => {
+            return Err(is_aggregate(routine));
+        }
+        Node::AlterFunctionStmt(alter) => RoutineAction::Alter(options::routine_options(
+            binder,
+            &alter.actions,
+            routine.is_procedure,
+        )?),
+        Node::RenameStmt(rename) => {
+            RoutineAction::Move((routine.schema.clone(), rename.newname.clone()))
+        }
+        Node::AlterObjectSchemaStmt(alter) => {
+            refuse_moves(&routine.schema)?;
+            refuse_moves(&alter.newschema)?;
+            RoutineAction::Move(create::new_routine_name(
+                binder,
+                &[&alter.newschema, &routine.name],
+            )?)
+        }
+        Node::AlterOwnerStmt(alter) => {
+            let owner = alter.newowner.as_ref().expect("OWNER TO has a role");
+            RoutineAction::SetOwner(objects::existing_role(binder, owner)?.name.clone())
+        }
+        Node::CommentStmt(it) => {
+            RoutineAction::Comment(Some(it.comment.clone()).filter(|text| !text.is_empty()))
+        }
+        _ => unreachable!("the caller matched the variant"),
+    })
+}
+
+fn drop_routines(
+    binder: &mut Binder<'_>,
+    drop: &protobuf::DropStmt,
+    kind: RoutineKind,
+) -> Result<Body> {
+    let (mut consulted, mut notices) = (Consulted::new(), Vec::new());
+    let mut targets: Vec<Arc<Routine>> = Vec::new();
+    for name in drop.objects.iter().filter_map(|it| with_arguments(Some(it))) {
+        let found = if drop.missing_ok {
+            lookup::find_routine(binder, name, kind, &mut consulted)
+        } else {
+            lookup::existing_routine(binder, name, kind, &mut consulted).map(Some)
+        };
+        let absent = [sqlstate::INVALID_SCHEMA_NAME, sqlstate::UNDEFINED_OBJECT];
+        match found {
+            Ok(Some(routine)) if routine.aggregate.is_some() && kind == RoutineKind::Function => {
+                return Err(is_aggregate(&routine)
+                    .with_hint("Use DROP AGGREGATE to drop aggregate functions."));
+            }
+            Ok(Some(routine)) if targets.contains(&routine) => {}
+            Ok(Some(routine)) => targets.push(routine),
+            Ok(None) => notices.push(lookup::skipped(name, kind)),
+            Err(error) if drop.missing_ok && absent.contains(&error.sqlstate) => {
+                notices.push(format!("{}, skipping", error.message));
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    let cascades = drop.behavior() == DropBehavior::DropCascade;
+    let action = RoutineAction::Drop { cascades };
+    let names = drop.objects.iter().filter_map(|it| with_arguments(Some(it)));
+    let qualified = names.map(|name| strings_of(&name.objname).join(".")).collect();
+    Ok(change(RoutineChange { tag: kind.tags().1, targets, consulted, qualified, notices, action }))
+}
+
+/// The routine's name in a statement.
+pub(super) fn with_arguments(node: Option<&protobuf::Node>) -> Option<&protobuf::ObjectWithArgs> {
+    match inner(node)? {
+        Node::ObjectWithArgs(name) => Some(name),
+        _ => None,
+    }
+}
+
+fn change(change: RoutineChange) -> Body {
+    Body::Schema(SchemaChange::Routine(Box::new(change)))
+}
+
+fn invalid(message: impl Into<String>) -> Error {
+    Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message)
+}
+
+fn is_aggregate(routine: &Routine) -> Error {
+    Error::new(
+        sqlstate::WRONG_OBJECT_TYPE,
+        format!("\"{}\" is an aggregate function", routine.name),
+    )
+}

@@ -1,0 +1,213 @@
+//! Runs the loops of a kept plan in one step, row by row.
+
+use phantom_base::sync::{Arc, AtomicU32, Ordering};
+use phantom_base::{Error, Result};
+use phantom_ir::bound::{Expr, IndexFormulas, JoinKind};
+use phantom_ir::scalar::{Columns, NoColumns, Scope};
+use phantom_types::codec::row::Row;
+use phantom_types::{Batch, Datum, EvalContext};
+
+use super::Cursor;
+use crate::operator::{Operator, Progress, RewoundSource, StepContext};
+use crate::plan::kept::{GenericPlan, Loop};
+use crate::program::Source;
+use crate::storage::{ScannedRow, Storage};
+
+/// The rows for which its batch has room at first.
+const FIRST_ROWS: usize = 8;
+
+/// The operator of a `GenericPlan`. It returns at most one batch, and fails beyond its budget.
+pub(crate) struct Loops {
+    plan: Arc<GenericPlan>,
+    has_run: bool,
+    formulas: Arc<[IndexFormulas]>,
+    /// The parameters, followed by the slots.
+    values: Vec<Datum>,
+    /// The positions of the returned values.
+    output: std::ops::Range<usize>,
+    found: Batch,
+    /// The number of rows after which it stops.
+    wanted: usize,
+    /// The budget that all loops of the statement share.
+    reads_left: Arc<AtomicU32>,
+}
+
+impl Loops {
+    pub fn new(
+        plan: Arc<GenericPlan>,
+        parameters: &[Datum],
+        formulas: Arc<[IndexFormulas]>,
+        wanted: usize,
+        reads_left: Arc<AtomicU32>,
+    ) -> Self {
+        let mut values = Vec::with_capacity(plan.width);
+        values.extend_from_slice(parameters);
+        values.resize(plan.width, Datum::Null);
+        let types = plan.shape.types();
+        Self {
+            output: parameters.len()..parameters.len() + types.len(),
+            found: Batch::default(),
+            plan,
+            has_run: false,
+            formulas,
+            values,
+            wanted,
+            reads_left,
+        }
+    }
+
+    fn has_enough(&self) -> bool {
+        self.found.rows() >= self.wanted
+    }
+
+    /// Runs loops for the current row of those around them.
+    fn run(&mut self, loops: &[Loop], cx: &mut StepContext<'_>) -> Result<()> {
+        let Some((own, inner)) = loops.split_first() else {
+            let row = &self.values[self.output.clone()];
+            cx.eval.meter.grow(row.iter().map(Datum::heap_bytes).sum())?;
+            self.found.push_row(row);
+            return Ok(());
+        };
+
+        let mut cursor =
+            Cursor::new(own.ranges(Scope::new(&self.values, cx.eval), &self.formulas)?);
+        let mut has_match = false;
+        while !self.has_enough() && self.next_match(own, &mut cursor, cx)? {
+            has_match = true;
+            match own.kind {
+                JoinKind::Anti => break,
+                JoinKind::Semi => return self.descend(own, inner, cx),
+                _ => self.descend(own, inner, cx)?,
+            }
+        }
+        if has_match || !matches!(own.kind, JoinKind::Left | JoinKind::Anti) {
+            return Ok(());
+        }
+
+        for (_, slot) in &own.loads {
+            self.values[*slot] = Datum::Null;
+        }
+        self.descend(own, inner, cx)
+    }
+
+    fn descend(&mut self, own: &Loop, inner: &[Loop], cx: &mut StepContext<'_>) -> Result<()> {
+        if self.passes(&own.filters, &NoColumns, cx.eval)? { self.run(inner, cx) } else { Ok(()) }
+    }
+
+    /// Fills a loop's slots from its next matching row, and returns whether there is one.
+    fn next_match(
+        &mut self,
+        own: &Loop,
+        cursor: &mut Cursor,
+        cx: &mut StepContext<'_>,
+    ) -> Result<bool> {
+        let StepContext { storage, eval, .. } = *cx;
+        while !cursor.is_done() {
+            let left = self.reads_left.load(Ordering::Relaxed).checked_sub(1);
+            let left = left.ok_or_else(|| Error::internal("a kept plan has spent its budget"))?;
+            self.reads_left.store(left, Ordering::Relaxed);
+            let mut is_match = None;
+            cursor.read(cx, |found| {
+                is_match = Some(if own.only_counts() {
+                    Ok(true)
+                } else if own.keys.is_index() {
+                    self.look_up(own, found.bytes, storage, eval)
+                } else {
+                    self.load(own, found, eval)
+                });
+                false
+            })?;
+            cx.rows_read += u64::from(is_match.is_some());
+            if is_match.transpose()? == Some(true) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Like `load`, for the row of an index entry.
+    fn look_up(
+        &mut self,
+        own: &Loop,
+        key: &[u8],
+        storage: &dyn Storage,
+        eval: &EvalContext,
+    ) -> Result<bool> {
+        let mut is_match = None;
+        storage.visit(&own.table, key, &mut |row| is_match = Some(self.load(own, row, eval)))?;
+        is_match.ok_or_else(|| Error::internal("an index entry has no row"))?
+    }
+
+    /// Fills a loop's slots from a row, if that matches.
+    fn load(&mut self, own: &Loop, stored: &ScannedRow<'_>, eval: &EvalContext) -> Result<bool> {
+        let row =
+            EncodedRow { row: own.layout.open(stored.bytes)?, defaults: own.layout.defaults() };
+        if !own.keys.is_exact() && !self.passes(&own.conditions, &row, eval)? {
+            return Ok(false);
+        }
+        for (source, slot) in &own.loads {
+            self.values[*slot] = match *source {
+                Source::Column(relation, attnum) => row.column(relation, attnum)?,
+                Source::Key(_) => Datum::Bytes(stored.key.into()),
+                _ => Datum::Int8(stored.version.0.cast_signed()),
+            };
+        }
+        Ok(true)
+    }
+
+    fn passes(&self, conditions: &[Expr], row: &impl Columns, eval: &EvalContext) -> Result<bool> {
+        let scope = Scope::new(&self.values, eval);
+        for condition in conditions {
+            if !scope.is_true(condition, row)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+impl RewoundSource for Loops {
+    fn bind(&mut self, parameters: &[Datum], reads_max: u32) {
+        self.values[..self.output.start].clone_from_slice(parameters);
+        self.reads_left.store(reads_max, Ordering::Relaxed);
+    }
+}
+
+impl Operator for Loops {
+    fn rewind(&mut self) -> Option<&mut dyn RewoundSource> {
+        self.has_run = false;
+        self.values.fill(Datum::Null);
+        Some(self)
+    }
+
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        if self.has_run {
+            return Ok(Progress::Done);
+        }
+        let plan = Arc::clone(&self.plan);
+        self.found = Batch::with_room(plan.shape.types(), self.wanted.min(FIRST_ROWS));
+        for own in plan.loops.iter().filter(|it| it.keys.is_index()) {
+            if !cx.storage.is_as_new_as(&own.table)? {
+                return Err(Error::internal("a snapshot may lack the index of a kept plan"));
+            }
+        }
+        self.run(&plan.loops, cx)?;
+        // Not earlier: a failure may be deferred, and the next reader of a WITH query must meet it too.
+        self.has_run = true;
+        let found = std::mem::take(&mut self.found);
+        Ok(if found.rows() == 0 { Progress::Done } else { Progress::Batch(found) })
+    }
+}
+
+/// A stored row, whose columns are decoded when they are read.
+struct EncodedRow<'a> {
+    row: Row<'a>,
+    defaults: &'a [Datum],
+}
+
+impl Columns for EncodedRow<'_> {
+    fn column(&self, _: u16, attnum: u16) -> Result<Datum> {
+        let at = usize::from(attnum) - 1;
+        Ok(self.row.column(at)?.unwrap_or_else(|| self.defaults[at].clone()))
+    }
+}

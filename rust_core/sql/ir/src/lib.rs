@@ -1,0 +1,10 @@
+//! The intermediate representation: the queries that the binder produces and the executor consumes.
+//!
+//! - `bound` has the typed query tree, and the encoding in which it travels between nodes.
+//! - `scalar` evaluates an expression for one row.
+//! - This crate knows nothing of SQL text, storage, nodes or threads.
+
+pub mod bound;
+pub mod partition_map;
+pub mod scalar;
+pub mod window_functions;

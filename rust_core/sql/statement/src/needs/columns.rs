@@ -1,0 +1,135 @@
+//! The privileges that a statement needs on single columns.
+//!
+//! They are listed only for a table with grants on columns. The first such grant changes the table's version, so older
+//! plans are bound again.
+
+use phantom_base::{Map, Set};
+use phantom_catalog::CatalogSnapshot;
+use phantom_ir::bound::Command;
+use phantom_ir::bound::ROW_KEY;
+use phantom_ir::bound::{Expr, ExprKind, JoinTree, Query};
+use phantom_types::Right;
+use phantom_types::catalog::TID_OF_KEY;
+
+use super::{Extent, Need};
+
+/// The columns that a statement reads and assigns.
+#[derive(Debug, Default)]
+pub struct ColumnUses {
+    /// Each with the number of its relation in the statement.
+    pub read: Set<(u16, u16)>,
+    /// Each with the OID of its table or view.
+    pub inserted: Set<(u32, u16)>,
+    /// Likewise.
+    pub updated: Set<(u32, u16)>,
+    /// Likewise, those that an INSERT fills with the DEFAULT of a view above them.
+    pub defaulted: Set<(u32, u16)>,
+    /// The table's column behind each column of a TABLESAMPLE, both as in `read`.
+    pub sampled: Map<(u16, u16), (u16, u16)>,
+    reads_ctid: bool,
+}
+
+fn for_each_column(expr: &Expr, mut visit: impl FnMut((u16, u16))) {
+    expr.any(&mut |it| {
+        if let ExprKind::Column { relation, attnum } = it.kind {
+            visit((relation, attnum));
+        }
+        false
+    });
+}
+
+impl ColumnUses {
+    /// Records the columns that an expression reads.
+    pub fn note_read(&mut self, expr: &Expr) {
+        for_each_column(expr, |column| self.read.extend([column]));
+    }
+
+    /// Adds the columns that a query reads without naming them, as through USING.
+    pub(super) fn complete(&mut self, query: &Query, catalog: &CatalogSnapshot) {
+        let mut tables = query.relations.iter().filter_map(|it| catalog.table_by_oid(it.table));
+        if tables.any(|it| it.access.columns.is_some()) {
+            self.note_query(query);
+            for (shown, column) in &self.sampled {
+                if self.read.contains(shown) {
+                    self.read.insert(*column);
+                }
+            }
+        }
+    }
+
+    fn note_query(&mut self, query: &Query) {
+        // A sample passes on all columns, and its reader decides which of them count.
+        if let [JoinTree::Relation(table)] = query.from[..]
+            && self.sampled.values().any(|(it, _)| *it == table)
+        {
+            return query.for_each_query(&mut |inside| self.note_query(inside));
+        }
+        query.for_each_expr(&mut |expr| {
+            self.reads_ctid |= expr.any(&mut |it| matches!(it.kind, ExprKind::Call(TID_OF_KEY, _)));
+        });
+        let mut counts: Map<_, i32> = Map::new();
+        query.for_each_expr(&mut |expr| {
+            for_each_column(expr, |it| *counts.entry(it).or_default() += 1);
+        });
+
+        // Constraints, generated columns and the rows that are passed to MERGE's actions or a view's triggers need no privilege.
+        let rules = query
+            .checks
+            .iter()
+            .map(|it| &it.condition)
+            .chain(query.generated.iter().map(|(_, value)| value));
+        let is_merged_row = |it: &Expr| matches!(it.kind, ExprKind::Column { relation, .. } if query.is_merge() && query.locks.iter().any(|lock| lock.relation == relation));
+        let passed = query
+            .targets
+            .iter()
+            .filter(|it| is_merged_row(&it.expr) || it.hidden && query.command != Command::Select);
+        for exempt in rules.chain(passed.map(|it| &it.expr)) {
+            for_each_column(exempt, |it| *counts.entry(it).or_default() -= 1);
+        }
+
+        self.read
+            .extend(counts.into_iter().filter_map(|(column, count)| (count > 0).then_some(column)));
+        query.for_each_query(&mut |inside| self.note_query(inside));
+    }
+
+    /// Adds the need of a table that the statement reads as these relations, column by column if that matters.
+    pub(super) fn add_needs(
+        &self,
+        need: Need,
+        relations: impl IntoIterator<Item = u16>,
+        catalog: &CatalogSnapshot,
+        needs: &mut Vec<Need>,
+    ) {
+        let Some(table) = catalog.table_by_oid(need.of).filter(|it| it.access.columns.is_some())
+        else {
+            return needs.push(need);
+        };
+        needs.push(Need { rights: need.rights & !Right::OF_COLUMNS, ..need });
+
+        let read = relations.into_iter().flat_map(|it| columns_of(&self.read, it)).collect();
+        let uses = [
+            (Right::Select, read),
+            (
+                Right::Insert,
+                [columns_of(&self.inserted, need.of), columns_of(&self.defaulted, need.of)]
+                    .concat(),
+            ),
+            (Right::Update, columns_of(&self.updated, need.of)),
+        ];
+        for (right, mut columns) in
+            uses.into_iter().filter(|(right, _)| need.rights & *right as u16 != 0)
+        {
+            // A `ctid` reveals the key.
+            if right == Right::Select && self.reads_ctid && columns.contains(&ROW_KEY) {
+                needs.push(Need { rights: right as u16, ..need });
+            }
+            columns.retain(|it| table.column(*it).is_some_and(|it| !it.is_dropped));
+            let extents = columns.into_iter().map(Extent::Column).chain([Extent::AnyColumn]);
+            needs.extend(extents.map(|extent| Need { rights: right as u16, extent, ..need }));
+        }
+    }
+}
+
+fn columns_of<T: Copy + Ord>(all: &Set<(T, u16)>, of: T) -> Vec<u16> {
+    all.range((of, 0)..=(of, u16::MAX)).map(|(_, column)| *column).collect()
+}

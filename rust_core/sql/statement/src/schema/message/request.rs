@@ -1,0 +1,219 @@
+//! Encodes a schema change for the control plane, with the descriptors that it needs to decide.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Map, Result, Set};
+use phantom_catalog::{CatalogSnapshot, Object, PartitionBound, Routine, Table, Term};
+use serde::Serialize;
+
+use super::lookup::encode_statement;
+use super::objects::ObjectMessage;
+use super::relations::RelationMessage;
+use super::{Bytes, encode};
+use crate::schema::foreign_keys::ResolvedKey;
+use crate::schema::{SchemaChange, StepKind, TableName};
+
+/// `Request` in `phantomdb/control/catalog/changes.py` describes the fields.
+#[derive(Serialize)]
+struct Request<'a> {
+    change: ChangeMessage<'a>,
+    existing: Vec<Option<Bytes>>,
+    related: Vec<Bytes>,
+    types: Vec<Bytes>,
+    foreign_keys: Vec<ResolvedKey>,
+    new_schema: Option<&'a str>,
+    routines: Vec<ReachedRoutine>,
+    target_routines: Vec<u32>,
+    inherited: Vec<Inherited<'a>>,
+    is_step: bool,
+    schema_home: Option<u32>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum ChangeMessage<'a> {
+    Relation(RelationMessage<'a>),
+    Object(ObjectMessage<'a>),
+}
+
+#[derive(Serialize)]
+struct ReachedRoutine {
+    routine: Bytes,
+    signature: String,
+}
+
+/// A partition's parent, and the parent's name for each index and constraint that the partition inherits.
+#[derive(Serialize)]
+struct Inherited<'a> {
+    partition: u32,
+    parent: Bytes,
+    names: Map<&'a str, &'a str>,
+}
+
+/// Encodes a schema change for the control plane. `step` is set if it is a step of another change.
+///
+/// # Errors
+/// For foreign keys whose target does not exist, and for names that types have.
+pub fn encode_request(
+    change: &SchemaChange,
+    step: Option<StepKind>,
+    catalog: &CatalogSnapshot,
+) -> Result<Vec<u8>> {
+    use ChangeMessage::{Object, Relation};
+    let message = match change {
+        SchemaChange::Delegated(it) => return Ok(encode_statement(it, catalog)),
+        SchemaChange::CreateTable(it) => Relation(RelationMessage::create_table(it, catalog)),
+        SchemaChange::AlterTable(it) => Relation(RelationMessage::alter_table(it, catalog)),
+        SchemaChange::Truncate(it) => Relation(RelationMessage::truncate(it, catalog)),
+        SchemaChange::Distribution(it) => Relation(it.split.clone().map_or_else(
+            || RelationMessage::Distribute(it.message()),
+            RelationMessage::SplitShard,
+        )),
+        SchemaChange::CreateView(it) => Relation(RelationMessage::create_view(it)),
+        SchemaChange::CreateSequence(it) => Relation(RelationMessage::create_sequence(it)),
+        SchemaChange::AlterSequence(it) => Relation(RelationMessage::alter_sequence(it)),
+        SchemaChange::CreateIndex(it) => Relation(RelationMessage::create_index(it, catalog)),
+        SchemaChange::RenameIndex { names: [(_, name), (_, new)], if_exists } => {
+            Relation(RelationMessage::RenameIndex { name, new, if_exists: *if_exists })
+        }
+        SchemaChange::Drop(it) => Relation(RelationMessage::drop_relations(it, catalog)),
+        SchemaChange::Namespace(it) => Object(ObjectMessage::of_schema(it, catalog)),
+        SchemaChange::UserType(it) => Object(ObjectMessage::of_type(it, catalog)),
+        SchemaChange::Routine(it) => Object(ObjectMessage::of_routine(it, catalog)),
+        SchemaChange::Trigger(it) => Object(ObjectMessage::of_trigger(it)),
+    };
+    change.check_types(catalog)?;
+    let foreign_keys = change.foreign_keys(catalog)?;
+
+    // Collect the tables and routines that the change may reach.
+    let names = change.names();
+    let tables = names.iter().filter_map(|(schema, name)| catalog.holder(schema, name));
+    let contents = change.contents(catalog);
+    let all = tables.clone().map(|it| it.oid).chain(contents.iter().map(|it| it.oid));
+    let mut related: Map<u32, &Table> =
+        connected(catalog, all, &foreign_keys).into_iter().map(|it| (it.oid, &**it)).collect();
+    related.extend(contents.iter().map(|table| (table.oid, *table)));
+    let routines = reached_routines(change, catalog, &mut related);
+    let mut types = catalog.find_any(routines.iter().map(|it| Term::DependsOn(it.oid)));
+    types.extend(change.types_concerned(catalog).iter().map(|it| it.oid));
+    let types = types.into_iter().filter_map(|oid| catalog.user_type_by_oid(oid));
+    let routines = routines.into_iter().map(|it| ReachedRoutine {
+        routine: Bytes::descriptor(&**it),
+        signature: it.signature(catalog),
+    });
+
+    // Only steps may change the inherited parts of a partition.
+    let guarded = tables.filter(|_| !step.is_some_and(StepKind::covers_all_rows));
+    Ok(encode(&Request {
+        change: message,
+        existing: names.iter().map(|name| descriptor_named(catalog, name)).collect(),
+        related: related.values().map(|table| Bytes(table.encode())).collect(),
+        types: types.map(|it| Bytes::descriptor(&**it)).collect(),
+        foreign_keys,
+        new_schema: change.new_schema(catalog),
+        routines: routines.collect(),
+        target_routines: match change {
+            SchemaChange::Routine(change) => change.targets.iter().map(|it| it.oid).collect(),
+            _ => Vec::new(),
+        },
+        is_step: step.is_some(),
+        schema_home: names.first().and_then(|(schema, _)| catalog.home_in(schema)),
+        inherited: guarded.filter_map(|table| inherited(catalog, table)).collect(),
+    }))
+}
+
+/// The schema, relation, type or routine with a name. The name of an index finds its table.
+pub(super) fn descriptor_named(
+    catalog: &CatalogSnapshot,
+    (schema, name): &TableName,
+) -> Option<Bytes> {
+    let namespace = catalog.namespace(name).filter(|_| schema.is_empty());
+    namespace
+        .map(|it| Bytes::descriptor(&**it))
+        .or_else(|| catalog.holder(schema, name).map(|it| Bytes(it.encode())))
+        .or_else(|| catalog.user_type_named(schema, name).map(|it| Bytes::descriptor(&**it)))
+        .or_else(|| catalog.routine_named(schema, name).map(|it| Bytes::descriptor(&**it)))
+}
+
+fn inherited<'c>(catalog: &'c CatalogSnapshot, table: &'c Table) -> Option<Inherited<'c>> {
+    let parent = catalog.parent_of(table)?;
+    let mut own = vec![table.primary_key_name.as_str()];
+    own.extend(table.indexes.iter().map(|it| it.name.as_str()));
+    own.extend(table.checks.iter().map(|it| it.name.as_str()));
+    own.extend(table.foreign_keys.iter().map(|it| it.name.as_str()));
+    let names = own.into_iter().filter_map(|name| Some((name, parent.name_like(table, name)?)));
+    Some(Inherited { partition: table.oid, parent: Bytes(parent.encode()), names: names.collect() })
+}
+
+/// The routines that a change names, and those that depend on its objects. Adds their callers to `tables`.
+fn reached_routines<'c>(
+    change: &SchemaChange,
+    catalog: &'c CatalogSnapshot,
+    tables: &mut Map<u32, &'c Table>,
+) -> Vec<&'c Arc<Routine>> {
+    if !catalog.has_routines() || !change.reaches_routines() {
+        return Vec::new();
+    }
+    let mut reached: Set<u32> = change.taken(catalog).iter().map(Object::oid).collect();
+    reached.extend(change.named_routines(catalog).iter().map(|it| it.oid));
+    reached.extend(change.types_inside(catalog).iter().map(|it| it.oid));
+    loop {
+        reached.extend(tables.keys());
+        let callers = crate::schema::callers(catalog, &mut reached);
+        if callers.is_empty() {
+            return reached.into_iter().filter_map(|oid| catalog.routine(oid)).collect();
+        }
+        let more = connected(catalog, callers.iter().map(|it| it.oid), &[]);
+        tables.extend(more.into_iter().map(|it| (it.oid, &**it)));
+    }
+}
+
+/// The tables to which foreign keys lead from some, now or after a change, all that lead to those, and the
+/// partitions, views and policies that depend on any of them.
+pub(super) fn connected<'c>(
+    catalog: &'c CatalogSnapshot,
+    named: impl Iterator<Item = u32>,
+    new: &[ResolvedKey],
+) -> Vec<&'c Arc<Table>> {
+    let mut next: Vec<u32> = named.collect();
+    let parents = new.iter().filter_map(|key| catalog.table_by_oid(key.parent));
+    let mut found: Set<u32> =
+        parents.flat_map(|it| catalog.partition_tree(it)).map(|it| it.oid).collect();
+    let mut seen: Set<u32> = next.iter().copied().collect();
+    while let Some(table) = next.pop().and_then(|oid| catalog.table_by_oid(oid)) {
+        found.extend(table.foreign_keys.iter().map(|key| key.parent));
+        found.extend(&table.referenced_by);
+        found.extend(catalog.ancestors(table).map(|it| it.oid));
+        found.extend(&table.inheritance.parents);
+        next.extend(table.inheritance.children.iter().filter(|child| seen.insert(**child)));
+        // The bound of a default partition changes with its siblings.
+        let siblings = catalog
+            .parent_of(table)
+            .filter(|it| !seen.contains(&it.oid))
+            .into_iter()
+            .flat_map(|it| catalog.partitions(it));
+        let default = siblings.filter(|it| {
+            it.partition.as_ref().is_some_and(|it| it.bound == PartitionBound::Default)
+        });
+        let partitions: Vec<u32> =
+            default.chain(catalog.partitions(table)).map(|it| it.oid).collect();
+        next.extend(partitions.into_iter().filter(|it| seen.insert(*it)));
+        next.extend(table.referenced_by.iter().filter(|child| seen.insert(**child)));
+    }
+    found.extend(seen);
+    // Views, policies and constraint triggers that name any of these, and views that read those.
+    loop {
+        let reads = |table: &&Arc<Table>| {
+            let tables = table.stored_queries().flat_map(|view| &view.tables);
+            let of_triggers = table.constraint_triggers().map(|(_, it)| it.referenced);
+            !found.contains(&table.oid)
+                && tables.map(|it| it.oid).chain(of_triggers).any(|oid| found.contains(&oid))
+        };
+        let dependents = catalog.dependent_tables(found.iter().copied());
+        let views: Vec<u32> = dependents.into_iter().filter(reads).map(|table| table.oid).collect();
+        if views.is_empty() {
+            break;
+        }
+        found.extend(views);
+    }
+    found.into_iter().filter_map(|oid| catalog.table_by_oid(oid)).collect()
+}
