@@ -1,4 +1,4 @@
-//! Checks that a statement's shape (`parse::Shape`), its text without literals, is safe to reuse.
+//! Checks that a statement's shape (`phantom_parser::Shape`), its text without literals, is safe to reuse.
 //!
 //! A literal is not always a value: `ORDER BY 1` names a column, and `date '2024-01-01'` is one
 //! constant. So the shape is bound and its literals are substituted, and the result must equal the

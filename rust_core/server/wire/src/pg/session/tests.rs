@@ -172,7 +172,7 @@ fn output_keeps_its_order_however_it_is_taken() {
     session.step(0);
     let mut expected = session.out.bytes.clone();
     let mut got = Vec::new();
-    for (at, piece) in [1, 7, 2, 30, 1, 1, 1_000].into_iter().enumerate() {
+    for (at, piece) in [1, 7, 2, 30, 1, 1, usize::MAX].into_iter().enumerate() {
         got.extend(session.take_out(piece).unwrap_or_default());
         if at < 5 {
             // More output is added while some is still being sent.
