@@ -50,11 +50,11 @@ sync_mirror() {
 
 # stage NAME COMMAND..: runs a command, and records its time and result for the summary.
 stage() {
-    local name=$1 status=0 TIMEFORMAT='%0R %0U %0S' times="$CI_STAGES.$BASHPID"
+    local stage_name=$1 status=0 TIMEFORMAT='%0R %0U %0S' times="$CI_STAGES.$BASHPID"
     shift
-    printf '\n== %s\n' "$name"
+    printf '\n== %s\n' "$stage_name"
     { time "$@" 2>&3 3>&-; } 3>&2 2>"$times" || status=$?
-    echo "$(tail -n 1 "$times") $status $name" >>"$CI_STAGES"
+    echo "$(tail -n 1 "$times") $status $stage_name" >>"$CI_STAGES"
     return "$status"
 }
 
@@ -85,21 +85,21 @@ summarize() {
 }
 
 # offline COMMAND..: runs a command in a network namespace with only loopback. pytest enters one by itself.
-offline() { .venv/bin/python -P tests/kit/offline.py "$@"; }
+offline() { .venv/bin/python -P tests/kit/harness/offline.py "$@"; }
 
-# run_tests NAME [PYTEST ARGUMENTS..]: runs Python and Rust tests, and keeps their times under that name.
+# run_tests [PYTEST ARGUMENTS..]: runs Python and Rust tests, and keeps their times under the stage's name.
 run_tests() {
-    .venv/bin/pytest --quiet --durations=10 --cpu-times=10 --cpu-times-file="test-results/times-$1.csv" \
-        -o testpaths="tests rust_core" "${@:2}"
+    .venv/bin/pytest --quiet --durations=10 --cpu-times=10 --cpu-times-file="test-results/times-${stage_name// /-}.csv" \
+        -o testpaths="tests rust_core" "$@"
 }
 
-# lane NAME [PYTEST ARGUMENTS..]: runs the tests that tests/kit/lanes.py assigns to a lane.
-lane() { run_tests "$1" --lane "$@"; }
+# lane NAME [PYTEST ARGUMENTS..]: runs the tests that tests/kit/harness/lanes.py assigns to a lane.
+lane() { run_tests --lane "$@"; }
 
 # Builds the crates' tests, and lists the programs so that no pytest worker has to ask cargo again.
 build_rust_tests() {
     export PHANTOM_TEST_PROGRAMS="$cache/test-programs.json"
-    stage "build Rust tests" offline .venv/bin/python tests/kit/crates.py
+    stage "build Rust tests" offline .venv/bin/python tests/kit/harness/crates.py
 }
 
 # One worker for each core. Each keeps several nodes running, and a starved leader loses its lease.

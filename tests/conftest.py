@@ -11,10 +11,10 @@ from collections.abc import Iterator
 
 import hypothesis
 import pytest
-from kit.cluster import running_cluster
-from kit.lending import lent_cluster
-from kit.servers import POSTGRES_BIN, has_postgres, postgres
-from kit.spread import start_shard_groups
+from kit.cluster.nodes import running_cluster
+from kit.harness.lending import lent_cluster
+from kit.sharding.spread import start_shard_groups
+from kit.sql.postgres import POSTGRES_BIN, has_postgres, postgres
 
 from phantomdb.client.admin import Admin
 from phantomdb.tools import processes

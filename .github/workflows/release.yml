@@ -70,8 +70,8 @@ jobs:
       - uses: actions/download-artifact@v8
         with: { name: "wheel-${{ matrix.arch }}", path: dist }
       - run: ci/setup --no-wheel && .venv/bin/pip install --no-deps dist/*.whl
-      - run: .venv/bin/pytest --lane unit --junitxml=test-results/unit.xml tests/unit
-      - run: .venv/bin/pytest --lane default --junitxml=test-results/default.xml tests
+      - run: .venv/bin/pytest --lane check --junitxml=test-results/unit.xml tests/unit
+      - run: .venv/bin/pytest --lane test --junitxml=test-results/default.xml tests
       - run: .venv/bin/phantomdb demo
       - run: tests/integration/run_integration_tests.sh distributed
         env: { PYTEST_ADDOPTS: "" }

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import psycopg
 from kit.cells import rounds
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster
-from kit.servers import (
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster
+from kit.sql.postgres import (
     ATTEMPT_S,
     DURABLE,
     START_S,

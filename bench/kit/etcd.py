@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import Any
 
 from kit.acks import EVERY_S, Acks
-from kit.offline import install
+from kit.harness.offline import install
 from kit.pgbench import Ran
 
 from phantomdb.base.world import Address

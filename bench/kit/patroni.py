@@ -16,8 +16,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from kit.etcd import Etcd
-from kit.offline import install
-from kit.servers import POSTGRES_BIN
+from kit.harness.offline import install
+from kit.sql.postgres import POSTGRES_BIN
 
 from phantomdb.base.world import Address
 from phantomdb.server.node.world import RealWorld

@@ -23,11 +23,11 @@ from pathlib import Path
 
 import pytest
 from kit import patroni
-from kit.availability import switch
-from kit.cluster import running_cluster
+from kit.cluster.availability import switch
+from kit.cluster.nodes import running_cluster
 from kit.etcd import running_etcd
 from kit.table import times_figures, times_row
-from kit.writer import PATIENCE_S, writing
+from kit.transactions.writer import PATIENCE_S, writing
 from pytest_benchmark.fixture import BenchmarkFixture
 
 from phantomdb.base.world import Address

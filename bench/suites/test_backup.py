@@ -17,9 +17,9 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.backups import PROGRAM
-from kit.cluster import running_cluster, session
-from kit.servers import DURABLE, POSTGRES_BIN, postgres
+from kit.backup.backups import PROGRAM
+from kit.cluster.nodes import running_cluster, session
+from kit.sql.postgres import DURABLE, POSTGRES_BIN, postgres
 from kit.targets import verdict
 
 pytestmark = pytest.mark.timeout(3_600)

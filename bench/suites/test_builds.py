@@ -10,7 +10,7 @@ from functools import partial
 import pytest
 from kit import pgbench
 from kit.builds import BEFORE, compare
-from kit.cluster import running_cluster, session
+from kit.cluster.nodes import running_cluster, session
 
 from phantomdb.tools.processes import COMMAND
 

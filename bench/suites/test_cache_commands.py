@@ -11,9 +11,16 @@ import time
 from contextlib import ExitStack, contextmanager
 
 from kit import redis_load
-from kit.cluster import LOOK_S, ROWS_GROUP, leader_of, running_cluster, wait_caught_up, wait_until
-from kit.gauges import metric
-from kit.resp import Raw, redis_server
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import (
+    LOOK_S,
+    ROWS_GROUP,
+    leader_of,
+    running_cluster,
+    wait_caught_up,
+    wait_until,
+)
+from kit.redis.resp import Raw, redis_server
 from kit.table import Cell, row
 from kit.targets import verdict
 

@@ -15,9 +15,9 @@ import pytest
 from kit import redis_load
 from kit.builds import BEFORE, ROUNDS
 from kit.cells import rate_and_cpu
-from kit.cluster import running_cluster
-from kit.offline import install_node_modules, install_venv
-from kit.resp import redis_server
+from kit.cluster.nodes import running_cluster
+from kit.harness.offline import install_node_modules, install_venv
+from kit.redis.resp import redis_server
 from kit.targets import known_miss, verdict
 
 from phantomdb.tools.processes import COMMAND

@@ -11,9 +11,9 @@ from contextlib import ExitStack
 
 import pytest
 from kit import redis_load
-from kit.cluster import running_cluster
+from kit.cluster.nodes import running_cluster
 from kit.endpoints import ROUNDS
-from kit.resp import Raw, redis_server
+from kit.redis.resp import Raw, redis_server
 from kit.table import Cell, figures, row, times_figures, times_row
 from kit.targets import DECLARED, verdict
 

@@ -20,10 +20,10 @@ from dataclasses import replace
 import pytest
 from kit.builds import BEFORE
 from kit.cells import SECONDS, rounds
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster
-from kit.rebalancing import run, wait_moved
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster
+from kit.sharding.rebalancing import run, wait_moved
+from kit.sharding.spread import start_shard_groups
 from kit.shops import ONE_TENANT, Shop, capacity
-from kit.spread import start_shard_groups
 from kit.targets import verdict
 
 from phantomdb.tools.processes import COMMAND, Cluster

@@ -5,7 +5,7 @@ A target is printed as met or missed, and never asserted. Two of search are know
 """
 
 import pytest
-from kit.acceptance import SUITE, verdicts
+from kit.harness.acceptance import SUITE, verdicts
 from kit.targets import known_miss
 from kit.validation import cluster, search, sql
 from kit.validation.sizes import Sizes

@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 from kit.cells import rounds
-from kit.examples import example
+from kit.cluster.engine_examples import example
 from kit.targets import verdict
 
 KEYS = int(os.environ.get("PHANTOMDB_BENCH_KEYS", "5000000"))

@@ -11,8 +11,8 @@ import subprocess
 
 import pytest
 from kit.builds import BEFORE
-from kit.cluster import running_cluster, session
-from kit.short_queries import SCHEMA, STATEMENTS, WRITES
+from kit.cluster.nodes import running_cluster, session
+from kit.sql.short_queries import SCHEMA, STATEMENTS, WRITES
 from psycopg import RawCursor
 
 from phantomdb.tools.processes import COMMAND

@@ -12,9 +12,9 @@ from functools import partial
 
 import pytest
 from kit.cells import elapsed_ms, median_ms, repeat
-from kit.cluster import running_cluster
+from kit.cluster.nodes import running_cluster
 from kit.endpoints import ROUNDS, Endpoint, connect
-from kit.servers import DURABLE, postgres_server
+from kit.sql.postgres import DURABLE, postgres_server
 from kit.targets import verdict
 
 ROWS = int(os.environ.get("PHANTOM_DOCUMENTS", "200000"))

@@ -16,9 +16,9 @@ from functools import partial
 
 import pytest
 from kit.cells import elapsed_ms
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_ready, wait_until
+from kit.cluster.gauges import MIB, metric, resident_mib, series
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, wait_ready, wait_until
 from kit.endpoints import Endpoint, connect, peer_endpoint
-from kit.gauges import MIB, metric, resident_mib, series
 from kit.targets import verdict
 
 RUN_S = 7_200

@@ -14,9 +14,9 @@ from functools import partial
 
 import pytest
 from kit.cells import elapsed_ms, rounds
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster
+from kit.cluster.gauges import MIB
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster
 from kit.endpoints import Endpoint, connect, peer_endpoint
-from kit.gauges import MIB
 
 pytestmark = pytest.mark.timeout(1_800)
 

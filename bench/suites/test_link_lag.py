@@ -19,10 +19,10 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
-from kit.regions import linked, run_sql, status, wait_equal, wait_for
-from kit.steady import settled
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
+from kit.streams.regions import linked, run_sql, status, wait_equal, wait_for
 from kit.targets import verdict
+from kit.transactions.steady import settled
 
 pytestmark = pytest.mark.timeout(3_600)
 

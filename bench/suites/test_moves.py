@@ -20,7 +20,7 @@ from pathlib import Path
 
 import pytest
 from kit.cells import SECONDS
-from kit.cluster import LOOK_S, running_cluster, session, wait_caught_up, wait_until
+from kit.cluster.nodes import LOOK_S, running_cluster, session, wait_caught_up, wait_until
 from kit.targets import verdict
 
 from phantomdb.client import view

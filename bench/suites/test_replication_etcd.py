@@ -32,7 +32,7 @@ import psycopg
 import pytest
 from kit.acks import Acks, sql_ticks
 from kit.cells import SECONDS
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_caught_up, wait_ready
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, wait_caught_up, wait_ready
 from kit.cpu import used_s
 from kit.etcd import VALUE_BYTES, Etcd, Member, running_etcd
 from kit.pgbench import Ran, pgbench

@@ -17,8 +17,8 @@ from contextlib import contextmanager
 
 import pytest
 from dbos import DBOS, SQLAlchemyDatasource
-from kit.applications import SagaWorker
 from kit.cells import SECONDS
+from kit.clients.applications import SagaWorker
 from kit.cpu import used_s
 from kit.endpoints import PEER, Endpoint, connect, measure, one_endpoint, peer_endpoint
 from kit.pgbench import WORKLOADS

@@ -12,9 +12,9 @@ from functools import partial
 import pytest
 from kit.builds import BEFORE, ROUNDS
 from kit.cells import SECONDS
-from kit.cluster import running_cluster
-from kit.opensearch import has_opensearch, opensearch
-from kit.search import START_MS, ids, ok
+from kit.cluster.nodes import running_cluster
+from kit.search.indexes import START_MS, ids, ok
+from kit.search.opensearch import has_opensearch, opensearch
 from kit.searching import hammer
 from kit.targets import known_miss, verdict
 

@@ -12,10 +12,10 @@ import time
 import pytest
 from kit import search_flights
 from kit.cells import SECONDS, rounds
-from kit.cluster import running_cluster
+from kit.cluster.nodes import running_cluster
 from kit.cpu import settle, used_s
-from kit.opensearch import opensearch
-from kit.search import MAPPINGS, corpus, ok, send
+from kit.search.indexes import MAPPINGS, corpus, ok, send
+from kit.search.opensearch import opensearch
 from kit.searching import AGGREGATIONS, QUERIES, aggregating, bulk_bodies, hammer
 from kit.targets import known_miss, verdict
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from kit.cells import SECONDS
-from kit.search import corpus
+from kit.search.indexes import corpus
 from kit.searching import hammer
 from kit.targets import known_miss, verdict
 from kit.validation.search import MIXED, aggregation_overhead, doubling, fill, nodes_of

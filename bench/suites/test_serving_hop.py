@@ -11,8 +11,8 @@ from functools import partial
 import pytest
 from kit import one_process, redis_load
 from kit.builds import compare
-from kit.cluster import running_cluster
-from kit.search import client_of, corpus, load, send
+from kit.cluster.nodes import running_cluster
+from kit.search.indexes import client_of, corpus, load, send
 from kit.searching import QUERIES, hammer
 from kit.targets import verdict
 

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import pytest
 from kit.cells import SECONDS, rounds
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster
 from kit.cpu import threads_s, used_s
 from kit.endpoints import Endpoint, connect
 from kit.pgbench import WORKLOADS, builtin, initialize, pgbench

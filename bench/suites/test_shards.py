@@ -19,7 +19,7 @@ from functools import partial
 
 import pytest
 from kit.cells import SECONDS, median_ms, repeat
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster
 from kit.copying import copy, rows_of
 from kit.cpu import settle, used_s
 from kit.endpoints import (
@@ -33,7 +33,7 @@ from kit.endpoints import (
     replicated_endpoint,
 )
 from kit.pgbench import SUMS, Ran, builtin, initialize, pgbench
-from kit.spread import start_shard_groups, wait_spread
+from kit.sharding.spread import start_shard_groups, wait_spread
 from kit.table import times_figures, times_row
 from kit.targets import verdict
 

@@ -8,7 +8,7 @@ from kit.cells import SECONDS
 from kit.cpu import settle, used_s
 from kit.endpoints import PEER, connect, measure_loads, one_endpoint, peer_endpoint
 from kit.pgbench import prepared
-from kit.short_queries import AUTHORS, SCHEMA, STATEMENTS
+from kit.sql.short_queries import AUTHORS, SCHEMA, STATEMENTS
 from kit.targets import verdict
 
 OWN = "one node"

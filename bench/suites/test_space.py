@@ -16,9 +16,9 @@ from collections import deque
 from pathlib import Path
 
 import pytest
-from kit.cluster import running_cluster, session
-from kit.gauges import MIB, folder_bytes
-from kit.steady import settled
+from kit.cluster.gauges import MIB, folder_bytes
+from kit.cluster.nodes import running_cluster, session
+from kit.transactions.steady import settled
 from pytest_benchmark.fixture import BenchmarkFixture
 
 from phantomdb.tools.demo.sessions import Connection

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster
-from kit.servers import DURABLE, has_postgres, postgres
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster
+from kit.sql.postgres import DURABLE, has_postgres, postgres
 from pytest_benchmark.fixture import BenchmarkFixture
 
 ROUNDS = 60

@@ -18,10 +18,10 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import LOOK_S, ROWS_GROUP, leader_of, running_cluster, wait_until
+from kit.clients.frontend import Frontend
+from kit.cluster.gauges import metric, resident_mib
+from kit.cluster.nodes import LOOK_S, ROWS_GROUP, leader_of, running_cluster, wait_until
 from kit.cpu import used_s
-from kit.frontend import Frontend
-from kit.gauges import metric, resident_mib
 from kit.pgbench import pgbench
 from pytest_benchmark.fixture import BenchmarkFixture
 

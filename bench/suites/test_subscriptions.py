@@ -12,10 +12,10 @@ import time
 
 import pytest
 from kit import pgbench
-from kit.cluster import running_cluster
-from kit.databases import Database
-from kit.servers import DURABLE, postgres
-from kit.subscriptions import LOGICAL
+from kit.cluster.nodes import running_cluster
+from kit.sql.databases import Database
+from kit.sql.postgres import DURABLE, postgres
+from kit.streams.subscriptions import LOGICAL
 from kit.targets import verdict
 
 pytestmark = pytest.mark.timeout(3_600)

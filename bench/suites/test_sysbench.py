@@ -17,7 +17,8 @@ from unittest import mock
 
 import pytest
 from kit.cells import SECONDS
-from kit.cluster import running_cluster
+from kit.cluster.nodes import running_cluster
+from kit.cluster.shims.slow_reads import slow_disk
 from kit.cpu import settle, used_s
 from kit.endpoints import (
     PEER,
@@ -29,7 +30,6 @@ from kit.endpoints import (
     replicated_endpoint,
     three_endpoints,
 )
-from kit.shims.slow_reads import slow_disk
 from kit.targets import verdict
 
 from phantomdb.tools.processes import COMMAND

@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster
 from kit.cpu import used_s
 from kit.endpoints import (
     PEER,
@@ -27,7 +27,7 @@ from kit.endpoints import (
     peer_endpoint,
     replicated_endpoint,
 )
-from kit.spread import start_shard_groups
+from kit.sharding.spread import start_shard_groups
 from kit.targets import verdict
 from kit.tpcc import data, driver
 

@@ -19,10 +19,10 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit import tpch
 from kit.cells import repeat
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster
 from kit.endpoints import PEER, Endpoint, connect, peer_endpoint
+from kit.sql import tpch
 from kit.table import times_row
 from kit.targets import verdict
 from pytest_benchmark.fixture import BenchmarkFixture

@@ -16,11 +16,20 @@ import time
 import pytest
 from kit import cpu
 from kit.cells import rate_and_cpu
-from kit.cluster import running_cluster
+from kit.cluster.nodes import running_cluster
 from kit.endpoints import ROUNDS, Endpoint, connect
-from kit.servers import DURABLE, postgres_server
+from kit.sql.postgres import DURABLE, postgres_server
+from kit.sql.vectors import (
+    BUCKETS,
+    INDEX,
+    TABLE,
+    Embeddings,
+    Items,
+    binary,
+    pgvector_programs,
+    top_10,
+)
 from kit.targets import verdict
-from kit.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, binary, pgvector_programs, top_10
 
 ROWS = int(os.environ.get("PHANTOM_VECTORS", "100000"))
 QUERIES = int(os.environ.get("PHANTOM_VECTOR_QUERIES", "200"))

@@ -1,6 +1,6 @@
-"""A saga of two transfers between the accounts of `kit.bank`, whose second step can refuse."""
+"""A saga of two transfers between the test bank's accounts, whose second step can refuse."""
 
-from kit.applications import dsn_of
+from kit.clients.applications import dsn_of
 
 import phantomdb
 from phantomdb import Refused, Saga

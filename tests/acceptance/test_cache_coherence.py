@@ -13,11 +13,11 @@ from contextlib import ExitStack
 
 import pytest
 import redis
-from kit.cluster import running_cluster, session, wait_until
-from kit.gauges import metric
-from kit.lending import three_of
-from kit.named import TARGET
-from kit.resp import client, login_role, memory_limit
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.harness.lending import three_of
+from kit.harness.named import TARGET
+from kit.redis.resp import client, login_role, memory_limit
 
 from phantomdb.server.redis.space.settings import POLICIES
 

@@ -11,16 +11,16 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 
 import pytest
-from kit.bank import Books, Tellers, audit, open_bank, wait_resolved
-from kit.cluster import running_cluster, session, wait_until
-from kit.databases import Database, fresh_database
-from kit.gauges import metric
-from kit.lending import lent_cluster
-from kit.named import TARGET
-from kit.plans import placements, strategies
-from kit.rebalancing import copies, wait_moved
-from kit.spread import rows_by_shard, shard_of, start_shard_groups, wait_spread
-from kit.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, text, top_10
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.harness.lending import lent_cluster
+from kit.harness.named import TARGET
+from kit.sharding.plans import placements, strategies
+from kit.sharding.rebalancing import copies, wait_moved
+from kit.sharding.spread import rows_by_shard, shard_of, start_shard_groups, wait_spread
+from kit.sql.databases import Database, fresh_database
+from kit.sql.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, text, top_10
+from kit.transactions.bank import Books, Tellers, audit, open_bank, wait_resolved
 from psycopg import errors
 
 pytestmark = [pytest.mark.slow, pytest.mark.citus, pytest.mark.portable(nodes=3)]

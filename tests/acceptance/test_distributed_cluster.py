@@ -21,15 +21,15 @@ from uuid import UUID
 
 import psycopg
 import pytest
-from kit.applications import eventually
-from kit.cluster import ROWS_GROUP, WAIT_S, leader_of, running_cluster, session, wait_until
-from kit.databases import Connection, Database, fresh_database
-from kit.frontend import startup
-from kit.gauges import metric
-from kit.lending import three_of
-from kit.spread import distribute, rows_by_shard, shard_of, wait_spread
-from kit.steady import settled
-from kit.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, searches, text, top_10
+from kit.clients.applications import eventually
+from kit.clients.frontend import startup
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, WAIT_S, leader_of, running_cluster, session, wait_until
+from kit.harness.lending import three_of
+from kit.sharding.spread import distribute, rows_by_shard, shard_of, wait_spread
+from kit.sql.databases import Connection, Database, fresh_database
+from kit.sql.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, searches, text, top_10
+from kit.transactions.steady import settled
 from psycopg import errors
 from psycopg.types.json import Jsonb
 from psycopg_pool import ConnectionPool

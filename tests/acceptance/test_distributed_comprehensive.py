@@ -6,10 +6,9 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from kit import regions
-from kit.availability import command
-from kit.bank import Books, Tellers, audit, open_bank
-from kit.cluster import (
+from kit.cluster.availability import command
+from kit.cluster.members import running, wait_members, wait_state, wait_voters
+from kit.cluster.nodes import (
     ROWS_GROUP,
     WAIT_S,
     leader_of,
@@ -18,8 +17,8 @@ from kit.cluster import (
     wait_caught_up,
     wait_until,
 )
-from kit.members import running, wait_members, wait_state, wait_voters
-from kit.plans import (
+from kit.cluster.scaling import crowd, decisions, local_scaler, set_policy, wait_plan, wait_rest
+from kit.sharding.plans import (
     DISTRIBUTE_TENANTS,
     STRATEGIES,
     TENANTS,
@@ -27,12 +26,13 @@ from kit.plans import (
     placements,
     planned_and_spanning,
 )
-from kit.rebalancing import run, wait_moved, wait_moving, wait_no_strays
-from kit.scaling import crowd, decisions, local_scaler, set_policy, wait_plan, wait_rest
-from kit.spread import distribute, wait_spread
-from kit.steady import settled
-from kit.steady import settled as steady
-from kit.waiting import result
+from kit.sharding.rebalancing import run, wait_moved, wait_moving, wait_no_strays
+from kit.sharding.spread import distribute, wait_spread
+from kit.streams import regions
+from kit.transactions.bank import Books, Tellers, audit, open_bank
+from kit.transactions.steady import settled
+from kit.transactions.steady import settled as steady
+from kit.transactions.waiting import result
 
 from acceptance.purchases import run_purchase
 from phantomdb.client import view

@@ -5,9 +5,18 @@ from pathlib import Path
 from uuid import uuid4
 
 import pytest
-from kit.availability import command, wait_decided
-from kit.bank import ACCOUNTS, Books, Tellers, audit, open_bank
-from kit.cluster import (
+from kit.cluster.availability import command, wait_decided
+from kit.cluster.gauges import metric
+from kit.cluster.members import (
+    listed,
+    own_rows,
+    refusal,
+    running,
+    wait_members,
+    wait_state,
+    wait_voters,
+)
+from kit.cluster.nodes import (
     ROWS_GROUP,
     WAIT_S,
     leader_of,
@@ -16,17 +25,15 @@ from kit.cluster import (
     wait_caught_up,
     wait_until,
 )
-from kit.databases import fresh_database
-from kit.gauges import metric
-from kit.members import listed, own_rows, refusal, running, wait_members, wait_state, wait_voters
-from kit.plans import (
+from kit.cluster.scaling import crowd, decisions, local_scaler, wait_rest
+from kit.sharding.plans import (
     DISTRIBUTE_TENANTS,
     STRATEGIES,
     TENANTS,
     is_same_answer,
     strategies,
 )
-from kit.rebalancing import (
+from kit.sharding.rebalancing import (
     copies,
     local_groups,
     run,
@@ -35,9 +42,10 @@ from kit.rebalancing import (
     wait_no_strays,
     wait_status,
 )
-from kit.scaling import crowd, decisions, local_scaler, wait_rest
-from kit.spread import shard_of
-from kit.steady import settled
+from kit.sharding.spread import shard_of
+from kit.sql.databases import fresh_database
+from kit.transactions.bank import ACCOUNTS, Books, Tellers, audit, open_bank
+from kit.transactions.steady import settled
 
 from acceptance.purchases import run_purchase
 from phantomdb.client.admin import Admin

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.availability import (
+from kit.cluster.availability import (
     balanced,
     get,
     routed,
@@ -26,10 +26,10 @@ from kit.availability import (
     wait_decided,
     wait_status,
 )
-from kit.cluster import session, wait_until
-from kit.far import Between, FarPlace, far_places
-from kit.lending import lent_cluster
-from kit.writer import writing
+from kit.cluster.far import Between, FarPlace, far_places
+from kit.cluster.nodes import session, wait_until
+from kit.harness.lending import lent_cluster
+from kit.transactions.writer import writing
 from psycopg_pool import ConnectionPool
 
 from phantomdb.base.world import Address

@@ -10,13 +10,13 @@ from pathlib import Path
 import psycopg
 import pytest
 from click.testing import CliRunner
-from kit.backups import attempt, back_up, restored, run
-from kit.cluster import running_cluster, session, wait_until
-from kit.disks import small_disks
-from kit.members import own_rows
-from kit.rebalancing import wait_moved
-from kit.search import client_of, corpus, load
-from kit.spread import distribute
+from kit.backup.backups import attempt, back_up, restored, run
+from kit.cluster.disks import small_disks
+from kit.cluster.members import own_rows
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.search.indexes import client_of, corpus, load
+from kit.sharding.rebalancing import wait_moved
+from kit.sharding.spread import distribute
 
 from phantomdb.cli import main
 from phantomdb.client.admin import Admin

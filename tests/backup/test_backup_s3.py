@@ -13,11 +13,11 @@ from datetime import datetime
 
 import boto3
 import pytest
-from kit.applications import eventually
-from kit.backups import Printing, attempt, back_up, restored, run
-from kit.cluster import running_cluster, session
-from kit.logged_bank import WORK, check_bank, create_bank, work
-from kit.s3 import Proxy, point_at, s3_server, weed_program
+from kit.backup.backups import Printing, attempt, back_up, restored, run
+from kit.backup.logged_bank import WORK, check_bank, create_bank, work
+from kit.backup.s3 import Proxy, point_at, s3_server, weed_program
+from kit.clients.applications import eventually
+from kit.cluster.nodes import running_cluster, session
 
 from phantomdb.base.errors import InUse, NotSupported, PhantomError
 from phantomdb.tools.backup import leases, s3

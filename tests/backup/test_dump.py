@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from kit.cluster import running_cluster
-from kit.databases import fresh_database
-from kit.marks import slow_except
+from kit.cluster.nodes import running_cluster
+from kit.harness.marks import slow_except
+from kit.sql.databases import fresh_database
 
 from phantomdb.tools.processes import NodeProcess
 

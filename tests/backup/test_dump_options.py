@@ -3,7 +3,7 @@
 import subprocess
 
 import pytest
-from kit.databases import Database, fresh_database
+from kit.sql.databases import Database, fresh_database
 
 from phantomdb.tools.processes import NodeProcess
 

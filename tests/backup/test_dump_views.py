@@ -2,10 +2,10 @@
 
 import subprocess
 
-from kit.cluster import STATEMENT_S
-from kit.databases import fresh_database
-from kit.pg_tools import dump, run
-from kit.waiting import result
+from kit.clients.pg_tools import dump, run
+from kit.cluster.nodes import STATEMENT_S
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import result
 
 SCHEMA = """
 CREATE TABLE items (id int PRIMARY KEY, price int);

@@ -5,11 +5,11 @@ import os
 
 import psycopg
 import pytest
-from kit.backups import apply_lines, attempt, rows_of, run
-from kit.certified import certified_cluster, made_certificates
-from kit.cluster import session
-from kit.splits import halve
-from kit.spread import distribute
+from kit.backup.backups import apply_lines, attempt, rows_of, run
+from kit.cluster.certified import certified_cluster, made_certificates
+from kit.cluster.nodes import session
+from kit.sharding.splits import halve
+from kit.sharding.spread import distribute
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.client.admin import Admin

@@ -2,7 +2,7 @@
 
 import psycopg
 import pytest
-from kit.cluster import session
+from kit.cluster.nodes import session
 
 
 @pytest.mark.parametrize(

@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import psycopg
 import pytest
-from kit.backups import attempt, back_up, run
-from kit.cluster import running_cluster, session
-from kit.resp import client
-from kit.search import send
+from kit.backup.backups import attempt, back_up, run
+from kit.cluster.nodes import running_cluster, session
+from kit.redis.resp import client
+from kit.search.indexes import send
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.cli.backups.extract import Extraction

@@ -1,8 +1,8 @@
 """A restore names what the old cluster had at its moment, and the new one lacks."""
 
 import pytest
-from kit.backups import attempt, back_up, run
-from kit.cluster import running_cluster, session
+from kit.backup.backups import attempt, back_up, run
+from kit.cluster.nodes import running_cluster, session
 
 from phantomdb.client.admin import Admin
 

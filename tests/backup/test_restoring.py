@@ -8,7 +8,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster
+from kit.cluster.nodes import running_cluster
 from psycopg import errors
 
 from phantomdb.tools.processes import NodeProcess

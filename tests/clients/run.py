@@ -24,10 +24,10 @@ sys.path.insert(0, str(HERE.parent))
 
 import psycopg  # noqa: E402  # As below.
 from cryptography.hazmat.primitives import serialization  # noqa: E402  # As below.
-from kit.certified import Made, certified_cluster, made_certificates  # noqa: E402  # As below.
-from kit.cluster import running_cluster  # noqa: E402  # `kit` lies beside this folder.
-from kit.offline import FETCH_JARS, FETCH_NODE_MODULES, install, isolate  # noqa: E402  # As above.
-from kit.servers import postgres  # noqa: E402  # As above.
+from kit.cluster.certified import Made, certified_cluster, made_certificates  # noqa: E402  # As below.
+from kit.cluster.nodes import running_cluster  # noqa: E402  # `kit` lies beside this folder.
+from kit.harness.offline import FETCH_JARS, FETCH_NODE_MODULES, install, isolate  # noqa: E402  # As above.
+from kit.sql.postgres import postgres  # noqa: E402  # As above.
 
 #: The command that builds each program, and the one that runs it, without the port.
 PROGRAMS: dict[str, tuple[list[str], list[str]]] = {

@@ -5,10 +5,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.gauges import metric
-from kit.spread import distribute, wait_spread
-from kit.waiting import result
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.sharding.spread import distribute, wait_spread
+from kit.transactions.waiting import result
 
 #: Holds a few MiB, and then computes for ever.
 ENDLESS = """WITH t AS MATERIALIZED

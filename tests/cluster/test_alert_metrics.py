@@ -5,10 +5,10 @@ import subprocess
 from contextlib import suppress
 
 import pytest
-from kit.applications import dsn_of, eventually
-from kit.backups import PROGRAM, attempt, back_up
-from kit.certified import certified_cluster, made_certificates
-from kit.cluster import running_cluster
+from kit.backup.backups import PROGRAM, attempt, back_up
+from kit.clients.applications import dsn_of, eventually
+from kit.cluster.certified import certified_cluster, made_certificates
+from kit.cluster.nodes import running_cluster
 from prometheus_client.parser import text_string_to_metric_families
 
 import phantomdb

@@ -6,8 +6,8 @@ from itertools import count
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session, wait_until
-from kit.waiting import result
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.transactions.waiting import result
 
 _numbers = count()
 

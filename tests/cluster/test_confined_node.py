@@ -4,12 +4,13 @@ import subprocess
 from contextlib import contextmanager
 
 import pytest
-from kit import resp, search
-from kit.availability import command
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.confined import USER, confined
-from kit.console import fetch
-from kit.publications import decoder_held, end_lsn
+from kit.cluster.availability import command
+from kit.cluster.confined import USER, confined
+from kit.cluster.console import fetch
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.redis import resp
+from kit.search import indexes as search
+from kit.streams.publications import decoder_held, end_lsn
 
 from phantomdb.tools.processes import COMMAND
 

@@ -5,11 +5,12 @@ import re
 
 import psycopg
 import pytest
-from kit import tampering, typed_tables
-from kit.backups import attempt
-from kit.cluster import running_cluster, session
-from kit.damage import verify
-from kit.tampering import check, copy, remove
+from kit.backup.backups import attempt
+from kit.cluster import tampering
+from kit.cluster.damage import verify
+from kit.cluster.nodes import running_cluster, session
+from kit.cluster.tampering import check, copy, remove
+from kit.sql import typed_tables
 
 from phantomdb.client.admin import Admin
 from phantomdb.server.admin.consistency.tables import ATTEMPTS

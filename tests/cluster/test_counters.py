@@ -4,9 +4,9 @@ import socket
 import struct
 from pathlib import Path
 
-from kit.cluster import running_cluster, wait_until
-from kit.frontend import TERMINATE, Frontend
-from kit.gauges import metric
+from kit.clients.frontend import TERMINATE, Frontend
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, wait_until
 
 from phantomdb.tools.processes import NodeProcess
 

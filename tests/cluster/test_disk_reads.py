@@ -5,10 +5,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
-from kit.cluster import session, wait_until
-from kit.cold import cold_node
-from kit.gauges import metric
-from kit.shims.slow_reads import HANG, slow_disk
+from kit.cluster.cold import cold_node
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import session, wait_until
+from kit.cluster.shims.slow_reads import HANG, slow_disk
 
 pytestmark = pytest.mark.slow
 

@@ -8,8 +8,8 @@ import re
 from pathlib import Path
 
 import pytest
-from kit.cluster import wait_until
-from kit.gauges import answer_of
+from kit.cluster.gauges import answer_of
+from kit.cluster.nodes import wait_until
 
 PAGE = (Path(__file__).parents[2] / "docs" / "reference" / "http.md").read_text()
 #: The keys that the table of routes shows, and that an idle cluster has.

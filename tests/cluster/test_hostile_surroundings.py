@@ -12,11 +12,11 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
-from kit.cluster import running_cluster, session, wait_ready, wait_until
-from kit.descriptors import open_descriptors
-from kit.frontend import Frontend, query
-from kit.ledger import Clients, Ledger, check, prepare
-from kit.peers import Founding
+from kit.clients.frontend import Frontend, query
+from kit.cluster.descriptors import open_descriptors
+from kit.cluster.nodes import running_cluster, session, wait_ready, wait_until
+from kit.cluster.peers import Founding
+from kit.transactions.ledger import Clients, Ledger, check, prepare
 
 from phantomdb.base.world import Address
 from phantomdb.client import view

@@ -7,8 +7,8 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from kit.cluster import running_cluster, wait_until
-from kit.frontend import Frontend
+from kit.clients.frontend import Frontend
+from kit.cluster.nodes import running_cluster, wait_until
 
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import COMMAND, NodeProcess, free_ports

@@ -4,8 +4,8 @@ import time
 from uuid import uuid4
 
 import pytest
-from kit.cluster import session, wait_until
-from kit.frontend import SYNC, Frontend, bind, execute, message, parse, query
+from kit.clients.frontend import SYNC, Frontend, bind, execute, message, parse, query
+from kit.cluster.nodes import session, wait_until
 
 
 @pytest.mark.parametrize(

@@ -8,13 +8,13 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from kit.availability import command, status, wait_status
-from kit.certified import certified_cluster, made_certificates
-from kit.cluster import SYSTEM_GROUP, WAIT_S, leader_of, running_cluster, session, wait_until
-from kit.gauges import answer_of
-from kit.members import listed, refusal, running, wait_members, wait_said, wait_voters
-from kit.steady import settled
-from kit.waiting import result
+from kit.cluster.availability import command, status, wait_status
+from kit.cluster.certified import certified_cluster, made_certificates
+from kit.cluster.gauges import answer_of
+from kit.cluster.members import listed, refusal, running, wait_members, wait_said, wait_voters
+from kit.cluster.nodes import SYSTEM_GROUP, WAIT_S, leader_of, running_cluster, session, wait_until
+from kit.transactions.steady import settled
+from kit.transactions.waiting import result
 
 from phantomdb.base.world import Address
 from phantomdb.client.admin import Admin

@@ -14,7 +14,7 @@ from pathlib import Path
 import asyncpg
 import psycopg
 import pytest
-from kit.availability import (
+from kit.cluster.availability import (
     balanced,
     command,
     get,
@@ -23,10 +23,10 @@ from kit.availability import (
     status,
     wait_decided,
 )
-from kit.cluster import running_cluster, session, wait_until
-from kit.shims.troubled import Trouble
-from kit.stuck_node import Stuck
-from kit.writer import writing
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.cluster.shims.troubled import Trouble
+from kit.cluster.stuck_node import Stuck
+from kit.transactions.writer import writing
 from prometheus_client.openmetrics.parser import (
     text_string_to_metric_families as openmetrics_families,
 )

@@ -7,10 +7,10 @@ import urllib.request
 
 import psycopg
 import pytest
-from kit import panics
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.gauges import metric
-from kit.runbooks import quoted_in
+from kit.cluster import panics
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.cluster.runbooks import quoted_in
 
 SETUP = """
     CREATE TABLE t (k int PRIMARY KEY, n int);

@@ -7,11 +7,11 @@ from contextlib import closing, contextmanager, suppress
 
 import psycopg
 import pytest
-from kit.availability import get
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.console import fetch
-from kit.databases import fresh_database
-from kit.gauges import folder_bytes, metric
+from kit.cluster.availability import get
+from kit.cluster.console import fetch
+from kit.cluster.gauges import folder_bytes, metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.sql.databases import fresh_database
 from psycopg.errors import QueryCanceled
 from psycopg.rows import dict_row
 

@@ -7,11 +7,11 @@ from zipfile import ZipFile
 import psycopg
 import pytest
 import redis
-from kit.backups import attempt, run
-from kit.cluster import running_cluster, session, wait_until
-from kit.console import MARKUP, operations
-from kit.resp import client
-from kit.search import send
+from kit.backup.backups import attempt, run
+from kit.cluster.console import MARKUP, operations
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.redis.resp import client
+from kit.search.indexes import send
 
 from phantomdb.client.admin import Admin
 from phantomdb.tools.report import collect

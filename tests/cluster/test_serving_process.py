@@ -11,13 +11,13 @@ from contextlib import suppress
 from random import Random
 
 import pytest
-from kit.cluster import leader_of, running_cluster, session, wait_until
-from kit.console import fetch
-from kit.gauges import metric
-from kit.resp import Raw
-from kit.runbooks import quoted_in
-from kit.search import client_of, corpus, load, search_metric, send
-from kit.serving import FAULTY, child_of, children_of, is_alive
+from kit.cluster.console import fetch
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import leader_of, running_cluster, session, wait_until
+from kit.cluster.runbooks import quoted_in
+from kit.cluster.serving import FAULTY, child_of, children_of, is_alive
+from kit.redis.resp import Raw
+from kit.search.indexes import client_of, corpus, load, search_metric, send
 
 RESTARTS = "phantomdb_serving_restarts_total"
 RUNBOOK = "The serving process restarts"

@@ -8,11 +8,11 @@ from contextlib import ExitStack, closing, contextmanager
 
 import pytest
 import redis
-from kit.cluster import running_cluster, session, wait_until
-from kit.gauges import metric
-from kit.resp import Raw, client, login_role, memory_limit
-from kit.search import ids, new_name, ok, wait_green
-from kit.serving import children_of
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.cluster.serving import children_of
+from kit.redis.resp import Raw, client, login_role, memory_limit
+from kit.search.indexes import ids, new_name, ok, wait_green
 
 from phantomdb.server.admin.login import APART_S, FREE_GUESSES
 from phantomdb.tools.processes import COMMAND

@@ -10,11 +10,11 @@ from contextlib import ExitStack
 import psycopg
 import pytest
 import redis
-from kit.cluster import WAIT_S, running_cluster, session, wait_until
-from kit.frontend import Frontend
-from kit.gauges import metric
-from kit.resp import client
-from kit.waiting import blocked, connections, result
+from kit.clients.frontend import Frontend
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import WAIT_S, running_cluster, session, wait_until
+from kit.redis.resp import client
+from kit.transactions.waiting import blocked, connections, result
 
 from phantomdb.tools.processes import COMMAND
 

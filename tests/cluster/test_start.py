@@ -7,9 +7,9 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session, wait_until
-from kit.frontend import Frontend
-from kit.gauges import answer_of
+from kit.clients.frontend import Frontend
+from kit.cluster.gauges import answer_of
+from kit.cluster.nodes import running_cluster, session, wait_until
 
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import COMMAND, Cluster, NodeFailed, NodeProcess, free_ports

@@ -6,11 +6,11 @@ from contextlib import closing
 
 import psycopg
 import pytest
-from kit.availability import get
-from kit.cluster import running_cluster, session, wait_until
-from kit.resp import login_role
-from kit.spread import distribute
-from kit.waiting import blocked
+from kit.cluster.availability import get
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.redis.resp import login_role
+from kit.sharding.spread import distribute
+from kit.transactions.waiting import blocked
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.client.admin import Admin

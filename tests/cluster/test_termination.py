@@ -7,7 +7,7 @@ from contextlib import closing
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session, wait_until
+from kit.cluster.nodes import running_cluster, session, wait_until
 
 from phantomdb.server.node.housekeeping import HOUSEKEEPING_S
 

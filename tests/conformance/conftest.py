@@ -7,8 +7,8 @@ that compares answers with PostgreSQL's takes `both`.
 from collections.abc import Iterator
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of
-from kit.databases import Database, fresh_database
+from kit.cluster.nodes import ROWS_GROUP, leader_of
+from kit.sql.databases import Database, fresh_database
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

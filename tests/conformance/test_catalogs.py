@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 import sqlalchemy as sa
-from kit.databases import Database
+from kit.sql.databases import Database
 from psycopg.types import TypeInfo
 
 MODELS = sa.MetaData()

@@ -14,7 +14,7 @@ from itertools import zip_longest
 import asyncpg
 import psycopg
 import pytest
-from kit.databases import Connection, Database
+from kit.sql.databases import Connection, Database
 
 VALUES: dict[str, list[object]] = {
     "bool": [True, False],

@@ -1,7 +1,7 @@
 """Results that drivers read in pieces, while they do other things: as PostgreSQL 15 gives them."""
 
 import asyncpg
-from kit.databases import Database
+from kit.sql.databases import Database
 
 ROWS = 5_000
 

@@ -5,11 +5,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of
+from kit.cluster.nodes import ROWS_GROUP, leader_of
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 
-SITE = Path(__file__).parents[1] / "kit" / "django_site.py"
+SITE = Path(__file__).parents[1] / "kit" / "clients" / "django_site.py"
 
 
 def seen(port: int) -> str:

@@ -6,7 +6,7 @@ import asyncpg
 import psycopg
 import pytest
 import sqlalchemy as sa
-from kit.databases import Database
+from kit.sql.databases import Database
 from psycopg.types.enum import EnumInfo, register_enum
 from sqlalchemy.dialects import postgresql
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column

@@ -10,12 +10,12 @@ from pathlib import Path
 import psycopg
 import pytest
 import redis
-from kit.cluster import running_cluster
-from kit.offline import install_node_modules
-from kit.opensearch import has_opensearch, opensearch
-from kit.resp import client, redis_server
-from kit.search import client_of, corpus, ids, load, ok
-from kit.servers import POSTGRES_BIN, has_postgres, postgres
+from kit.cluster.nodes import running_cluster
+from kit.harness.offline import install_node_modules
+from kit.redis.resp import client, redis_server
+from kit.search.indexes import client_of, corpus, ids, load, ok
+from kit.search.opensearch import has_opensearch, opensearch
+from kit.sql.postgres import POSTGRES_BIN, has_postgres, postgres
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 ROOT = Path(__file__).parents[2]

@@ -3,7 +3,7 @@ r"""psql with files: `\copy` both ways, and scripts that meet an error."""
 from pathlib import Path
 
 import pytest
-from kit.databases import Database
+from kit.sql.databases import Database
 
 FILES = {
     "FORMAT csv, HEADER": 'k,v\n1,"a,""b"""\n2,\n3,""\n4,"ä\nline"\n',

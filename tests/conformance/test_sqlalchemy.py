@@ -11,8 +11,8 @@ import sqlalchemy as sa
 from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
 from alembic.operations import Operations
-from kit.databases import Database
-from kit.models import Base, Kind, Post, Tag, User, posts_tags
+from kit.clients.models import Base, Kind, Post, Tag, User, posts_tags
+from kit.sql.databases import Database
 from sqlalchemy.dialects import postgresql
 from sqlalchemy.orm import Session, joinedload, selectinload
 

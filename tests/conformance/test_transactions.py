@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import asyncpg
 import psycopg
 import pytest
-from kit.databases import Connection, Database
+from kit.sql.databases import Connection, Database
 
 INSERT = "INSERT INTO ledger VALUES (%s, %s)"
 ALL = "SELECT k, v FROM ledger ORDER BY k"

@@ -1,8 +1,8 @@
 """One node with data for every page."""
 
 import pytest
-from kit.cluster import running_cluster
-from kit.console import furnish
+from kit.cluster.console import furnish
+from kit.cluster.nodes import running_cluster
 
 
 @pytest.fixture(scope="module")

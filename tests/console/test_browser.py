@@ -8,11 +8,11 @@ import shutil
 from contextlib import closing
 
 import pytest
-from kit.availability import get
-from kit.cluster import running_cluster, session, wait_until
-from kit.console import MARKUP, PAGES, details, fetch, furnish, lock_wait, operations
-from kit.members import wait_state, wait_voters
-from kit.rebalancing import wait_moved, wait_moving, wait_status
+from kit.cluster.availability import get
+from kit.cluster.console import MARKUP, PAGES, details, fetch, furnish, lock_wait, operations
+from kit.cluster.members import wait_state, wait_voters
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.sharding.rebalancing import wait_moved, wait_moving, wait_status
 from playwright.sync_api import expect, sync_playwright
 
 from phantomdb.client.admin import Admin

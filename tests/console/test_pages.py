@@ -11,9 +11,9 @@ from pathlib import Path
 from urllib.parse import quote
 
 import pytest
-from kit.cluster import running_cluster, session, wait_until
-from kit.console import MARKUP, PAGES, details, fetch, linked_from, lock_wait, operations
-from kit.resp import login_role, without_connect
+from kit.cluster.console import MARKUP, PAGES, details, fetch, linked_from, lock_wait, operations
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.redis.resp import login_role, without_connect
 from psycopg.errors import DuplicateObject
 
 from phantomdb.server.console import pages

@@ -4,13 +4,13 @@ import shutil
 
 import psycopg
 import pytest
-from kit import bank
-from kit.backups import attempt, back_up, run
-from kit.cluster import running_cluster, session, wait_until
-from kit.members import listed, wait_members
-from kit.rebalancing import wait_moved
-from kit.runbooks import command_of
-from kit.steady import settled
+from kit.backup.backups import attempt, back_up, run
+from kit.cluster.members import listed, wait_members
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.cluster.runbooks import command_of
+from kit.sharding.rebalancing import wait_moved
+from kit.transactions import bank
+from kit.transactions.steady import settled
 
 from phantomdb.tools.processes import COMMAND
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
-from kit.ledger import TRANSIENT
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
+from kit.transactions.ledger import TRANSIENT
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

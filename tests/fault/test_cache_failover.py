@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 from celery import chord
-from kit import celery_tasks
-from kit.cluster import WAIT_S, running_cluster, wait_until
-from kit.gauges import metric
-from kit.key_shards import a_follower, create_key_table, kill_a_shard_leader, shard_leaders
-from kit.resp import Raw, client
-from kit.shims.troubled import Trouble
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import WAIT_S, running_cluster, wait_until
+from kit.cluster.shims.troubled import Trouble
+from kit.redis import celery_tasks
+from kit.redis.key_shards import a_follower, create_key_table, kill_a_shard_leader, shard_leaders
+from kit.redis.resp import Raw, client
 
 #: Too short for a node to count as stalled.
 SLOW_SYNC_MS = 750

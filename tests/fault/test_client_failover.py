@@ -5,8 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from queue import SimpleQueue
 
 import pytest
-from kit.applications import dsn_of
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster
+from kit.clients.applications import dsn_of
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster
 
 import phantomdb
 

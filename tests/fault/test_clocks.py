@@ -15,12 +15,19 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.availability import get
-from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, running_cluster, session, wait_ready, wait_until
-from kit.gauges import metric
-from kit.runbooks import quoted_in
-from kit.shims.troubled import Trouble
-from kit.steady import settled
+from kit.cluster.availability import get
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import (
+    ROWS_GROUP,
+    SYSTEM_GROUP,
+    running_cluster,
+    session,
+    wait_ready,
+    wait_until,
+)
+from kit.cluster.runbooks import quoted_in
+from kit.cluster.shims.troubled import Trouble
+from kit.transactions.steady import settled
 
 from phantomdb.client import view
 from phantomdb.client.admin import Admin

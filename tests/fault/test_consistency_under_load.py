@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import cycle
 
 import psycopg
-from kit import tampering
-from kit.cluster import leader_of, running_cluster, session
-from kit.spread import distribute
+from kit.cluster import tampering
+from kit.cluster.nodes import leader_of, running_cluster, session
+from kit.sharding.spread import distribute
 
 from phantomdb.base.retries import TRANSIENT_SQL
 

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
 
 
 @pytest.mark.slow

@@ -9,15 +9,17 @@ from types import SimpleNamespace
 import psycopg
 import pytest
 import redis
-from kit import console, resp, search
-from kit.bank import Books, Tellers, audit, open_bank
-from kit.certified import made_certificates
-from kit.cluster import LOOK_S, ROWS_GROUP, leader_of, session, wait_until
-from kit.far import near_places
-from kit.gauges import metric
-from kit.runbooks import command_of, quoted_in
-from kit.spread import distribute
-from kit.steady import LEADER_CHANGED
+from kit.cluster import console
+from kit.cluster.certified import made_certificates
+from kit.cluster.far import near_places
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import LOOK_S, ROWS_GROUP, leader_of, session, wait_until
+from kit.cluster.runbooks import command_of, quoted_in
+from kit.redis import resp
+from kit.search import indexes as search
+from kit.sharding.spread import distribute
+from kit.transactions.bank import Books, Tellers, audit, open_bank
+from kit.transactions.steady import LEADER_CHANGED
 
 from phantomdb.base.world import Address
 from phantomdb.client import view

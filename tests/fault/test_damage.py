@@ -19,9 +19,16 @@ from typing import Any
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_caught_up, wait_until
-from kit.damage import verify
-from kit.steady import settled
+from kit.cluster.damage import verify
+from kit.cluster.nodes import (
+    ROWS_GROUP,
+    leader_of,
+    running_cluster,
+    session,
+    wait_caught_up,
+    wait_until,
+)
+from kit.transactions.steady import settled
 
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.demo.sessions import Connection

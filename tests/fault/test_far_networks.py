@@ -14,9 +14,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from kit.cluster import LOOK_S, ROWS_GROUP, session
-from kit.far import Between, FarPlace, far_places
-from kit.gauges import metric
+from kit.cluster.far import Between, FarPlace, far_places
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import LOOK_S, ROWS_GROUP, session
 
 from phantomdb.base.settings import Network
 from phantomdb.base.world import Address

@@ -9,12 +9,12 @@ from functools import partial
 
 import psycopg
 import pytest
-from kit.backups import Printing, apply_lines, attempt, back_up, restored, rows_of, run
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.members import running
-from kit.rebalancing import wait_moved
-from kit.spread import distribute
-from kit.steady import settled
+from kit.backup.backups import Printing, apply_lines, attempt, back_up, restored, rows_of, run
+from kit.cluster.members import running
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.sharding.rebalancing import wait_moved
+from kit.sharding.spread import distribute
+from kit.transactions.steady import settled
 
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Gap, Source

@@ -3,10 +3,10 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from kit.cluster import running_cluster, session, wait_caught_up, wait_until
-from kit.gauges import metric
-from kit.plans import DISTRIBUTE_TENANTS, TENANTS, strategies
-from kit.spread import wait_spread
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, session, wait_caught_up, wait_until
+from kit.sharding.plans import DISTRIBUTE_TENANTS, TENANTS, strategies
+from kit.sharding.spread import wait_spread
 from psycopg import errors
 
 EVENTS = 200

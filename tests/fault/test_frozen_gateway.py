@@ -1,7 +1,7 @@
 """A frozen node keeps its connections open, and must not keep its clients' locks."""
 
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
-from kit.waiting import result
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
+from kit.transactions.waiting import result
 
 
 def test_a_frozen_gateway_loses_the_locks_that_others_wait_for(tmp_path):

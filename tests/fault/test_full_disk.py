@@ -10,8 +10,10 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.availability import wait_decided
-from kit.cluster import (
+from kit.cluster.availability import wait_decided
+from kit.cluster.disks import SmallDisk, small_disks
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import (
     LOOK_S,
     ROWS_GROUP,
     leader_of,
@@ -21,11 +23,9 @@ from kit.cluster import (
     wait_ready,
     wait_until,
 )
-from kit.disks import SmallDisk, small_disks
-from kit.gauges import metric
-from kit.ledger import TRANSIENT, Clients, Ledger, check, prepare
-from kit.runbooks import quoted_in
-from kit.steady import settled
+from kit.cluster.runbooks import quoted_in
+from kit.transactions.ledger import TRANSIENT, Clients, Ledger, check, prepare
+from kit.transactions.steady import settled
 
 from phantomdb.client import view
 from phantomdb.tools.processes import Cluster, NodeProcess

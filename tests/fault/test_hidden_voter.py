@@ -4,14 +4,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
-from kit.backups import run
-from kit.cluster import running_cluster, session, wait_until
-from kit.gauges import metric
-from kit.members import listed
-from kit.rebalancing import wait_status
-from kit.regions import rows
-from kit.spread import distribute
-from kit.steady import settled
+from kit.backup.backups import run
+from kit.cluster.gauges import metric
+from kit.cluster.members import listed
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.sharding.rebalancing import wait_status
+from kit.sharding.spread import distribute
+from kit.streams.regions import rows
+from kit.transactions.steady import settled
 
 from phantomdb.tools.processes import COMMAND
 

@@ -10,14 +10,14 @@ from collections import Counter
 from dataclasses import replace
 
 import pytest
-from kit.bank import wait_resolved
-from kit.cluster import running_cluster, session, wait_until
-from kit.histories import clients
-from kit.histories.checker import find_cycle
-from kit.histories.clients import History, ListClients, create_lists, final_lists
-from kit.shims.troubled import Trouble
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.cluster.shims.troubled import Trouble
+from kit.sharding.spread import wait_spread
 from kit.soak.faults import faulty_cluster
-from kit.spread import wait_spread
+from kit.transactions.bank import wait_resolved
+from kit.transactions.histories import clients
+from kit.transactions.histories.checker import find_cycle
+from kit.transactions.histories.clients import History, ListClients, create_lists, final_lists
 
 FAULTS = int(os.environ.get("PHANTOM_FAULTS", "4"))
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))

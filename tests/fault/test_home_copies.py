@@ -4,13 +4,14 @@ import subprocess
 from types import SimpleNamespace
 
 import pytest
-from kit import bank, pg_tools
-from kit.backups import back_up, restored, run
-from kit.cluster import running_cluster, session
-from kit.damage import verify
-from kit.databases import Database, fresh_database
-from kit.steady import settled
-from kit.waiting import result
+from kit.backup.backups import back_up, restored, run
+from kit.clients import pg_tools
+from kit.cluster.damage import verify
+from kit.cluster.nodes import running_cluster, session
+from kit.sql.databases import Database, fresh_database
+from kit.transactions import bank
+from kit.transactions.steady import settled
+from kit.transactions.waiting import result
 
 from phantomdb.tools.processes import COMMAND
 

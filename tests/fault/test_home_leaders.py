@@ -4,13 +4,13 @@ from collections import Counter
 from contextlib import ExitStack
 
 import pytest
-from kit.cluster import LOOK_S, ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.databases import Database
-from kit.gauges import metric
-from kit.rebalancing import local_groups, wait_moved, wait_no_strays
-from kit.shims.troubled import Trouble
-from kit.steady import settled
-from kit.waiting import result
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import LOOK_S, ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.cluster.shims.troubled import Trouble
+from kit.sharding.rebalancing import local_groups, wait_moved, wait_no_strays
+from kit.sql.databases import Database
+from kit.transactions.steady import settled
+from kit.transactions.waiting import result
 
 from phantomdb.client import view
 from phantomdb.tools.processes import COMMAND

@@ -12,8 +12,9 @@ from typing import Any
 
 import psycopg
 import pytest
-from kit.availability import status, wait_decided
-from kit.cluster import (
+from kit.cluster.availability import status, wait_decided
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import (
     LOOK_S,
     ROWS_GROUP,
     SYSTEM_GROUP,
@@ -23,9 +24,8 @@ from kit.cluster import (
     wait_ready,
     wait_until,
 )
-from kit.gauges import metric
-from kit.runbooks import quoted_in
-from kit.shims.troubled import Trouble
+from kit.cluster.runbooks import quoted_in
+from kit.cluster.shims.troubled import Trouble
 
 from phantomdb.client import view
 from phantomdb.tools.processes import STOP_S, Cluster, NodeProcess

@@ -6,12 +6,12 @@ import re
 import struct
 
 import pytest
-from kit import damage
-from kit.cluster import running_cluster, session, wait_until
-from kit.damage import flip, index_file, verify
-from kit.gauges import metric
-from kit.members import wait_said
-from kit.search import ok
+from kit.cluster import damage
+from kit.cluster.damage import flip, index_file, verify
+from kit.cluster.gauges import metric
+from kit.cluster.members import wait_said
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.search.indexes import ok
 
 pytestmark = pytest.mark.timeout(600)
 

@@ -1,11 +1,11 @@
 """A directory that has failed to open becomes readable again."""
 
 import pytest
-from kit.cluster import session, wait_until
-from kit.damage import flip, log_segment, record_of, rows, running, wait_healthy
-from kit.members import wait_said
-from kit.shims.troubled import build_library
-from kit.steady import settled
+from kit.cluster.damage import flip, log_segment, record_of, rows, running, wait_healthy
+from kit.cluster.members import wait_said
+from kit.cluster.nodes import session, wait_until
+from kit.cluster.shims.troubled import build_library
+from kit.transactions.steady import settled
 
 from phantomdb.tools.processes import COMMAND, NodeFailed
 

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 import redis
-from kit.cluster import STATEMENT_S, running_cluster, wait_until
-from kit.key_shards import a_follower, kill_a_shard_leader
-from kit.offline import FETCH_JARS, install, install_node_modules, install_venv
-from kit.resp import Raw, client
+from kit.cluster.nodes import STATEMENT_S, running_cluster, wait_until
+from kit.harness.offline import FETCH_JARS, install, install_node_modules, install_venv
+from kit.redis.key_shards import a_follower, kill_a_shard_leader
+from kit.redis.resp import Raw, client
 from redis.backoff import ConstantBackoff
 from redis.cluster import ClusterNode, RedisCluster
 from redis.retry import Retry

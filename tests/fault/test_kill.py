@@ -9,9 +9,9 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_ready
-from kit.ledger import Clients, Ledger, check, prepare
-from kit.steady import settled
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_ready
+from kit.transactions.ledger import Clients, Ledger, check, prepare
+from kit.transactions.steady import settled
 
 from phantomdb.tools.processes import NodeProcess
 

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.gauges import metric
-from kit.steady import settled
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.transactions.steady import settled
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

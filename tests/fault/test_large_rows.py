@@ -7,11 +7,18 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 import psycopg
 import pytest
-from kit.backups import back_up, restored
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_ready, wait_until
-from kit.frontend import Frontend, query
-from kit.gauges import MIB, metric, resident_mib, series
-from kit.waiting import blocked
+from kit.backup.backups import back_up, restored
+from kit.clients.frontend import Frontend, query
+from kit.cluster.gauges import MIB, metric, resident_mib, series
+from kit.cluster.nodes import (
+    ROWS_GROUP,
+    leader_of,
+    running_cluster,
+    session,
+    wait_ready,
+    wait_until,
+)
+from kit.transactions.waiting import blocked
 from psycopg import errors
 
 from phantomdb.client.admin import Admin

@@ -4,9 +4,9 @@ import os
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session
-from kit.disks import small_disks
-from kit.gauges import MIB, metric, resident_mib
+from kit.cluster.disks import small_disks
+from kit.cluster.gauges import MIB, metric, resident_mib
+from kit.cluster.nodes import running_cluster, session
 
 #: The size of the table. Each row has 512 bytes of text.
 TABLE_MIB = int(os.environ.get("PHANTOM_SPILL_MIB", "1024"))

@@ -13,10 +13,10 @@ from contextlib import ExitStack, contextmanager
 
 import psycopg
 import pytest
-from kit import resolvers
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
-from kit.regions import linked, rows, run_sql, status, wait_equal, wait_for
-from kit.shims.troubled import Trouble
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
+from kit.cluster.shims.troubled import Trouble
+from kit.streams import resolvers
+from kit.streams.regions import linked, rows, run_sql, status, wait_equal, wait_for
 
 pytestmark = pytest.mark.timeout(900)
 

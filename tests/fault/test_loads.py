@@ -7,12 +7,12 @@ from threading import Event
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.gauges import metric
-from kit.loading import MANY, copy_in, create, lines, totals, totals_of
-from kit.spread import start_shard_groups
-from kit.steady import LEADER_CHANGED, settled
-from kit.waiting import connections, result
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.sharding.spread import start_shard_groups
+from kit.sql.loading import MANY, copy_in, create, lines, totals, totals_of
+from kit.transactions.steady import LEADER_CHANGED, settled
+from kit.transactions.waiting import connections, result
 
 pytestmark = pytest.mark.slow
 in_groups = pytest.mark.parametrize("layout", ["local", "distributed"])

@@ -21,10 +21,17 @@ from typing import Self
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster, session, wait_until
-from kit.frontend import Frontend, query
-from kit.gauges import metric
-from kit.steady import settled
+from kit.clients.frontend import Frontend, query
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import (
+    ROWS_GROUP,
+    SYSTEM_GROUP,
+    leader_of,
+    running_cluster,
+    session,
+    wait_until,
+)
+from kit.transactions.steady import settled
 
 from phantomdb.client import view
 from phantomdb.tools.demo import flights

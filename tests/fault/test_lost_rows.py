@@ -4,10 +4,9 @@ import os
 
 import psycopg
 import pytest
-from kit import damage
-from kit.backups import attempt, back_up, restored
-from kit.cluster import session, wait_until
-from kit.damage import (
+from kit.backup.backups import attempt, back_up, restored
+from kit.cluster import damage
+from kit.cluster.damage import (
     CLEAN,
     NEEDLE,
     NEEDLE_ROW,
@@ -22,10 +21,11 @@ from kit.damage import (
     wait_metric,
     wait_problem,
 )
-from kit.members import own_rows, wait_said, wait_voters
-from kit.runbooks import command_of, quoted_in
-from kit.spread import distribute
-from kit.steady import settled
+from kit.cluster.members import own_rows, wait_said, wait_voters
+from kit.cluster.nodes import session, wait_until
+from kit.cluster.runbooks import command_of, quoted_in
+from kit.sharding.spread import distribute
+from kit.transactions.steady import settled
 
 from phantomdb.client import view
 

@@ -3,9 +3,9 @@
 import subprocess
 
 import pytest
-from kit.cluster import running_cluster, session, wait_ready
-from kit.examples import example
-from kit.gauges import MIB, metric, resident_mib, series, wait_zero
+from kit.cluster.engine_examples import example
+from kit.cluster.gauges import MIB, metric, resident_mib, series, wait_zero
+from kit.cluster.nodes import running_cluster, session, wait_ready
 
 from phantomdb.tools.processes import COMMAND
 

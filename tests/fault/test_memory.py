@@ -17,10 +17,10 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from kit.cluster import running_cluster, session, wait_caught_up, wait_until
-from kit.frontend import Frontend, query
-from kit.gauges import MIB, folder_bytes, metric, resident_mib
-from kit.steady import settled
+from kit.clients.frontend import Frontend, query
+from kit.cluster.gauges import MIB, folder_bytes, metric, resident_mib
+from kit.cluster.nodes import running_cluster, session, wait_caught_up, wait_until
+from kit.transactions.steady import settled
 
 from phantomdb.tools.demo.sessions import Connection
 from phantomdb.tools.processes import Cluster, NodeProcess

@@ -6,11 +6,11 @@ from contextlib import contextmanager
 
 import psutil
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_until
-from kit.gauges import metric
-from kit.migrating import contents, pair_of, run
-from kit.servers import has_postgres, postgres
-from kit.subscriptions import children
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, wait_until
+from kit.sql.postgres import has_postgres, postgres
+from kit.streams.migrating import contents, pair_of, run
+from kit.streams.subscriptions import children
 
 pytestmark = [
     pytest.mark.skipif(not has_postgres(), reason="needs PostgreSQL 15"),

@@ -15,10 +15,10 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import pytest
-from kit.certified import Made, made_certificates
-from kit.cluster import wait_until
-from kit.far import require_own_networks
-from kit.offline import DEVICE_PREFIX
+from kit.cluster.certified import Made, made_certificates
+from kit.cluster.far import require_own_networks
+from kit.cluster.nodes import wait_until
+from kit.harness.offline import DEVICE_PREFIX
 
 from phantomdb.base.world import Address
 from phantomdb.server.node.world import RealWorld

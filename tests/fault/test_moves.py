@@ -8,10 +8,10 @@ import random
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from kit.availability import command
-from kit.bank import Books, Tellers, audit, open_bank
-from kit.cluster import SYSTEM_GROUP, leader_of, running_cluster, session
-from kit.rebalancing import copies, run, wait_moved, wait_moving, wait_no_strays
+from kit.cluster.availability import command
+from kit.cluster.nodes import SYSTEM_GROUP, leader_of, running_cluster, session
+from kit.sharding.rebalancing import copies, run, wait_moved, wait_moving, wait_no_strays
+from kit.transactions.bank import Books, Tellers, audit, open_bank
 
 from phantomdb.tools.processes import NodeProcess
 

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
-from kit.ledger import TRANSIENT
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
+from kit.transactions.ledger import TRANSIENT
 
 JOBS = 60
 SEND = "INSERT INTO jobs VALUES ($1) RETURNING pg_notify('jobs', id::text)"

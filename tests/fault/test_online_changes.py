@@ -8,13 +8,13 @@ from threading import Event
 
 import psycopg
 import pytest
-from kit.bank import REFUSALS, wait_resolved
-from kit.cluster import running_cluster, session, wait_until
-from kit.gauges import metric
-from kit.ledger import TRANSIENT
-from kit.loading import copy_in
-from kit.spread import start_shard_groups, wait_spread
-from kit.steady import settled
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.sharding.spread import start_shard_groups, wait_spread
+from kit.sql.loading import copy_in
+from kit.transactions.bank import REFUSALS, wait_resolved
+from kit.transactions.ledger import TRANSIENT
+from kit.transactions.steady import settled
 
 BALANCE = 100
 CHANGES = [

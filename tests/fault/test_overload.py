@@ -5,10 +5,10 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from kit.cluster import running_cluster, session, wait_until
-from kit.gauges import MIB, metric
-from kit.runbooks import quoted_in
-from kit.shims.slow_reads import slow_disk
+from kit.cluster.gauges import MIB, metric
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.cluster.runbooks import quoted_in
+from kit.cluster.shims.slow_reads import slow_disk
 
 from phantomdb.tools.processes import COMMAND
 

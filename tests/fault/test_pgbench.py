@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

@@ -6,8 +6,15 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_ready, wait_until
-from kit.gauges import MIB, metric
+from kit.cluster.gauges import MIB, metric
+from kit.cluster.nodes import (
+    ROWS_GROUP,
+    leader_of,
+    running_cluster,
+    session,
+    wait_ready,
+    wait_until,
+)
 
 pytestmark = pytest.mark.timeout(900)
 

@@ -9,16 +9,17 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit import bank, offline
-from kit.backups import attempt, run
-from kit.cluster import SYSTEM_GROUP, leader_of, running_cluster, session, wait_until
-from kit.gauges import metric, series
-from kit.rebalancing import wait_moved
-from kit.runbooks import quoted_in
-from kit.servers import postgres
-from kit.spread import distribute
-from kit.steady import settled
-from kit.waiting import result
+from kit.backup.backups import attempt, run
+from kit.cluster.gauges import metric, series
+from kit.cluster.nodes import SYSTEM_GROUP, leader_of, running_cluster, session, wait_until
+from kit.cluster.runbooks import quoted_in
+from kit.harness import offline
+from kit.sharding.rebalancing import wait_moved
+from kit.sharding.spread import distribute
+from kit.sql.postgres import postgres
+from kit.transactions import bank
+from kit.transactions.steady import settled
+from kit.transactions.waiting import result
 
 from phantomdb.tools.processes import COMMAND
 

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit import offline
-from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster, wait_until
-from kit.databases import Database
-from kit.publications import PROMPT, decoded, subscribed
-from kit.servers import POSTGRES_BIN, has_postgres, postgres
-from kit.steady import settled
-from kit.subscriptions import children
+from kit.cluster.nodes import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster, wait_until
+from kit.harness import offline
+from kit.sql.databases import Database
+from kit.sql.postgres import POSTGRES_BIN, has_postgres, postgres
+from kit.streams.publications import PROMPT, decoded, subscribed
+from kit.streams.subscriptions import children
+from kit.transactions.steady import settled
 
 from phantomdb.base.errors import NotSupported
 from phantomdb.logical import pgoutput

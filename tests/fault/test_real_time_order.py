@@ -4,8 +4,8 @@ import itertools
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session, wait_until
-from kit.shims.troubled import Trouble
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.cluster.shims.troubled import Trouble
 
 SCHEMA = """
 SET phantom.shard_copies = 1;

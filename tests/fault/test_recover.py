@@ -6,14 +6,14 @@ import shutil
 from contextlib import closing, contextmanager
 
 import pytest
-from kit import bank
-from kit.backups import attempt, back_up, run
-from kit.cluster import running_cluster, session, wait_until
-from kit.members import wait_members, wait_voters
-from kit.rebalancing import wait_moved, wait_survives
-from kit.runbooks import command_of
-from kit.spread import distribute
-from kit.steady import settled
+from kit.backup.backups import attempt, back_up, run
+from kit.cluster.members import wait_members, wait_voters
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.cluster.runbooks import command_of
+from kit.sharding.rebalancing import wait_moved, wait_survives
+from kit.sharding.spread import distribute
+from kit.transactions import bank
+from kit.transactions.steady import settled
 from upgrade import record, surfaces, workload
 from upgrade.test_clusters import check_answers, check_rules, extract
 

@@ -1,11 +1,11 @@
 """Five nodes in three regions, each in a network namespace, lose a region and no write."""
 
 import pytest
-from kit.availability import command
-from kit.bank import Books, Tellers, audit, open_bank
-from kit.members import wait_voters
-from kit.rebalancing import run
-from kit.regions import cluster_over, replica_regions, wait_leaders_in
+from kit.cluster.availability import command
+from kit.cluster.members import wait_voters
+from kit.sharding.rebalancing import run
+from kit.streams.regions import cluster_over, replica_regions, wait_leaders_in
+from kit.transactions.bank import Books, Tellers, audit, open_bank
 
 pytestmark = pytest.mark.timeout(900)
 

@@ -8,12 +8,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
-from kit import damage
-from kit.backups import attempt
-from kit.bank import Books, Tellers, open_bank
-from kit.cluster import ROWS_GROUP, leader_of, session, wait_until
-from kit.console import fetch
-from kit.damage import (
+from kit.backup.backups import attempt
+from kit.cluster import damage
+from kit.cluster.console import fetch
+from kit.cluster.damage import (
     CLEAN,
     NEEDLE_ROW,
     RIGHT,
@@ -32,11 +30,13 @@ from kit.damage import (
     wait_metric,
     wait_problem,
 )
-from kit.gauges import metric
-from kit.members import own_rows, wait_said, wait_state, wait_voters
-from kit.runbooks import command_of, quoted_in
-from kit.spread import distribute
-from kit.steady import settled
+from kit.cluster.gauges import metric
+from kit.cluster.members import own_rows, wait_said, wait_state, wait_voters
+from kit.cluster.nodes import ROWS_GROUP, leader_of, session, wait_until
+from kit.cluster.runbooks import command_of, quoted_in
+from kit.sharding.spread import distribute
+from kit.transactions.bank import Books, Tellers, open_bank
+from kit.transactions.steady import settled
 
 from phantomdb.client import view
 from phantomdb.client.admin import Admin

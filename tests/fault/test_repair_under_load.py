@@ -5,10 +5,8 @@ import os
 import struct
 
 import pytest
-from kit import crashing, damage
-from kit.bank import ACCOUNTS, Books, Tellers, audit, open_bank
-from kit.cluster import ROWS_GROUP, leader_of, session, wait_until
-from kit.damage import (
+from kit.cluster import crashing, damage
+from kit.cluster.damage import (
     CLEAN,
     NEEDLE_ROW,
     RIGHT,
@@ -25,8 +23,10 @@ from kit.damage import (
     wait_healthy,
     wait_metric,
 )
-from kit.members import own_rows, wait_said
-from kit.search import ids, ok
+from kit.cluster.members import own_rows, wait_said
+from kit.cluster.nodes import ROWS_GROUP, leader_of, session, wait_until
+from kit.search.indexes import ids, ok
+from kit.transactions.bank import ACCOUNTS, Books, Tellers, audit, open_bank
 
 from phantomdb.client.admin import Admin
 

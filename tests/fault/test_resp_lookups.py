@@ -2,9 +2,9 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from kit.cluster import running_cluster, wait_until
-from kit.key_shards import create_key_table
-from kit.resp import Raw
+from kit.cluster.nodes import running_cluster, wait_until
+from kit.redis.key_shards import create_key_table
+from kit.redis.resp import Raw
 
 #: Enough keys to have some in each of the four shards.
 KEYS = [f"key:{number}" for number in range(16)]

@@ -7,9 +7,9 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
-from kit.backups import Printing, back_up, restored, run
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.logged_bank import WORK, check_bank, create_bank, work
+from kit.backup.backups import Printing, back_up, restored, run
+from kit.backup.logged_bank import WORK, check_bank, create_bank, work
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Source

@@ -3,12 +3,12 @@
 from types import SimpleNamespace
 
 import pytest
-from kit.backups import attempt, back_up, run
-from kit.cluster import running_cluster, session, wait_until
-from kit.damage import verify
-from kit.rebalancing import copies, wait_moved
-from kit.spread import distribute
-from kit.steady import settled
+from kit.backup.backups import attempt, back_up, run
+from kit.cluster.damage import verify
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.sharding.rebalancing import copies, wait_moved
+from kit.sharding.spread import distribute
+from kit.transactions.steady import settled
 
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import Cluster, NodeFailed

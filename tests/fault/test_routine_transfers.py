@@ -4,10 +4,10 @@ import random
 from functools import partial
 
 import pytest
-from kit.bank import SHARDS, Books, Tellers, audit, changes, open_bank
-from kit.cluster import running_cluster, session
-from kit.spread import distribute, wait_spread
-from kit.steady import settled
+from kit.cluster.nodes import running_cluster, session
+from kit.sharding.spread import distribute, wait_spread
+from kit.transactions.bank import SHARDS, Books, Tellers, audit, changes, open_bank
+from kit.transactions.steady import settled
 
 ROUTINES = """
     CREATE OR REPLACE FUNCTION transfer(number int, source int, target int, amount int)

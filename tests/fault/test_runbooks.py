@@ -11,16 +11,16 @@ from pathlib import Path
 import psycopg
 import pytest
 import redis
-from kit.applications import dsn_of
-from kit.backups import attempt, back_up, run
-from kit.cluster import LOOK_S, ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.members import wait_state
-from kit.regions import linked, rows, run_sql, wait_equal
-from kit.regions import wait_state as wait_link
-from kit.resp import client
-from kit.runbooks import RUNBOOKS, command_of, quoted_in
-from kit.spread import distribute
-from kit.steady import settled
+from kit.backup.backups import attempt, back_up, run
+from kit.clients.applications import dsn_of
+from kit.cluster.members import wait_state
+from kit.cluster.nodes import LOOK_S, ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.cluster.runbooks import RUNBOOKS, command_of, quoted_in
+from kit.redis.resp import client
+from kit.sharding.spread import distribute
+from kit.streams.regions import linked, rows, run_sql, wait_equal
+from kit.streams.regions import wait_state as wait_link
+from kit.transactions.steady import settled
 
 import phantomdb
 from phantomdb.client import view
@@ -56,7 +56,7 @@ def three(tmp_path):
 def test_every_runbook_has_a_test():
     titles = re.findall(r"^## (.*)", RUNBOOKS.read_text(), re.MULTILINE)
     texts = (it.read_text() for it in Path(__file__).parents[1].rglob("test_*.py"))
-    readers = "".join(it for it in texts if "from kit.runbooks import" in it)
+    readers = "".join(it for it in texts if "from kit.cluster.runbooks import" in it)
     assert [it for it in titles if f'"{it}"' not in readers] == []
 
 

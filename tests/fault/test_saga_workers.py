@@ -11,10 +11,10 @@ from collections import defaultdict
 from contextlib import ExitStack
 
 import pytest
-from kit import traced_saga
-from kit.applications import SagaWorker, dsn_of, eventually
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster
-from kit.traced_saga import STEPS, traced
+from kit.clients import traced_saga
+from kit.clients.applications import SagaWorker, dsn_of, eventually
+from kit.clients.traced_saga import STEPS, traced
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster
 
 import phantomdb
 

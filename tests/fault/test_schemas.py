@@ -17,7 +17,7 @@ from typing import Any
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session
+from kit.cluster.nodes import running_cluster, session
 
 from phantomdb.tools.processes import NodeProcess
 

@@ -1,4 +1,4 @@
-"""Disks that are slow: syncs take as long as a preloaded library says (`kit/shims/slow_sync.c`)."""
+"""Slow disks: syncs take as long as a preloaded library says (`kit/cluster/shims/slow_sync.c`)."""
 
 import os
 import subprocess
@@ -11,8 +11,8 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from kit.availability import wait_status
-from kit.cluster import (
+from kit.cluster.availability import wait_status
+from kit.cluster.nodes import (
     LOOK_S,
     ROWS_GROUP,
     SYSTEM_GROUP,
@@ -22,8 +22,8 @@ from kit.cluster import (
     wait_ready,
     wait_until,
 )
-from kit.shims.troubled import Trouble, build_library
-from kit.steady import settled
+from kit.cluster.shims.troubled import Trouble, build_library
+from kit.transactions.steady import settled
 
 from phantomdb.client import view
 from phantomdb.tools.processes import NodeProcess

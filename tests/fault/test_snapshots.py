@@ -1,7 +1,7 @@
 """A member that has missed more than the log keeps heals by itself, from snapshots."""
 
 import pytest
-from kit.cluster import running_cluster, session, wait_caught_up, wait_until
+from kit.cluster.nodes import running_cluster, session, wait_caught_up, wait_until
 
 ROWS = 24_000
 #: A value of 1 KiB.

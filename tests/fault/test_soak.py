@@ -10,14 +10,14 @@ import time
 from collections.abc import Iterator
 
 import pytest
-from kit.applications import SagaWorker, eventually
-from kit.bank import Books, Tellers, audit, open_bank
-from kit.damage import rows, verify
+from kit.clients.applications import SagaWorker, eventually
+from kit.cluster.damage import rows, verify
 from kit.soak import orders
 from kit.soak.faults import MEMORY_BYTES, faulty_cluster
 from kit.soak.growth import SAMPLES_MIN, Growth
 from kit.soak.loads import PATIENCE_S, running_loads
 from kit.soak.mix import create_loads
+from kit.transactions.bank import Books, Tellers, audit, open_bank
 
 SECONDS = float(os.environ.get("PHANTOM_SOAK_S", "60"))
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))

@@ -3,18 +3,18 @@
 import random
 
 import pytest
-from kit.applications import SagaWorker, dsn_of, eventually
-from kit.bank import open_bank
-from kit.cluster import running_cluster, session
-from kit.gauges import metric
-from kit.resp import client
-from kit.search import ok
+from kit.clients.applications import SagaWorker, dsn_of, eventually
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, session
+from kit.redis.resp import client
+from kit.search.indexes import ok
 from kit.soak import mirror, orders
 from kit.soak.batches import BatchLoad
 from kit.soak.faults import NODE_COMMAND
 from kit.soak.loads import running_loads
 from kit.soak.mix import create_loads
 from kit.soak.streams import HANDLED, STREAM
+from kit.transactions.bank import open_bank
 
 UNTRIGGERED = "SET session_replication_role = replica;"
 FIRST_BATCH = "batch = (SELECT min(batch) FROM readings)"

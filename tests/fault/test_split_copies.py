@@ -5,14 +5,14 @@ from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import pytest
-from kit import bank
-from kit.backups import back_up, restored, run
-from kit.cluster import running_cluster, session, wait_ready, wait_until
-from kit.damage import verify
-from kit.databases import Database, fresh_database
-from kit.splits import halve, halving
-from kit.steady import settled
-from kit.waiting import result
+from kit.backup.backups import back_up, restored, run
+from kit.cluster.damage import verify
+from kit.cluster.nodes import running_cluster, session, wait_ready, wait_until
+from kit.sharding.splits import halve, halving
+from kit.sql.databases import Database, fresh_database
+from kit.transactions import bank
+from kit.transactions.steady import settled
+from kit.transactions.waiting import result
 
 from phantomdb.tools.processes import COMMAND
 

@@ -22,10 +22,10 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.frontend import Frontend, query
-from kit.gauges import MIB, metric, resident_mib
-from kit.steady import settled
+from kit.clients.frontend import Frontend, query
+from kit.cluster.gauges import MIB, metric, resident_mib
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.transactions.steady import settled
 
 from phantomdb.tools.demo.sessions import Connection
 from phantomdb.tools.processes import Cluster, NodeProcess

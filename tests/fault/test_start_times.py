@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.gauges import metric
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 
 from phantomdb.tools.processes import NodeProcess
 

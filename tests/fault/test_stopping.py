@@ -14,11 +14,18 @@ from typing import Self
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster, session, wait_until
-from kit.frontend import Frontend, query
-from kit.gauges import MIB, metric
-from kit.shims.troubled import Trouble
-from kit.spread import start_shard_groups
+from kit.clients.frontend import Frontend, query
+from kit.cluster.gauges import MIB, metric
+from kit.cluster.nodes import (
+    ROWS_GROUP,
+    SYSTEM_GROUP,
+    leader_of,
+    running_cluster,
+    session,
+    wait_until,
+)
+from kit.cluster.shims.troubled import Trouble
+from kit.sharding.spread import start_shard_groups
 
 from phantomdb.control.sharding.leaders import SETTLE_S
 from phantomdb.control.sharding.transfers import PATIENCE_S

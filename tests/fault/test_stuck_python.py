@@ -8,12 +8,19 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_ready, wait_until
-from kit.frontend import Frontend, cancel, query
-from kit.gauges import metric
-from kit.runbooks import quoted_in
-from kit.steady import settled
-from kit.stuck_node import Stuck
+from kit.clients.frontend import Frontend, cancel, query
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import (
+    ROWS_GROUP,
+    leader_of,
+    running_cluster,
+    session,
+    wait_ready,
+    wait_until,
+)
+from kit.cluster.runbooks import quoted_in
+from kit.cluster.stuck_node import Stuck
+from kit.transactions.steady import settled
 
 from phantomdb.tools.processes import Cluster
 

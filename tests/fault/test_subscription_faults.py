@@ -10,10 +10,10 @@ from dataclasses import replace
 import psutil
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_until
-from kit.databases import Database
-from kit.servers import has_postgres, postgres_server
-from kit.subscriptions import LOGICAL, Pair, children
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, wait_until
+from kit.sql.databases import Database
+from kit.sql.postgres import has_postgres, postgres_server
+from kit.streams.subscriptions import LOGICAL, Pair, children
 
 pytestmark = [
     pytest.mark.skipif(not has_postgres(), reason="needs PostgreSQL 15 and root"),

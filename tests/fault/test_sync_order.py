@@ -16,8 +16,8 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session
-from kit.steady import LEADER_CHANGED, settled
+from kit.cluster.nodes import running_cluster, session
+from kit.transactions.steady import LEADER_CHANGED, settled
 
 from phantomdb.tools.processes import COMMAND, Cluster
 

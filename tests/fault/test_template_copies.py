@@ -5,9 +5,9 @@ from functools import partial
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_until
-from kit.databases import Database
-from kit.steady import settled
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, wait_until
+from kit.sql.databases import Database
+from kit.transactions.steady import settled
 
 TABLES = 40
 COPY = "CREATE DATABASE copied TEMPLATE original"

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 
 from phantomdb.control.cluster.orphaned_schemas import GIVEN_UP_S
 from phantomdb.tools.processes import NodeProcess

@@ -9,9 +9,9 @@ import random
 import time
 
 import pytest
-from kit.bank import Books, Tellers, audit, open_bank
-from kit.cluster import running_cluster, wait_ready
-from kit.spread import wait_spread
+from kit.cluster.nodes import running_cluster, wait_ready
+from kit.sharding.spread import wait_spread
+from kit.transactions.bank import Books, Tellers, audit, open_bank
 
 SECONDS = float(os.environ.get("PHANTOM_TRANSFERS_S", "120"))
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))

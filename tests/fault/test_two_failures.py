@@ -4,12 +4,12 @@ from itertools import combinations
 
 import pytest
 import redis
-from kit.availability import command
-from kit.cluster import running_cluster, session
-from kit.rebalancing import run, wait_moved, wait_survives
-from kit.search import client_of
-from kit.spread import distribute
-from kit.steady import settled
+from kit.cluster.availability import command
+from kit.cluster.nodes import running_cluster, session
+from kit.search.indexes import client_of
+from kit.sharding.rebalancing import run, wait_moved, wait_survives
+from kit.sharding.spread import distribute
+from kit.transactions.steady import settled
 
 pytestmark = pytest.mark.timeout(1_800)
 

@@ -6,11 +6,11 @@ PHANTOM_VECTORS is the number of rows.
 import os
 
 import pytest
-from kit.cluster import running_cluster, wait_until
-from kit.databases import Database
-from kit.rebalancing import wait_moved
-from kit.spread import distribute
-from kit.vectors import INDEX, TABLE, Embeddings, Items, searches, text, top_10
+from kit.cluster.nodes import running_cluster, wait_until
+from kit.sharding.rebalancing import wait_moved
+from kit.sharding.spread import distribute
+from kit.sql.databases import Database
+from kit.sql.vectors import INDEX, TABLE, Embeddings, Items, searches, text, top_10
 
 ROWS = int(os.environ.get("PHANTOM_VECTORS", "100000"))
 #: Filters that keep 100, 10, 1 and 0.1 % of the rows.

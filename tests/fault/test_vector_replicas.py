@@ -1,9 +1,9 @@
 """Every replica derives its own `hnsw` index: followers, a new leader, and a restored cluster."""
 
-from kit.backups import back_up, restored
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_until
-from kit.databases import Database
-from kit.vectors import INDEX, TABLE, Embeddings, Items, searches, text, top_10
+from kit.backup.backups import back_up, restored
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, wait_until
+from kit.sql.databases import Database
+from kit.sql.vectors import INDEX, TABLE, Embeddings, Items, searches, text, top_10
 
 
 def test_the_index_serves_after_a_failover_and_a_restore(tmp_path):

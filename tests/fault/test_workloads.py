@@ -13,9 +13,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_ready, wait_until
-from kit.crates import DRIVEN_BY_PYTHON, programs
-from kit.gauges import metric
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, wait_ready, wait_until
+from kit.harness.crates import DRIVEN_BY_PYTHON, programs
 
 from phantomdb.tools.processes import Cluster
 

@@ -13,9 +13,16 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from kit.regression.comparison import ACCEPTED, EQUAL, EXPLAINED, INTERNAL, OTHER_VALUES, compare
-from kit.regression.scripts import scheduled, statements
-from kit.servers import postgres
+from kit.sql.postgres import postgres
+from kit.sql.regression.comparison import (
+    ACCEPTED,
+    EQUAL,
+    EXPLAINED,
+    INTERNAL,
+    OTHER_VALUES,
+    compare,
+)
+from kit.sql.regression.scripts import scheduled, statements
 
 ROOT = Path(__file__).parents[2]
 SCRIPTS = ROOT / ".venv" / "postgres-tests" / "regress"

@@ -3,8 +3,8 @@
 from contextlib import closing
 
 import pytest
-from kit.regression.definitions import are_reworded
-from kit.regression.sessions import Result, Session
+from kit.sql.regression.definitions import are_reworded
+from kit.sql.regression.sessions import Result, Session
 
 OBJECTS = """BEGIN; CREATE TABLE t (a int); CREATE VIEW v AS SELECT a + 1 AS b FROM t;
     CREATE INDEX i ON t ((a + 1)); CREATE FUNCTION plus(a int) RETURNS int RETURN a + 1"""

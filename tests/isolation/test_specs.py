@@ -10,9 +10,9 @@ import tomllib
 from pathlib import Path
 
 import pytest
-from kit.isolation.comparison import UNEXPLAINED, Comparison
-from kit.isolation.specs import parse
-from kit.servers import postgres
+from kit.sql.postgres import postgres
+from kit.transactions.isolation.comparison import UNEXPLAINED, Comparison
+from kit.transactions.isolation.specs import parse
 
 ROOT = Path(__file__).parents[2]
 SPECS = ROOT / ".venv" / "postgres-tests" / "isolation" / "specs"

@@ -7,8 +7,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from kit.acceptance import SUITE
-from kit.named import read_target
+from kit.harness.acceptance import SUITE
+from kit.harness.named import read_target
 from kit.ratios import RATIOS
 
 from phantomdb.base.world import Address

@@ -3,7 +3,7 @@
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from kit import opensearch
+from kit.search import opensearch
 
 
 def test_a_file_is_not_read_while_another_worker_downloads_it(tmp_path, monkeypatch):

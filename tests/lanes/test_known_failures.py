@@ -3,8 +3,14 @@
 import json
 
 import pytest
-from kit.known_failures import differences, fixed_tests, read_causes, read_outcomes, without_tests
-from kit.outside_suites import FOLDER, SUITES
+from kit.clients.outside_suites import FOLDER, SUITES
+from kit.harness.known_failures import (
+    differences,
+    fixed_tests,
+    read_causes,
+    read_outcomes,
+    without_tests,
+)
 
 LISTING = """\
 # A heading.

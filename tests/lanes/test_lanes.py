@@ -3,6 +3,7 @@
 import ast
 import os
 import re
+import shlex
 import subprocess
 import sys
 from collections import Counter
@@ -10,10 +11,10 @@ from functools import cache
 from pathlib import Path
 
 import pytest
-from kit.crates import DRIVEN_BY_PYTHON
+from kit.harness.crates import DRIVEN_BY_PYTHON
+from kit.harness.lanes import LANES
 
 ROOT = Path(__file__).parents[2]
-SCRIPTS = {name: (ROOT / "ci" / name).read_text() for name in ("check", "test", "nightly")}
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
@@ -34,9 +35,16 @@ def collected(*options):
 
 
 def test_the_lanes_together_collect_every_test_once():
-    lanes = set(re.findall(r"(?m)^[^#\n]* lane (\w+)", "".join(SCRIPTS.values())))
-    found = Counter(test for lane in lanes for test in collected("--lane", lane))
+    found = Counter(test for lane in LANES for test in collected("--lane", lane))
     assert found == Counter(collected())
+
+
+def test_the_parts_of_the_nightly_script_run_each_nightly_test_once():
+    parts = re.findall(r" lane nightly (.*) --no-skips", (ROOT / "ci" / "nightly").read_text())
+    found = Counter(
+        test for part in parts for test in collected("--lane", "nightly", *shlex.split(part))
+    )
+    assert found == Counter(collected("--lane", "nightly"))
 
 
 def test_every_python_test_in_the_sources_is_collected():

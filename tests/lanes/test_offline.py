@@ -6,8 +6,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from kit import offline
-from kit.far import require_own_networks
+from kit.cluster.far import require_own_networks
+from kit.harness import offline
 
 ROOT = Path(__file__).parents[2]
 #: A machine's device, whose other end is in the same namespace. It has no routes yet.
@@ -45,7 +45,7 @@ def python_after(setup, *arguments, **variables):
 
 
 def printed(setup, code, **variables):
-    done = python_after(setup, "-c", f"from kit.offline import *\n{code}", **variables)
+    done = python_after(setup, "-c", f"from kit.harness.offline import *\n{code}", **variables)
     assert done.returncode == 0, done.stderr
     return done.stdout.splitlines()
 
@@ -74,7 +74,7 @@ def test_routes_out_are_found_in_every_table_and_version(device, route, found):
 
 @pytest.mark.parametrize("places", ["near_places(1)", "far_places(Between(0), 1)"])
 def test_no_network_is_created_beside_a_route_out(places):
-    done = python_after(MACHINE, "-c", f"from kit.far import *\nwith {places}: pass")
+    done = python_after(MACHINE, "-c", f"from kit.cluster.far import *\nwith {places}: pass")
     assert "NotIsolated: needs a network with no route out" in done.stderr
 
 
@@ -110,6 +110,12 @@ def test_a_bare_pytest_leaves_the_machines_network(workers):
 @pytest.mark.slow
 def test_parallel_workers_can_bind_the_same_port(tmp_path):
     (tmp_path / "test_binding.py").write_text(BINDS_A_PORT)
-    options = "-p", "kit.acceptance", "--numprocesses=2", "--dist=each", f"--rootdir={tmp_path}"
+    options = (
+        "-p",
+        "kit.harness.acceptance",
+        "--numprocesses=2",
+        "--dist=each",
+        f"--rootdir={tmp_path}",
+    )
     done = python_after("", "-m", "pytest", *options, tmp_path)
     assert "2 passed" in done.stdout, done.stdout + done.stderr

@@ -9,7 +9,7 @@ from itertools import groupby, product
 from pathlib import Path
 
 import pytest
-from kit.lanes import unit_of_work
+from kit.harness.lanes import unit_of_work
 
 ROOT = Path(__file__).parents[2]
 SAMPLE = """
@@ -71,7 +71,7 @@ def test_a_seed_fixes_the_order_also_of_fewer_tests_and_keeps_files_together(tmp
 
     def order(seed, *options):
         command = [sys.executable, "-P", "-m", "pytest", "-c", ROOT / "pyproject.toml", "-q", "."]
-        command += ["--rootdir=.", "--collect-only", "--benchmark-disable", "--lane=default"]
+        command += ["--rootdir=.", "--collect-only", "--benchmark-disable", "--lane=test"]
         printed = subprocess.check_output(
             [*command, f"--shuffle={seed}", *options],
             cwd=tmp_path,

@@ -1,8 +1,8 @@
 """A PostgreSQL 15 with logical decoding, and a fresh database in it for each test."""
 
 import pytest
-from kit.migrating import pair_of
-from kit.servers import has_postgres, postgres
+from kit.sql.postgres import has_postgres, postgres
+from kit.streams.migrating import pair_of
 
 
 @pytest.fixture(scope="module")

@@ -1,8 +1,8 @@
 """`phantomdb migrate check` lists the obstacles to a move, and `start` refuses the same."""
 
 import pytest
-from kit.migrating import contents, objects, pair_of, run
-from kit.servers import postgres
+from kit.sql.postgres import postgres
+from kit.streams.migrating import contents, objects, pair_of, run
 
 pytestmark = pytest.mark.slow
 AWKWARD = """

@@ -1,11 +1,11 @@
 """Both servers compute the same digest of a table, unless its rows differ."""
 
 import pytest
-from kit import typed_tables
-from kit.databases import Database
-from kit.migrating import pair_of, progress, run
-from kit.servers import postgres_server
-from kit.vectors import pgvector_programs
+from kit.sql import typed_tables
+from kit.sql.databases import Database
+from kit.sql.postgres import postgres_server
+from kit.sql.vectors import pgvector_programs
+from kit.streams.migrating import pair_of, progress, run
 
 from phantomdb.tools.migration import contents, inventory, starting
 

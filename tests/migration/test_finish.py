@@ -4,8 +4,8 @@ import time
 
 import psutil
 import pytest
-from kit.databases import Database
-from kit.migrating import objects, run
+from kit.sql.databases import Database
+from kit.streams.migrating import objects, run
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.tools.migration import endpoints, stream

@@ -4,12 +4,12 @@ import re
 from pathlib import Path
 
 import pytest
-from kit.cluster import running_cluster
-from kit.databases import Database
-from kit.migrating import contents, objects, pair_of, run
-from kit.pg_tools import dump
-from kit.resp import client
-from kit.servers import POSTGRES_BIN, postgres_programs, postgres_server
+from kit.clients.pg_tools import dump
+from kit.cluster.nodes import running_cluster
+from kit.redis.resp import client
+from kit.sql.databases import Database
+from kit.sql.postgres import POSTGRES_BIN, postgres_programs, postgres_server
+from kit.streams.migrating import contents, objects, pair_of, run
 
 from phantomdb.base.errors import Refused
 from phantomdb.tools.migration import endpoints, record, stream

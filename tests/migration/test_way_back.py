@@ -3,11 +3,11 @@
 from pathlib import Path
 
 import pytest
-from kit import typed_tables
-from kit.cluster import wait_until
-from kit.migrating import contents, pair_of, run
-from kit.servers import postgres_programs, postgres_server
-from kit.vectors import pgvector_programs
+from kit.cluster.nodes import wait_until
+from kit.sql import typed_tables
+from kit.sql.postgres import postgres_programs, postgres_server
+from kit.sql.vectors import pgvector_programs
+from kit.streams.migrating import contents, pair_of, run
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 

@@ -11,8 +11,8 @@ from contextlib import closing, suppress
 
 import psycopg
 import pytest
-from kit.applications import CommitCutter, dsn_of, eventually
-from kit.cluster import ROWS_GROUP, leader_of
+from kit.clients.applications import CommitCutter, dsn_of, eventually
+from kit.cluster.nodes import ROWS_GROUP, leader_of
 
 import phantomdb
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import psycopg
 import pytest
-from kit.cluster import session
+from kit.cluster.nodes import session
 from psycopg import errors
 
 from phantomdb.tools.processes import NodeProcess

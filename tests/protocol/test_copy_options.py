@@ -3,9 +3,9 @@
 import struct
 
 import pytest
-from kit.cluster import wait_until
-from kit.databases import fresh_database
-from kit.frontend import Frontend
+from kit.clients.frontend import Frontend
+from kit.cluster.nodes import wait_until
+from kit.sql.databases import fresh_database
 
 from phantomdb.tools.processes import NodeProcess
 

@@ -10,8 +10,7 @@ from collections.abc import Iterator
 from functools import partial
 
 import pytest
-from kit.cluster import wait_until
-from kit.frontend import (
+from kit.clients.frontend import (
     SYNC,
     Answer,
     Frontend,
@@ -25,8 +24,9 @@ from kit.frontend import (
     serves,
     table_in,
 )
-from kit.gauges import metric
-from kit.steady import settled, undisturbed
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import wait_until
+from kit.transactions.steady import settled, undisturbed
 
 from phantomdb.base.world import Address
 from phantomdb.tools.processes import Cluster, NodeProcess

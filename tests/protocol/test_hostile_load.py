@@ -9,8 +9,7 @@ from contextlib import ExitStack
 from functools import partial
 
 import pytest
-from kit.cluster import session, wait_until
-from kit.frontend import (
+from kit.clients.frontend import (
     SYNC,
     Frontend,
     bind,
@@ -22,8 +21,9 @@ from kit.frontend import (
     serves,
     startup,
 )
-from kit.gauges import metric
-from kit.steady import LEADER_CHANGED, REFUSALS_MAX, settled
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import session, wait_until
+from kit.transactions.steady import LEADER_CHANGED, REFUSALS_MAX, settled
 
 from phantomdb.tools.processes import Cluster
 

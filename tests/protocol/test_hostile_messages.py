@@ -9,7 +9,7 @@ import time
 from collections.abc import Iterator
 
 import pytest
-from kit.frontend import (
+from kit.clients.frontend import (
     FLUSH,
     SYNC,
     Frontend,
@@ -22,7 +22,7 @@ from kit.frontend import (
     query,
     table_in,
 )
-from kit.steady import lift_timeout
+from kit.transactions.steady import lift_timeout
 
 from phantomdb.tools.processes import NodeProcess
 

@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from click.testing import CliRunner, Result
-from kit.cluster import session
+from kit.cluster.nodes import session
 
 from phantomdb.cli import main
 from phantomdb.tools.processes import NodeProcess

@@ -1,12 +1,12 @@
 """Rows that replicas ingest as table files are seen by everything that follows a table."""
 
 import pytest
-from kit.backups import back_up, restored, run
-from kit.cluster import running_cluster, session, wait_until
-from kit.gauges import MIB, folder_bytes, metric, resident_mib
-from kit.loading import MANY, copy_in, create, lines, totals, totals_of
-from kit.search import client_of, new_name
-from kit.vectors import searches
+from kit.backup.backups import back_up, restored, run
+from kit.cluster.gauges import MIB, folder_bytes, metric, resident_mib
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.search.indexes import client_of, new_name
+from kit.sql.loading import MANY, copy_in, create, lines, totals, totals_of
+from kit.sql.vectors import searches
 
 pytestmark = pytest.mark.slow
 

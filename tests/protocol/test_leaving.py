@@ -9,9 +9,9 @@ import struct
 from collections.abc import Iterator
 
 import pytest
-from kit.cluster import session, wait_until
-from kit.frontend import Frontend, message, query
-from kit.gauges import metric
+from kit.clients.frontend import Frontend, message, query
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import session, wait_until
 
 from phantomdb.tools.processes import NodeProcess
 

@@ -9,7 +9,7 @@ import struct
 from contextlib import suppress
 
 import pytest
-from kit.frontend import (
+from kit.clients.frontend import (
     SYNC,
     TERMINATE,
     Frontend,

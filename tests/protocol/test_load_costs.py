@@ -7,11 +7,11 @@ import random
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
-from kit.gauges import MIB, metric, resident_mib, series
-from kit.loading import copy_in, create, lines, totals, totals_of
-from kit.spread import start_shard_groups
-from kit.waiting import connections
+from kit.cluster.gauges import MIB, metric, resident_mib, series
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
+from kit.sharding.spread import start_shard_groups
+from kit.sql.loading import copy_in, create, lines, totals, totals_of
+from kit.transactions.waiting import connections
 
 pytestmark = pytest.mark.slow
 

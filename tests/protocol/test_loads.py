@@ -6,9 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
-from kit.cluster import wait_until
-from kit.gauges import metric, wait_zero
-from kit.loading import (
+from kit.cluster.gauges import metric, wait_zero
+from kit.cluster.nodes import wait_until
+from kit.sharding.spread import distribute
+from kit.sql.loading import (
     FEW,
     LAYOUTS,
     MANY,
@@ -20,8 +21,7 @@ from kit.loading import (
     totals,
     totals_of,
 )
-from kit.spread import distribute
-from kit.waiting import blocked, connections, result
+from kit.transactions.waiting import blocked, connections, result
 
 in_all_layouts = pytest.mark.parametrize("layout", LAYOUTS)
 in_groups = pytest.mark.parametrize("layout", ["local", "distributed"])

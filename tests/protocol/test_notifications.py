@@ -7,9 +7,9 @@ from typing import Any
 import asyncpg
 import psycopg
 import pytest
-from kit.cluster import session
-from kit.databases import Database, fresh_database
-from kit.frontend import Frontend
+from kit.clients.frontend import Frontend
+from kit.cluster.nodes import session
+from kit.sql.databases import Database, fresh_database
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

@@ -4,7 +4,7 @@ A number of a type that no value has is an error, as PostgreSQL has it, and neve
 """
 
 import pytest
-from kit.frontend import BINARY, SYNC, TEXT, Frontend, bind, describe, execute, parse
+from kit.clients.frontend import BINARY, SYNC, TEXT, Frontend, bind, describe, execute, parse
 
 from phantomdb.tools.processes import NodeProcess
 

@@ -7,7 +7,7 @@ import struct
 from collections.abc import Callable, Iterator
 
 import pytest
-from kit.frontend import (
+from kit.clients.frontend import (
     BINARY,
     FLUSH,
     SYNC,
@@ -24,7 +24,7 @@ from kit.frontend import (
     serves,
     text,
 )
-from kit.sqlfile import shown
+from kit.sql.sqlfile import shown
 
 from phantomdb.tools.processes import NodeProcess
 

@@ -2,8 +2,8 @@
 
 import psycopg
 import pytest
-from kit.cluster import session
-from kit.waiting import result
+from kit.cluster.nodes import session
+from kit.transactions.waiting import result
 
 from phantomdb.tools.demo.sessions import connect
 

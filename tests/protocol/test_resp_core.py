@@ -6,8 +6,8 @@ from contextlib import ExitStack
 
 import psycopg
 import pytest
-from kit.cluster import session, wait_until
-from kit.sql_bridge import TABLE, Wire, frame, running_bridge
+from kit.cluster.nodes import session, wait_until
+from kit.redis.sql_bridge import TABLE, Wire, frame, running_bridge
 
 from phantomdb.core.resp import kv_id
 

@@ -11,8 +11,8 @@ from typing import Any
 
 import psycopg
 import pytest
-from kit.certified import add_roles, certified_cluster, made_certificates
-from kit.cluster import running_cluster, wait_ready
+from kit.cluster.certified import add_roles, certified_cluster, made_certificates
+from kit.cluster.nodes import running_cluster, wait_ready
 from psycopg.rows import TupleRow
 
 from phantomdb.client.admin import Admin

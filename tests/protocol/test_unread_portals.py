@@ -1,8 +1,8 @@
 """A client that reads one row and closes its portal, like asyncpg's `fetchval`, loses no effect."""
 
 import pytest
-from kit.databases import fresh_database
-from kit.waiting import result
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import result
 
 
 @pytest.fixture

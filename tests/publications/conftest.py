@@ -1,8 +1,8 @@
 """A database that publishes, and a PostgreSQL to compare it with or to subscribe to it."""
 
 import pytest
-from kit.publications import PROMPT, publishing, subscribed
-from kit.servers import has_postgres, postgres
+from kit.sql.postgres import has_postgres, postgres
+from kit.streams.publications import PROMPT, publishing, subscribed
 
 
 @pytest.fixture(scope="module")

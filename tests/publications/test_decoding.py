@@ -2,7 +2,7 @@
 
 import psycopg
 import pytest
-from kit.publications import CREATE_SLOT, Stream, decoded, decoder_held, publishing
+from kit.streams.publications import CREATE_SLOT, Stream, decoded, decoder_held, publishing
 
 from phantomdb.logical import pgoutput
 

@@ -4,9 +4,16 @@ import time
 from contextlib import closing, contextmanager
 
 import pytest
-from kit.cluster import running_cluster, session, wait_until
-from kit.frontend import Frontend, message, query
-from kit.publications import CREATE_SLOT, Stream, decoder_held, publishing, replication, slot
+from kit.clients.frontend import Frontend, message, query
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.streams.publications import (
+    CREATE_SLOT,
+    Stream,
+    decoder_held,
+    publishing,
+    replication,
+    slot,
+)
 
 from phantomdb.logical.pgoutput import encode_feedback, parse_lsn
 

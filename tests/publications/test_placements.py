@@ -4,14 +4,14 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
-from kit.availability import command
-from kit.backups import attempt, run
-from kit.cluster import running_cluster, session, wait_until
-from kit.databases import Database
-from kit.publications import CREATE_SLOT, Stream, decoder_held, end_lsn, slot
-from kit.rebalancing import local_groups
-from kit.splits import halve
-from kit.steady import settled
+from kit.backup.backups import attempt, run
+from kit.cluster.availability import command
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.sharding.rebalancing import local_groups
+from kit.sharding.splits import halve
+from kit.sql.databases import Database
+from kit.streams.publications import CREATE_SLOT, Stream, decoder_held, end_lsn, slot
+from kit.transactions.steady import settled
 
 from phantomdb.tools.processes import COMMAND
 

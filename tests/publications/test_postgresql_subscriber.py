@@ -4,10 +4,10 @@ import random
 from contextlib import suppress
 
 import pytest
-from kit import typed_tables
-from kit.cluster import wait_until
-from kit.gauges import reset_peak_memory, resident_mib
-from kit.subscriptions import children, peak_mib
+from kit.cluster.gauges import reset_peak_memory, resident_mib
+from kit.cluster.nodes import wait_until
+from kit.sql import typed_tables
+from kit.streams.subscriptions import children, peak_mib
 from psycopg import errors
 
 pytestmark = pytest.mark.slow

@@ -1,7 +1,7 @@
 """A rewrite sends no rows, and the writes beside it are sent or refused."""
 
 import pytest
-from kit.publications import CREATE_SLOT, Stream
+from kit.streams.publications import CREATE_SLOT, Stream
 from psycopg import errors
 
 pytestmark = pytest.mark.slow

@@ -7,12 +7,14 @@ from itertools import pairwise
 
 import psycopg
 import pytest
-from kit import pg_tools
-from kit.backups import back_up, restored
-from kit.cluster import running_cluster, session, wait_until
-from kit.console import fetch
-from kit.databases import Database, fresh_database
-from kit.publications import (
+from kit.backup.backups import back_up, restored
+from kit.clients import pg_tools
+from kit.cluster.console import fetch
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.cluster.runbooks import quoted_in
+from kit.sql.databases import Database, fresh_database
+from kit.sql.postgres import postgres
+from kit.streams.publications import (
     CREATE_SLOT,
     Stream,
     decoder_held,
@@ -21,8 +23,6 @@ from kit.publications import (
     replication,
     slot,
 )
-from kit.runbooks import quoted_in
-from kit.servers import postgres
 from psycopg import errors
 
 from phantomdb.client.admin import Admin

@@ -1,5 +1,5 @@
 import pytest
-from kit.cluster import running_cluster
+from kit.cluster.nodes import running_cluster
 
 
 @pytest.fixture(scope="module")

@@ -5,11 +5,11 @@ import subprocess
 from contextlib import ExitStack, closing, contextmanager
 
 import pytest
-from kit import pg_tools
-from kit import typed_tables as typed
-from kit.backups import COMMAND_S, apply_lines, back_up, restored
-from kit.databases import Database, fresh_database
-from kit.regions import linked, wait_for
+from kit.backup.backups import COMMAND_S, apply_lines, back_up, restored
+from kit.clients import pg_tools
+from kit.sql import typed_tables as typed
+from kit.sql.databases import Database, fresh_database
+from kit.streams.regions import linked, wait_for
 
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Source

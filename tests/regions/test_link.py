@@ -8,11 +8,11 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit import resolvers
-from kit.availability import command, get
-from kit.certified import certified_cluster, made_certificates
-from kit.cluster import WAIT_S
-from kit.regions import (
+from kit.cluster.availability import command, get
+from kit.cluster.certified import certified_cluster, made_certificates
+from kit.cluster.nodes import WAIT_S
+from kit.streams import resolvers
+from kit.streams.regions import (
     conflicts,
     linked,
     refusal,

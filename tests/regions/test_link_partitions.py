@@ -1,8 +1,8 @@
 """Links of partitioned tables."""
 
 import pytest
-from kit.cluster import WAIT_S
-from kit.regions import conflicts, linked, refusal, run_sql, status, wait_equal, wait_state
+from kit.cluster.nodes import WAIT_S
+from kit.streams.regions import conflicts, linked, refusal, run_sql, status, wait_equal, wait_state
 
 pytestmark = pytest.mark.slow
 

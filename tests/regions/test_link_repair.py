@@ -6,9 +6,18 @@ from contextlib import ExitStack, contextmanager, suppress
 
 import psycopg
 import pytest
-from kit import resolvers
-from kit.cluster import session
-from kit.regions import conflicts, linked, refusal, rows, run_sql, wait_equal, wait_for, wait_state
+from kit.cluster.nodes import session
+from kit.streams import resolvers
+from kit.streams.regions import (
+    conflicts,
+    linked,
+    refusal,
+    rows,
+    run_sql,
+    wait_equal,
+    wait_for,
+    wait_state,
+)
 
 pytestmark = pytest.mark.slow
 

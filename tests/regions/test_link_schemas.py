@@ -6,9 +6,9 @@ from contextlib import contextmanager
 
 import psycopg
 import pytest
-from kit import resolvers
-from kit.cluster import WAIT_S, session
-from kit.regions import (
+from kit.cluster.nodes import WAIT_S, session
+from kit.streams import resolvers
+from kit.streams.regions import (
     conflicts,
     linked,
     refusal,

@@ -1,7 +1,7 @@
 """A trigger fires in the cluster where its row is written, and not again in the linked one."""
 
 import pytest
-from kit.regions import linked, run_sql, wait_equal
+from kit.streams.regions import linked, run_sql, wait_equal
 
 from phantomdb.server.search.indexes import versions
 

@@ -4,9 +4,9 @@ from contextlib import ExitStack, closing
 from types import SimpleNamespace
 
 import pytest
-from kit import resolvers
-from kit.databases import fresh_database
-from kit.regions import linked, wait_for
+from kit.sql.databases import fresh_database
+from kit.streams import resolvers
+from kit.streams.regions import linked, wait_for
 
 from phantomdb.client.admin import Admin
 from phantomdb.regions import setup

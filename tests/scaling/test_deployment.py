@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from kit.cluster import LOOK_S, WAIT_S, wait_until
+from kit.cluster.nodes import LOOK_S, WAIT_S, wait_until
 
 from phantomdb.base.world import Address
 from phantomdb.cli.start import start

@@ -10,15 +10,15 @@ import boto3
 import pytest
 import redis
 import yaml
-from kit.applications import eventually
-from kit.availability import get, status
-from kit.backups import back_up, restored, run
-from kit.cluster import running_cluster, session, wait_until
-from kit.kubernetes import BIN, Kubelet, control_plane, has_kubernetes
-from kit.s3 import point_at, s3_server, weed_program
-from kit.scaling import SCALE_S, Scaler, crowd, set_policy, wait_rest
-from kit.search import send
-from kit.writer import writing
+from kit.backup.backups import back_up, restored, run
+from kit.backup.s3 import point_at, s3_server, weed_program
+from kit.clients.applications import eventually
+from kit.cluster.availability import get, status
+from kit.cluster.kubernetes import BIN, Kubelet, control_plane, has_kubernetes
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.cluster.scaling import SCALE_S, Scaler, crowd, set_policy, wait_rest
+from kit.search.indexes import send
+from kit.transactions.writer import writing
 
 from phantomdb.base.errors import UsageError
 from phantomdb.tools.scaler.provider import Members, ProviderFailed

@@ -4,10 +4,10 @@ import json
 from collections.abc import Iterator
 
 import pytest
-from kit.availability import command, get, wait_decided
-from kit.cluster import running_cluster, session, wait_until
-from kit.gauges import metric
-from kit.scaling import crowd, decisions, scaler, set_policy, wait_paused, wait_plan
+from kit.cluster.availability import command, get, wait_decided
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.cluster.scaling import crowd, decisions, scaler, set_policy, wait_paused, wait_plan
 
 from phantomdb.base.errors import Refused, UsageError
 from phantomdb.client.admin import Absent, Admin

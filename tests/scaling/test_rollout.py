@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 import yaml
-from kit.applications import eventually
-from kit.kubernetes import BIN, control_plane, has_kubernetes
-from kit.scaling import Scaler
+from kit.clients.applications import eventually
+from kit.cluster.kubernetes import BIN, control_plane, has_kubernetes
+from kit.cluster.scaling import Scaler
 
 pytestmark = [
     pytest.mark.slow,

@@ -4,11 +4,10 @@ import subprocess
 import sys
 
 import pytest
-from kit.availability import command, get
-from kit.bank import open_bank
-from kit.cluster import SYSTEM_GROUP, leader_of, running_cluster
-from kit.members import wait_members
-from kit.scaling import (
+from kit.cluster.availability import command, get
+from kit.cluster.members import wait_members
+from kit.cluster.nodes import SYSTEM_GROUP, leader_of, running_cluster
+from kit.cluster.scaling import (
     decisions,
     local_scaler,
     scaler,
@@ -17,6 +16,7 @@ from kit.scaling import (
     wait_plan,
     wait_rest,
 )
+from kit.transactions.bank import open_bank
 
 from phantomdb.client.admin import Admin
 

@@ -1,8 +1,8 @@
 """Clients of the shared node and of the shared cluster, and a loaded index on the cluster."""
 
 import pytest
-from kit.opensearch import has_opensearch, opensearch
-from kit.search import client_of, corpus, load, wait_green
+from kit.search.indexes import client_of, corpus, load, wait_green
+from kit.search.opensearch import has_opensearch, opensearch
 
 
 @pytest.fixture(scope="session")

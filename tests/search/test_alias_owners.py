@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import psycopg
 import pytest
-from kit.cluster import session
-from kit.resp import login_role
-from kit.search import new_name, ok, refusal, send
+from kit.cluster.nodes import session
+from kit.redis.resp import login_role
+from kit.search.indexes import new_name, ok, refusal, send
 
 WRITES = {"is_write_index": True}
 READS = {"is_write_index": False}

@@ -2,7 +2,7 @@
 
 import pytest
 from kit import search_flights
-from kit.search import new_name, ok
+from kit.search.indexes import new_name, ok
 from kit.searching import bulk_bodies
 from kit.validation.search import doubling
 from kit.validation.sizes import SMALL

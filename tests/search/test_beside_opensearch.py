@@ -6,11 +6,15 @@ import re
 from pathlib import Path
 
 import pytest
-from kit import search_options, search_requests, search_routing, search_types, search_vectors
-from kit.opensearch import VECTOR_PLUGINS, has_opensearch, opensearch
-from kit.search import WORDS, client_of, corpus, load, ok, send
-from kit.search_corpus import BODIES, QUERIES, aggregation
-from kit.search_replies import differences
+from kit.search import field_types as search_types
+from kit.search import options as search_options
+from kit.search import requests as search_requests
+from kit.search import routing as search_routing
+from kit.search import vectors as search_vectors
+from kit.search.corpus import BODIES, QUERIES, aggregation
+from kit.search.indexes import WORDS, client_of, corpus, load, ok, send
+from kit.search.opensearch import VECTOR_PLUGINS, has_opensearch, opensearch
+from kit.search.replies import differences
 
 pytestmark = [
     pytest.mark.slow,

@@ -4,8 +4,8 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from kit.cluster import session
-from kit.search import load, send
+from kit.cluster.nodes import session
+from kit.search.indexes import load, send
 
 #: 60,001 buckets, of which all but two are empty.
 HISTOGRAM = {"histogram": {"field": "n", "interval": 1}}

@@ -4,15 +4,13 @@ from collections import defaultdict
 from contextlib import suppress
 
 import pytest
-from kit import (
-    search_corpus,
-    search_extras,
-    search_options,
-    search_requests,
-    search_types,
-    search_vectors,
-)
-from kit.search import MAPPINGS
+from kit.search import corpus as search_corpus
+from kit.search import extras as search_extras
+from kit.search import field_types as search_types
+from kit.search import options as search_options
+from kit.search import requests as search_requests
+from kit.search import vectors as search_vectors
+from kit.search.indexes import MAPPINGS
 
 from phantomdb.server.search import values
 from phantomdb.server.search.aggregations.base import Round, compile_all

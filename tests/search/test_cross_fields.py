@@ -4,7 +4,7 @@ import json
 from random import Random
 
 import pytest
-from kit.search import ids, new_name, ok, refusal, send
+from kit.search.indexes import ids, new_name, ok, refusal, send
 
 NAMES = ["will", "smith", "ann", "jones", "lee", "the", "bill", "7"]
 TEXT, ENGLISH, KEYWORD = (

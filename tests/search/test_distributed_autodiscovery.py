@@ -4,8 +4,16 @@ import threading
 import time
 
 import pytest
-from kit.cluster import running_cluster, wait_until
-from kit.search import client_of, corpus, load, replicas_by_node, search_metric, send, wait_green
+from kit.cluster.nodes import running_cluster, wait_until
+from kit.search.indexes import (
+    client_of,
+    corpus,
+    load,
+    replicas_by_node,
+    search_metric,
+    send,
+    wait_green,
+)
 
 pytestmark = pytest.mark.slow
 

@@ -13,10 +13,10 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
-from kit.cluster import SYSTEM_GROUP, leader_of, running_cluster, wait_until
-from kit.damage import index_file
-from kit.far import Between, far_places, near_places
-from kit.search import (
+from kit.cluster.damage import index_file
+from kit.cluster.far import Between, far_places, near_places
+from kit.cluster.nodes import SYSTEM_GROUP, leader_of, running_cluster, wait_until
+from kit.search.indexes import (
     client_of,
     corpus,
     ids,

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
-from kit.search import client_of, corpus, ids, load, replicas_by_node, send
+from kit.search.indexes import client_of, corpus, ids, load, replicas_by_node, send
 from opensearchpy import helpers
 
 pytestmark = pytest.mark.slow

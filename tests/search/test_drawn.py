@@ -6,9 +6,11 @@ from random import Random
 from urllib.parse import urlencode
 
 import pytest
-from kit import drawn_requests as drawn
-from kit import search_options, search_types, search_vectors
-from kit.search import corpus, load, new_name, send
+from kit.search import drawn_requests as drawn
+from kit.search import field_types as search_types
+from kit.search import options as search_options
+from kit.search import vectors as search_vectors
+from kit.search.indexes import corpus, load, new_name, send
 
 from phantomdb.server.search.query.request import PARAMETERS
 

@@ -1,8 +1,8 @@
 """Shingles, languages, `half_float`, `date_nanos` and nested sorts, over several shards."""
 
 import pytest
-from kit.search import ids, new_name, ok, refusal, wait_green
-from kit.search_extras import IN_SHOP, NOON, OFFERS, create
+from kit.search.extras import IN_SHOP, NOON, OFFERS, create
+from kit.search.indexes import ids, new_name, ok, refusal, wait_green
 
 from phantomdb.server.search.errors import SearchError
 from phantomdb.server.search.indexes.mapping import Definition

@@ -4,9 +4,9 @@ import random
 import re
 
 import pytest
-from kit import search_extras
-from kit.search import ok, send
-from kit.search_replies import differences
+from kit.search import extras as search_extras
+from kit.search.indexes import ok, send
+from kit.search.replies import differences
 
 from phantomdb.server.search.analysis.light_stemmers import LIGHT
 

@@ -7,9 +7,9 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from kit.cluster import session, wait_until
-from kit.resp import login_role
-from kit.search import ids, load, new_name, ok, refusal, send
+from kit.cluster.nodes import session, wait_until
+from kit.redis.resp import login_role
+from kit.search.indexes import ids, load, new_name, ok, refusal, send
 
 KEYWORD, LONG = {"type": "keyword"}, {"type": "long"}
 ODD = {"term": {"odd": True}}

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from kit.search import ids, new_name, ok, refusal
+from kit.search.indexes import ids, new_name, ok, refusal
 
 FIELDS = {
     "line": {"type": "match_only_text"},

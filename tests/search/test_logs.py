@@ -6,10 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import product
 
 import pytest
-from kit.cluster import running_cluster, session, wait_until
-from kit.gauges import metric
-from kit.resp import login_role
-from kit.search import cluster_setting, new_name, ok, refusal, send
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.redis.resp import login_role
+from kit.search.indexes import cluster_setting, new_name, ok, refusal, send
 
 FIELDS = {
     "at": {"type": "date"},

@@ -3,8 +3,8 @@
 from datetime import datetime
 
 import pytest
-from kit.drawn_names import INDEXES, found, loaded
-from kit.search import new_name, ok, refusal, send
+from kit.search.drawn_names import INDEXES, found, loaded
+from kit.search.indexes import new_name, ok, refusal, send
 
 EVERYWHERE = f"/{','.join(INDEXES)}/_search"
 

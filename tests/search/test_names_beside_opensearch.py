@@ -3,9 +3,9 @@
 import random
 
 import pytest
-from kit import drawn_names
-from kit.drawn_names import INDEXES, NAMES, PATTERNS, found, loaded
-from kit.search import ok, send
+from kit.search import drawn_names
+from kit.search.drawn_names import INDEXES, NAMES, PATTERNS, found, loaded
+from kit.search.indexes import ok, send
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 

@@ -5,8 +5,8 @@ import math
 import random
 
 import pytest
-from kit.cluster import wait_until
-from kit.search import ids, load, new_name, ok, refusal
+from kit.cluster.nodes import wait_until
+from kit.search.indexes import ids, load, new_name, ok, refusal
 
 SCORES = {
     "l2_norm": lambda a, b: 1 / (1 + math.dist(a, b) ** 2),

@@ -2,9 +2,9 @@
 
 import pytest
 import redis
-from kit.cluster import running_cluster, session, wait_until
-from kit.resp import client
-from kit.search import ok, refusal
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.redis.resp import client
+from kit.search.indexes import ok, refusal
 
 pytestmark = pytest.mark.slow
 

@@ -6,8 +6,8 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from kit.offline import FETCH_JARS, install, install_node_modules, install_venv
-from kit.search import cluster_setting, corpus, load, ok, send
+from kit.harness.offline import FETCH_JARS, install, install_node_modules, install_venv
+from kit.search.indexes import cluster_setting, corpus, load, ok, send
 
 pytestmark = [
     pytest.mark.slow,

@@ -1,7 +1,7 @@
 """`auto_expand_replicas` gives an index the copies that the nodes allow."""
 
 import pytest
-from kit.search import new_name, ok, refusal, wait_green
+from kit.search.indexes import new_name, ok, refusal, wait_green
 
 ONE_COPY = {"number_of_replicas": 0}
 

@@ -1,9 +1,9 @@
 """Quick checks of the details of replies that Elasticsearch's REST tests rely on.
 
-In the slow lane, OpenSearch must pass the same tests.
+In the nightly lane, OpenSearch must pass the same tests.
 """
 
-from kit.search import ids, new_name, ok, send
+from kit.search.indexes import ids, new_name, ok, send
 
 
 def test_a_star_in_filter_path_spans_one_level(server):

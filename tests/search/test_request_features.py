@@ -5,8 +5,8 @@ from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from kit.cluster import wait_until
-from kit.search import ids, load, ok, refusal, search_metric, send, wait_green
+from kit.cluster.nodes import wait_until
+from kit.search.indexes import ids, load, ok, refusal, search_metric, send, wait_green
 
 TEXT, LONG = {"type": "text"}, {"type": "long"}
 

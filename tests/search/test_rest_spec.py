@@ -5,9 +5,9 @@ import tomllib
 from pathlib import Path
 
 import pytest
-from kit.cluster import running_cluster
-from kit.opensearch import has_opensearch
-from kit.rest_spec import Suite
+from kit.cluster.nodes import running_cluster
+from kit.search.opensearch import has_opensearch
+from kit.search.rest_spec import Suite
 
 pytestmark = [
     pytest.mark.slow,

@@ -5,9 +5,9 @@ import http.client
 from contextlib import closing
 
 import pytest
-from kit.cluster import session, wait_until
-from kit.resp import login_role, without_connect
-from kit.search import load, send
+from kit.cluster.nodes import session, wait_until
+from kit.redis.resp import login_role, without_connect
+from kit.search.indexes import load, send
 
 
 @pytest.fixture(scope="module")

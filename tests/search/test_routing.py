@@ -3,11 +3,11 @@
 import base64
 
 import pytest
-from kit.backups import back_up, restored
-from kit.cluster import running_cluster, session
-from kit.resp import login_role
-from kit.search import client_of, new_name, ok, refusal, search_metric, send
-from kit.waiting import result
+from kit.backup.backups import back_up, restored
+from kit.cluster.nodes import running_cluster, session
+from kit.redis.resp import login_role
+from kit.search.indexes import client_of, new_name, ok, refusal, search_metric, send
+from kit.transactions.waiting import result
 from opensearchpy import helpers
 
 from phantomdb.core.search.routing import shard_of_text

@@ -8,9 +8,18 @@ import elasticsearch
 import elasticsearch.helpers
 import psycopg
 import pytest
-from kit.certified import certified_cluster, made_certificates
-from kit.cluster import session
-from kit.search import client_of, corpus, ids, load, new_name, search_metric, send, wait_green
+from kit.cluster.certified import certified_cluster, made_certificates
+from kit.cluster.nodes import session
+from kit.search.indexes import (
+    client_of,
+    corpus,
+    ids,
+    load,
+    new_name,
+    search_metric,
+    send,
+    wait_green,
+)
 from opensearchpy import ConflictError, NotFoundError, RequestError, helpers
 
 from phantomdb.server.node.world import RealWorld

@@ -3,8 +3,8 @@
 from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
-from kit.cluster import running_cluster, session, wait_until
-from kit.search import new_name, ok, refusal, send
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.search.indexes import new_name, ok, refusal, send
 
 from phantomdb.base.own_schemas import LINK_SETTING
 

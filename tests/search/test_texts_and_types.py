@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from kit import search_types
-from kit.search import ids, new_name, ok, refusal, send
-from kit.search_types import KEYWORD, TEXT
+from kit.search import field_types as search_types
+from kit.search.field_types import KEYWORD, TEXT
+from kit.search.indexes import ids, new_name, ok, refusal, send
 
 
 @pytest.fixture(scope="module")

@@ -5,8 +5,8 @@ import random
 from contextlib import contextmanager
 
 import pytest
-from kit.drawn_names import found
-from kit.search import ok, send
+from kit.search.drawn_names import found
+from kit.search.indexes import ok, send
 
 from phantomdb.server.search.dates import date_format, zone_of
 

@@ -11,11 +11,11 @@ from pathlib import Path
 import psycopg
 import pytest
 from click.testing import CliRunner
-from kit.availability import settled
-from kit.backups import attempt
-from kit.certified import Made, certified_cluster, made_certificates
-from kit.cluster import wait_until
-from kit.console import fetch
+from kit.backup.backups import attempt
+from kit.cluster.availability import settled
+from kit.cluster.certified import Made, certified_cluster, made_certificates
+from kit.cluster.console import fetch
+from kit.cluster.nodes import wait_until
 
 from phantomdb.cli import main
 from phantomdb.client.admin import Admin

@@ -15,16 +15,16 @@ import asyncpg
 import psycopg
 import pytest
 from cryptography import x509
-from kit.certified import (
+from kit.clients.frontend import Frontend, query, startup
+from kit.cluster.certified import (
     Made,
     add_roles,
     certified_cluster,
     certified_nodes,
     made_certificates,
 )
-from kit.cluster import wait_ready, wait_until
-from kit.frontend import Frontend, query, startup
-from kit.gauges import answer_of
+from kit.cluster.gauges import answer_of
+from kit.cluster.nodes import wait_ready, wait_until
 from psycopg.rows import TupleRow
 
 from phantomdb.tools.processes import COMMAND, NodeProcess

@@ -16,7 +16,7 @@ from typing import Self
 
 import cbor2
 import pytest
-from kit.cluster import (
+from kit.cluster.nodes import (
     LOOK_S,
     ROWS_GROUP,
     SYSTEM_GROUP,
@@ -26,8 +26,8 @@ from kit.cluster import (
     wait_ready,
     wait_until,
 )
-from kit.peers import Founding, Peer, frame
-from kit.steady import settled
+from kit.cluster.peers import Founding, Peer, frame
+from kit.transactions.steady import settled
 
 from phantomdb.base.world import Address
 from phantomdb.client import view

@@ -17,10 +17,10 @@ from pathlib import Path
 import psycopg
 import pytest
 import redis
-from kit.certified import Made, certified_cluster, made_certificates
-from kit.cluster import wait_until
-from kit.console import PAGES
-from kit.members import listed
+from kit.cluster.certified import Made, certified_cluster, made_certificates
+from kit.cluster.console import PAGES
+from kit.cluster.members import listed
+from kit.cluster.nodes import wait_until
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 

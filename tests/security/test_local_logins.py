@@ -7,9 +7,9 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.availability import command
-from kit.certified import certified_cluster, certified_nodes, made_certificates
-from kit.cluster import wait_until
+from kit.cluster.availability import command
+from kit.cluster.certified import certified_cluster, certified_nodes, made_certificates
+from kit.cluster.nodes import wait_until
 
 from phantomdb.client import view
 from phantomdb.server.node.world import RealWorld

@@ -12,8 +12,8 @@ from typing import Any
 import asyncpg
 import psycopg
 import pytest
-from kit.certified import Made, certified_cluster, made_certificates
-from kit.frontend import startup
+from kit.clients.frontend import startup
+from kit.cluster.certified import Made, certified_cluster, made_certificates
 from psycopg.rows import TupleRow
 
 from phantomdb.tools.processes import NodeProcess

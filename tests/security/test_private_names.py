@@ -6,10 +6,10 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.applications import eventually
-from kit.availability import settled
-from kit.certified import certified_cluster, made_certificates
-from kit.runbooks import quoted_in
+from kit.clients.applications import eventually
+from kit.cluster.availability import settled
+from kit.cluster.certified import certified_cluster, made_certificates
+from kit.cluster.runbooks import quoted_in
 
 from phantomdb.client.admin import Admin
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import psycopg
 import pytest
-from kit.cluster import wait_until
+from kit.cluster.nodes import wait_until
 from psycopg.errors import InsufficientPrivilege
 from psycopg.rows import TupleRow
 

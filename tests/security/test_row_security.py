@@ -2,8 +2,8 @@
 
 import psycopg
 import pytest
-from kit.databases import Database, fresh_database
-from kit.gauges import metric
+from kit.cluster.gauges import metric
+from kit.sql.databases import Database, fresh_database
 
 SCHEMA = """
 CREATE ROLE sec_app; CREATE ROLE sec_auditors;

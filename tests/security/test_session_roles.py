@@ -7,9 +7,9 @@ from contextlib import ExitStack
 
 import psycopg
 import pytest
-from kit.cluster import session
-from kit.servers import has_postgres, postgres
-from kit.waiting import blocked, result
+from kit.cluster.nodes import session
+from kit.sql.postgres import has_postgres, postgres
+from kit.transactions.waiting import blocked, result
 
 ROLES = "open_ada, open_former, open_team, open_other"
 SECRETS = "SELECT count(*) > 0 FROM pg_authid"

@@ -3,10 +3,10 @@
 from uuid import uuid4
 
 import pytest
-from kit.cluster import running_cluster, session
-from kit.databases import Database, fresh_database
-from kit.rebalancing import run
-from kit.waiting import blocked, result
+from kit.cluster.nodes import running_cluster, session
+from kit.sharding.rebalancing import run
+from kit.sql.databases import Database, fresh_database
+from kit.transactions.waiting import blocked, result
 
 PLACED = """
     SELECT string_agg(table_name::text, ' ' ORDER BY table_name::text)

@@ -4,8 +4,8 @@ import subprocess
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster
-from kit.databases import Database, fresh_database
+from kit.cluster.nodes import running_cluster
+from kit.sql.databases import Database, fresh_database
 
 SHAPE = """SELECT citus_table_type, distribution_column, shard_count FROM citus_tables
            WHERE table_name = %s::regclass"""

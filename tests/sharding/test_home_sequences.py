@@ -1,8 +1,8 @@
 """Sequences live in the home of their schema, and move with it."""
 
 import pytest
-from kit.databases import fresh_database
-from kit.waiting import blocked, result
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import blocked, result
 
 MOVE = "SELECT citus_schema_undistribute('one')"
 

@@ -3,10 +3,10 @@
 from uuid import uuid4
 
 import pytest
-from kit.cluster import running_cluster, session
-from kit.databases import fresh_database
-from kit.gauges import metric
-from kit.waiting import blocked, result
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, session
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import blocked, result
 
 SHOP = """
     CREATE TABLE shop.people (id int PRIMARY KEY, email text UNIQUE);

@@ -3,12 +3,12 @@
 import os
 
 import pytest
-from kit.availability import command
-from kit.cluster import LOOK_S, ROWS_GROUP, running_cluster, session, wait_until
-from kit.console import fetch
-from kit.rebalancing import wait_moved
-from kit.spread import distribute, shard_of, wait_spread
-from kit.steady import settled
+from kit.cluster.availability import command
+from kit.cluster.console import fetch
+from kit.cluster.nodes import LOOK_S, ROWS_GROUP, running_cluster, session, wait_until
+from kit.sharding.rebalancing import wait_moved
+from kit.sharding.spread import distribute, shard_of, wait_spread
+from kit.transactions.steady import settled
 
 from phantomdb.client import view
 from phantomdb.tools.processes import COMMAND

@@ -3,11 +3,11 @@
 import time
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 from kit.cpu import used_s
-from kit.gauges import metric
-from kit.spread import wait_spread
-from kit.waiting import result
+from kit.sharding.spread import wait_spread
+from kit.transactions.waiting import result
 
 TABLES, SHARDS = 4, 256
 IDLE_S = 10

@@ -1,12 +1,12 @@
 """Small statements ask only the shards that they need, however many there are."""
 
 import pytest
-from kit.cluster import running_cluster, session
-from kit.gauges import metric
-from kit.marks import slow_except
-from kit.spread import distribute
-from kit.steady import settled
-from kit.waiting import blocked, connections, result
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, session
+from kit.harness.marks import slow_except
+from kit.sharding.spread import distribute
+from kit.transactions.steady import settled
+from kit.transactions.waiting import blocked, connections, result
 
 PEOPLE = 3000
 RUNS = 10

@@ -6,10 +6,9 @@ from contextlib import closing
 
 import psycopg
 import pytest
-from kit.cluster import wait_until
-from kit.databases import fresh_database
-from kit.gauges import metric
-from kit.plans import (
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import wait_until
+from kit.sharding.plans import (
     DISTRIBUTE_TENANTS,
     STRATEGIES,
     TENANTS,
@@ -17,8 +16,9 @@ from kit.plans import (
     placements,
     planned_and_spanning,
 )
-from kit.plans import strategies as strategies_of
-from kit.spread import shard_of, wait_spread
+from kit.sharding.plans import strategies as strategies_of
+from kit.sharding.spread import shard_of, wait_spread
+from kit.sql.databases import fresh_database
 from psycopg import errors
 
 #: Each task joins its rows with a series that would take hours.

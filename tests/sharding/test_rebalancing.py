@@ -4,11 +4,18 @@ import json
 
 import psycopg
 import pytest
-from kit.availability import command, get, settled, wait_decided
-from kit.cluster import running_cluster, session, wait_until
-from kit.databases import fresh_database
-from kit.rebalancing import copies, local_groups, run, wait_moved, wait_no_strays, wait_status
-from kit.waiting import result
+from kit.cluster.availability import command, get, settled, wait_decided
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.sharding.rebalancing import (
+    copies,
+    local_groups,
+    run,
+    wait_moved,
+    wait_no_strays,
+    wait_status,
+)
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import result
 
 from phantomdb.client.admin import Admin
 

@@ -5,10 +5,10 @@ from collections import Counter
 
 import psycopg
 import pytest
-from kit import spread
-from kit.availability import command, get, settled, switch
-from kit.cluster import LOOK_S, running_cluster, session, wait_until
-from kit.gauges import metric
+from kit.cluster.availability import command, get, settled, switch
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import LOOK_S, running_cluster, session, wait_until
+from kit.sharding import spread
 
 from phantomdb.client import view
 

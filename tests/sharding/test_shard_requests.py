@@ -7,11 +7,11 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import count
 
 import pytest
-from kit.availability import get
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
-from kit.gauges import metric
-from kit.spread import start_shard_groups, wait_spread
-from kit.waiting import result
+from kit.cluster.availability import get
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
+from kit.sharding.spread import start_shard_groups, wait_spread
+from kit.transactions.waiting import result
 
 pytestmark = pytest.mark.slow
 

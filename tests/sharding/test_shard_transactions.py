@@ -6,9 +6,9 @@ from itertools import pairwise, permutations
 
 import psycopg
 import pytest
-from kit.cluster import wait_until
-from kit.gauges import metric
-from kit.waiting import blocked, connections, result
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import wait_until
+from kit.transactions.waiting import blocked, connections, result
 
 ACCOUNTS = 16
 TOTAL = [(100 * ACCOUNTS,)]

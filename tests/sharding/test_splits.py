@@ -2,11 +2,11 @@
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session, wait_until
-from kit.damage import verify
-from kit.databases import fresh_database
-from kit.splits import SPLIT, halve, halving
-from kit.waiting import blocked, result
+from kit.cluster.damage import verify
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.sharding.splits import SPLIT, halve, halving
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import blocked, result
 
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Source

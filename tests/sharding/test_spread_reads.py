@@ -3,10 +3,10 @@
 from contextlib import contextmanager
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster
-from kit.gauges import metric
-from kit.spread import distribute, wait_spread
-from kit.waiting import connections, result
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster
+from kit.sharding.spread import distribute, wait_spread
+from kit.transactions.waiting import connections, result
 
 from phantomdb.tools.processes import COMMAND
 

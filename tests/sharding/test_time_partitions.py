@@ -1,8 +1,8 @@
 """Citus's routines that create and drop partitions by time."""
 
 import pytest
-from kit.databases import fresh_database
-from kit.waiting import blocked, result
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import blocked, result
 
 TABLE = "CREATE TABLE t (k int, at {}, PRIMARY KEY (k, at)) PARTITION BY RANGE (at)"
 MONTHS = "SELECT create_time_partitions('t', '1 month', '2024-04-01', '2024-01-15')"

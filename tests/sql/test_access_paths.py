@@ -6,10 +6,10 @@ from contextlib import nullcontext
 
 import pytest
 from asyncpg.introspection import INTRO_LOOKUP_TYPES
-from kit.cluster import running_cluster, session
-from kit.databases import fresh_database
-from kit.gauges import metric
-from kit.waiting import blocked, result
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, session
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import blocked, result
 from psycopg.errors import SerializationFailure
 
 KEYS_READ = "phantomdb_keys_read_total"

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import psycopg
 import pytest
-from kit.cluster import session
+from kit.cluster.nodes import session
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

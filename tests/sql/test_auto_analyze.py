@@ -1,11 +1,11 @@
 """ANALYZE runs by itself after enough changes, and plans follow it."""
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.databases import fresh_database
-from kit.gauges import metric
-from kit.spread import distribute
-from kit.steady import settled
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.sharding.spread import distribute
+from kit.sql.databases import fresh_database
+from kit.transactions.steady import settled
 
 from phantomdb.tools.processes import COMMAND
 

@@ -1,8 +1,8 @@
 """The PL/pgSQL compiler refuses the bodies that PostgreSQL 15 refuses, and no others."""
 
 import pytest
-from kit.bodies import EVERYTHING, KINDS, invalid_bodies, mutations
-from kit.frontend import Frontend
+from kit.clients.frontend import Frontend
+from kit.sql.bodies import EVERYTHING, KINDS, invalid_bodies, mutations
 
 from phantomdb.control.routines import CompileError, compile_body
 

@@ -9,11 +9,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from kit.databases import Database, fresh_database
-from kit.gauges import metric
-from kit.loading import copy_in
-from kit.marks import slow_except
-from kit.waiting import result
+from kit.cluster.gauges import metric
+from kit.harness.marks import slow_except
+from kit.sql.databases import Database, fresh_database
+from kit.sql.loading import copy_in
+from kit.transactions.waiting import result
 from psycopg import errors
 
 ROLE = "counted_reader"

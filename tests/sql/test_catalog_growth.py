@@ -4,9 +4,9 @@ from functools import partial
 
 import pytest
 import sqlalchemy as sa
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster
-from kit.databases import fresh_database
-from kit.gauges import metric
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster
+from kit.sql.databases import fresh_database
 
 SIZES = [(2, 20), pytest.param((100, 5_000), marks=pytest.mark.slow)]
 SUBJECT = """CREATE TABLE subject (

@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 import pytest
-from kit.shop import shop
+from kit.sql.shop import shop
 from psycopg.errors import FeatureNotSupported
 from psycopg.sql import quote
 

@@ -1,8 +1,8 @@
 """As in PostgreSQL, a locking cursor skips the rows that its own transaction has changed."""
 
 import pytest
-from kit.databases import fresh_database
-from kit.frontend import SYNC, Frontend, bind, execute, parse
+from kit.clients.frontend import SYNC, Frontend, bind, execute, parse
+from kit.sql.databases import fresh_database
 
 SCHEMA = """
 CREATE TABLE t (k int PRIMARY KEY, v int);

@@ -1,8 +1,8 @@
 """PostgreSQL has the names that we claim, and the nightly lane reports any that it has gained."""
 
 import pytest
-from kit.claimed import CLAIMED
-from kit.frontend import Frontend
+from kit.clients.frontend import Frontend
+from kit.sql.claimed import CLAIMED
 
 #: Lists the names of each kind, in the first column.
 LISTS = {

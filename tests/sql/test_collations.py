@@ -7,8 +7,8 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.databases import fresh_database
-from kit.servers import POSTGRES_BIN
+from kit.sql.databases import fresh_database
+from kit.sql.postgres import POSTGRES_BIN
 
 ANY_CASE = """CREATE COLLATION any_case
     (provider = icu, locale = 'und-u-ks-level2', deterministic = false)"""

@@ -1,8 +1,8 @@
 """An argument that a shared thread computes has a budget, so that other sessions go on."""
 
 import pytest
-from kit.databases import Database
-from kit.waiting import result
+from kit.sql.databases import Database
+from kit.transactions.waiting import result
 
 COSTLY = "(repeat('a', 600000) LIKE '%' || repeat('a_', 4000) || 'b%')"
 

@@ -8,9 +8,9 @@ import os
 from functools import partial
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of
-from kit.frontend import SYNC, Answer, Frontend, bind, describe, execute, parse
-from kit.steady import settled, undisturbed
+from kit.clients.frontend import SYNC, Answer, Frontend, bind, describe, execute, parse
+from kit.cluster.nodes import ROWS_GROUP, leader_of
+from kit.transactions.steady import settled, undisturbed
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

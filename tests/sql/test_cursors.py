@@ -4,7 +4,7 @@ from typing import Any
 
 import psycopg
 import pytest
-from kit.frontend import SYNC, Frontend, bind, execute, parse
+from kit.clients.frontend import SYNC, Frontend, bind, execute, parse
 
 from phantomdb.tools.processes import NodeProcess
 

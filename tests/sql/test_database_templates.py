@@ -6,9 +6,9 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.databases import Database, fresh_database
-from kit.pg_tools import dump
-from kit.sqlfile import assert_same_answers, statements
+from kit.clients.pg_tools import dump
+from kit.sql.databases import Database, fresh_database
+from kit.sql.sqlfile import assert_same_answers, statements
 
 FILES = Path(__file__).with_name("template")
 CONTENTS = (FILES / "contents.sql").read_text().split(";\n")

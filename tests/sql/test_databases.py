@@ -7,7 +7,7 @@ from typing import Any
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, wait_until
+from kit.cluster.nodes import running_cluster, wait_until
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

@@ -4,8 +4,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, wait_until
-from kit.databases import fresh_database
+from kit.cluster.nodes import ROWS_GROUP, leader_of, wait_until
+from kit.sql.databases import fresh_database
 
 
 @pytest.fixture

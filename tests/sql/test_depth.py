@@ -10,9 +10,9 @@ from collections.abc import Iterator
 
 import psycopg
 import pytest
-from kit.cluster import session
-from kit.frontend import Frontend
-from kit.steady import settled, undisturbed
+from kit.clients.frontend import Frontend
+from kit.cluster.nodes import session
+from kit.transactions.steady import settled, undisturbed
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

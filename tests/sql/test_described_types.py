@@ -4,8 +4,8 @@ import asyncio
 
 import asyncpg
 import pytest
-from kit.databases import fresh_database
-from kit.frontend import Frontend
+from kit.clients.frontend import Frontend
+from kit.sql.databases import fresh_database
 
 SCHEMA = """
     CREATE DOMAIN positive AS int CHECK (VALUE > 0);

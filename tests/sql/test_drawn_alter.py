@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import psycopg
 import pytest
-from kit.databases import Connection, fresh_database
+from kit.sql.databases import Connection, fresh_database
 
 from phantomdb.tools.processes import NodeProcess
 

@@ -3,8 +3,8 @@
 import random
 
 import pytest
-from kit.frontend import Frontend
-from kit.sqlfile import compare
+from kit.clients.frontend import Frontend
+from kit.sql.sqlfile import compare
 
 COUNTS = (0, 1, 1, 2, 5, 1023, 1024, 1025, 2048, 3000)
 

@@ -5,9 +5,9 @@ from random import Random
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of
-from kit.databases import Database
-from kit.waiting import result
+from kit.cluster.nodes import ROWS_GROUP, leader_of
+from kit.sql.databases import Database
+from kit.transactions.waiting import result
 
 TEMPLATES = int(os.environ.get("PHANTOM_TEMPLATES", "200"))
 TEXT = [" ", "-", ":", "é", '"at "', r"\"", r'"a\"b"']

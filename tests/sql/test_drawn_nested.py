@@ -4,9 +4,9 @@ import os
 from collections.abc import Iterator
 
 import pytest
-from kit.drawn_nested import CHAIN, PAIRS, Chains, Queries
-from kit.frontend import Frontend
-from kit.sqlfile import compare
+from kit.clients.frontend import Frontend
+from kit.sql.drawn_nested import CHAIN, PAIRS, Chains, Queries
+from kit.sql.sqlfile import compare
 
 from phantomdb.tools.processes import NodeProcess
 

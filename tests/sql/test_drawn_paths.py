@@ -4,9 +4,9 @@ import os
 import re
 
 import pytest
-from kit.databases import fresh_database
-from kit.drawn_paths import ROWS, SKEW, Paths
-from kit.spread import distribute
+from kit.sharding.spread import distribute
+from kit.sql.databases import fresh_database
+from kit.sql.drawn_paths import ROWS, SKEW, Paths
 
 FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "0"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("PHANTOM_SEEDS", "30")))

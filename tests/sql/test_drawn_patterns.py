@@ -5,8 +5,8 @@ from random import Random
 
 import psycopg
 import pytest
-from kit.databases import Database
-from kit.waiting import result
+from kit.sql.databases import Database
+from kit.transactions.waiting import result
 
 PATTERNS = int(os.environ.get("PHANTOM_PATTERNS", "400"))
 CHARACTERS = ["a", "a", "b", "ab", "é", ".", "[ab]", "[^a]"]

@@ -4,9 +4,9 @@ import os
 from collections import Counter
 
 import pytest
-from kit.databases import fresh_database
-from kit.drawn_plans import SCHEMA, Queries
-from kit.plans import is_same_answer, planned_and_spanning, strategies
+from kit.sharding.plans import is_same_answer, planned_and_spanning, strategies
+from kit.sql.databases import fresh_database
+from kit.sql.drawn_plans import SCHEMA, Queries
 
 STATEMENTS = 50
 FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "0"))

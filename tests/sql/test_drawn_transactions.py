@@ -1,8 +1,8 @@
 """Random transactions of two or three sessions behave the same on PostgreSQL 15 and PhantomDB.
 
-`kit/drawn_transactions.py` generates them, and `kit/interleaving.py` runs and compares them. A
-failure names its seed, and shows the shortest script found that still differs, in the way of
-`test_interleaved.py`. To look at more of them:
+`kit/transactions/drawn_transactions.py` generates them, and `kit/transactions/interleaving.py` runs
+and compares them. A failure names its seed, and shows the shortest script found that still differs,
+in the way of `test_interleaved.py`. To look at more of them:
 
     PHANTOM_SEEDS=5000 PHANTOM_FIRST_SEED=1000 pytest tests/sql/test_drawn_transactions.py
 """
@@ -12,9 +12,9 @@ from collections import Counter
 from dataclasses import replace
 
 import pytest
-from kit.drawn_transactions import Generator
-from kit.interleaving import Differs, Ended, Script, run
-from kit.marks import slow_except
+from kit.harness.marks import slow_except
+from kit.transactions.drawn_transactions import Generator
+from kit.transactions.interleaving import Differs, Ended, Script, run
 
 from phantomdb.tools.processes import NodeProcess
 

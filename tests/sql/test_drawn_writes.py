@@ -11,10 +11,10 @@ from contextlib import ExitStack
 
 import psycopg
 import pytest
-from kit.databases import Database, fresh_database
-from kit.drawn_writes import ROLE, TABLES, Generator
-from kit.marks import slow_except
-from kit.spread import distribute
+from kit.harness.marks import slow_except
+from kit.sharding.spread import distribute
+from kit.sql.databases import Database, fresh_database
+from kit.sql.drawn_writes import ROLE, TABLES, Generator
 
 FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "0"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("PHANTOM_SEEDS", "20")))

@@ -1,8 +1,8 @@
 """The calls that decide a locking cursor's rows have PostgreSQL's effects, or the cursor fails."""
 
 import pytest
-from kit.databases import fresh_database
-from kit.frontend import SYNC, Frontend, bind, execute, parse
+from kit.clients.frontend import SYNC, Frontend, bind, execute, parse
+from kit.sql.databases import fresh_database
 from psycopg.errors import FeatureNotSupported
 
 FILL = "INSERT INTO t SELECT g, 0, g FROM generate_series(1, 20) g"

@@ -4,7 +4,7 @@ PostgreSQL moves some of these conditions itself, so the reference is the query 
 """
 
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 
 #: Two equal values of each type, and a condition that only the second passes.
 PAIRS = {

@@ -1,8 +1,8 @@
 """A semi or anti join looks up only one row for each key."""
 
 import pytest
-from kit.databases import fresh_database
-from kit.gauges import metric
+from kit.cluster.gauges import metric
+from kit.sql.databases import fresh_database
 
 TABLES = """
 CREATE TABLE customer (id int PRIMARY KEY);

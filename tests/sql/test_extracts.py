@@ -8,7 +8,7 @@ import os
 from pathlib import Path
 
 import pytest
-from kit.frontend import Frontend
+from kit.clients.frontend import Frontend
 
 FOLDER = Path(__file__).parents[2] / "rust_core/sql/values/types/src/postgres"
 TYPE_NAME = r"(SELECT regexp_replace(typname, '^_(.*)', '\1[]') FROM pg_type WHERE oid = {})"

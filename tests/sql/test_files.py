@@ -6,18 +6,18 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster
-from kit.cold import cold_node
-from kit.databases import fresh_database
-from kit.disguises import DISGUISES, ColdCache, Disguise, pinned_differences
-from kit.distributing import Distributor, Splitter, exceptions
-from kit.frontend import Frontend
-from kit.gauges import metric
-from kit.marks import slow_except
-from kit.rebalancing import local_groups
-from kit.rebalancing import run as run_command
-from kit.servers import postgres
-from kit.sqlfile import brief, compare, differences, statements
+from kit.clients.frontend import Frontend
+from kit.cluster.cold import cold_node
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster
+from kit.harness.marks import slow_except
+from kit.sharding.rebalancing import local_groups
+from kit.sharding.rebalancing import run as run_command
+from kit.sql.databases import fresh_database
+from kit.sql.disguises import DISGUISES, ColdCache, Disguise, pinned_differences
+from kit.sql.distributing import Distributor, Splitter, exceptions
+from kit.sql.postgres import postgres
+from kit.sql.sqlfile import brief, compare, differences, statements
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

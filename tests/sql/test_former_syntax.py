@@ -5,7 +5,7 @@
 
 import psycopg
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 
 FORMS = {
     "42601": "(1, 2) = (SELECT ROW(1, 2))",

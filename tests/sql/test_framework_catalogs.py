@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import psycopg
 import pytest
-from kit.databases import Connection, Database, fresh_database
+from kit.sql.databases import Connection, Database, fresh_database
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

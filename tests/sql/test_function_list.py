@@ -5,8 +5,8 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 import pytest
-from kit.databases import Database
-from kit.frontend import Frontend
+from kit.clients.frontend import Frontend
+from kit.sql.databases import Database
 
 ABSENT = tomllib.loads(Path(__file__).with_name("absent_functions.toml").read_text())
 #: Leaves out the functions that only the server can call, and those behind operators.

@@ -9,8 +9,8 @@ import random
 from collections.abc import Callable
 
 import pytest
-from kit.frontend import Answer, Frontend
-from kit.sqlfile import compare
+from kit.clients.frontend import Answer, Frontend
+from kit.sql.sqlfile import compare
 
 from phantomdb.tools.processes import NodeProcess
 

@@ -2,8 +2,8 @@
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session
-from kit.layouts import LAYOUTS, layout_of
+from kit.cluster.nodes import running_cluster, session
+from kit.sql.layouts import LAYOUTS, layout_of
 
 BLOCK = "DO $$ BEGIN {}; EXCEPTION WHEN {} THEN NULL; END $$"
 #: Statements that PostgreSQL runs, and that the binder, a leader or the control plane refuses.

@@ -8,9 +8,9 @@ and `<` reads its answer.
 from contextlib import ExitStack
 
 import pytest
-from kit import interleaving
-from kit.frontend import Answer, query
-from kit.sqlfile import compare
+from kit.clients.frontend import Answer, query
+from kit.sql.sqlfile import compare
+from kit.transactions import interleaving
 
 SETUP = (
     "CREATE TABLE pair (k int PRIMARY KEY, v int NOT NULL)",

@@ -3,9 +3,9 @@
 from contextlib import ExitStack
 
 import pytest
-from kit.databases import fresh_database
-from kit.sqlfile import assert_same_answers
-from kit.waiting import result
+from kit.sql.databases import fresh_database
+from kit.sql.sqlfile import assert_same_answers
+from kit.transactions.waiting import result
 
 FAMILY = """
     CREATE TABLE parent (id int PRIMARY KEY);

@@ -1,8 +1,8 @@
 """A query that reads no outer value scans its table once, not once for each outer row."""
 
 import pytest
-from kit.databases import fresh_database
-from kit.gauges import metric
+from kit.cluster.gauges import metric
+from kit.sql.databases import fresh_database
 
 ROWS = 500
 TABLE = f"""

@@ -6,11 +6,11 @@ import subprocess
 
 import psycopg
 import pytest
-from kit.backups import back_up, restored
-from kit.databases import Database, fresh_database
-from kit.drawn_documents import COLUMNS, INDEXES, OVERFLOWING, Documents
-from kit.marks import slow_except
-from kit.spread import distribute
+from kit.backup.backups import back_up, restored
+from kit.harness.marks import slow_except
+from kit.sharding.spread import distribute
+from kit.sql.databases import Database, fresh_database
+from kit.sql.drawn_documents import COLUMNS, INDEXES, OVERFLOWING, Documents
 
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))
 EXTENSIONS = "CREATE EXTENSION pg_trgm; CREATE EXTENSION btree_gin"

@@ -3,10 +3,10 @@
 from contextlib import ExitStack
 
 import pytest
-from kit.databases import Database, fresh_database
-from kit.frontend import Frontend
-from kit.marks import slow_except
-from kit.sqlfile import assert_same_answers
+from kit.clients.frontend import Frontend
+from kit.harness.marks import slow_except
+from kit.sql.databases import Database, fresh_database
+from kit.sql.sqlfile import assert_same_answers
 
 SCHEMA = """
     GRANT CREATE ON SCHEMA public TO keeper;

@@ -9,11 +9,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from kit.cluster import COMMAND, running_cluster
-from kit.databases import fresh_database
-from kit.gauges import metric
-from kit.short_queries import WARM_UP_RUNS
-from kit.spread import distribute, start_shard_groups
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import COMMAND, running_cluster
+from kit.sharding.spread import distribute, start_shard_groups
+from kit.sql.databases import fresh_database
+from kit.sql.short_queries import WARM_UP_RUNS
 
 CORPUS = Path(__file__).with_name("keys_read")
 AUTHORS = ("django", "sqlalchemy", "active_record", "queues")

@@ -3,8 +3,8 @@
 from contextlib import ExitStack
 
 import pytest
-from kit.databases import Database, fresh_database
-from kit.waiting import blocked, result
+from kit.sql.databases import Database, fresh_database
+from kit.transactions.waiting import blocked, result
 
 LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
 OWNERS = "SELECT oid, lomowner::regrole::text FROM pg_largeobject_metadata ORDER BY 1"

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.backups import back_up, restored
-from kit.cluster import running_cluster, session
-from kit.databases import Database, fresh_database
-from kit.frontend import Frontend, message
-from kit.pg_tools import dump
-from kit.sqlfile import ask, compare, statements
-from kit.waiting import result
+from kit.backup.backups import back_up, restored
+from kit.clients.frontend import Frontend, message
+from kit.clients.pg_tools import dump
+from kit.cluster.nodes import running_cluster, session
+from kit.sql.databases import Database, fresh_database
+from kit.sql.sqlfile import ask, compare, statements
+from kit.transactions.waiting import result
 
 FUNCTIONS = Path(__file__).parent / "large_objects" / "functions.sql"
 CONTENTS = "SELECT oid, lo_get(oid) FROM pg_largeobject_metadata ORDER BY 1"

@@ -1,9 +1,9 @@
 """The functions of PostgreSQL 16 to 18 have the results of 18, and give way to users' own."""
 
 import pytest
-from kit.databases import fresh_database
-from kit.frontend import Frontend
-from kit.servers import postgres_programs, postgres_server
+from kit.clients.frontend import Frontend
+from kit.sql.databases import fresh_database
+from kit.sql.postgres import postgres_programs, postgres_server
 
 ARRAYS = "(VALUES ('{}'::int[]), ('[0:3]={3,NULL,1,2}'), ('{{2,1},{1,NULL},{1,5}}')) v (a)"
 MANY = "generate_series(1, 3000) n"

@@ -9,10 +9,10 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from kit.databases import fresh_database
-from kit.frontend import Frontend
-from kit.servers import is_postgres_before
-from kit.sqlfile import brief, statements
+from kit.clients.frontend import Frontend
+from kit.sql.databases import fresh_database
+from kit.sql.postgres import is_postgres_before
+from kit.sql.sqlfile import brief, statements
 
 FILES = sorted(Path(__file__).with_name("later_releases").glob("*.sql"))
 

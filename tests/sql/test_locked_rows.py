@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 import pytest
-from kit.frontend import Frontend
+from kit.clients.frontend import Frontend
 
 from phantomdb.tools.processes import NodeProcess
 

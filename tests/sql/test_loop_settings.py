@@ -1,7 +1,7 @@
 """A FOR loop whose body changes a setting has PostgreSQL's rows, or is refused."""
 
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 from psycopg.errors import FeatureNotSupported, InsufficientPrivilege
 
 SCHEMA = """

@@ -6,8 +6,8 @@ The oracle is older, so the results of version 17 are written out.
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from kit.layouts import LAYOUTS, layout_of
-from kit.waiting import blocked, connections, result
+from kit.sql.layouts import LAYOUTS, layout_of
+from kit.transactions.waiting import blocked, connections, result
 
 PLAIN = "CREATE TABLE stock (id int PRIMARY KEY, n int)"
 PARTITIONED = f"""{PLAIN} PARTITION BY RANGE (id);

@@ -7,7 +7,7 @@ never that of another session, which had prepared the same text before.
 from collections.abc import Iterator
 
 import pytest
-from kit.frontend import SYNC, TEXT, Frontend, bind, execute, parse, query
+from kit.clients.frontend import SYNC, TEXT, Frontend, bind, execute, parse, query
 
 from phantomdb.tools.processes import NodeProcess
 

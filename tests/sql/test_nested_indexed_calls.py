@@ -1,7 +1,7 @@
 """An index stays right while the functions that its own function calls are changed."""
 
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 from psycopg import errors
 
 INNER = "FUNCTION inner_key(x {}) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN {}; END'"

@@ -4,12 +4,12 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from kit.cluster import running_cluster
-from kit.databases import Database, fresh_database
-from kit.frontend import Frontend
-from kit.servers import postgres_programs, postgres_server
-from kit.sqlfile import statements
-from kit.waiting import result
+from kit.clients.frontend import Frontend
+from kit.cluster.nodes import running_cluster
+from kit.sql.databases import Database, fresh_database
+from kit.sql.postgres import postgres_programs, postgres_server
+from kit.sql.sqlfile import statements
+from kit.transactions.waiting import result
 
 pytestmark = pytest.mark.slow
 

@@ -7,9 +7,9 @@ its code.
 from collections.abc import Iterator
 
 import pytest
-from kit.claimed import CLAIMED
-from kit.frontend import Frontend
-from kit.marks import slow_except
+from kit.clients.frontend import Frontend
+from kit.harness.marks import slow_except
+from kit.sql.claimed import CLAIMED
 
 from phantomdb.tools.processes import NodeProcess
 

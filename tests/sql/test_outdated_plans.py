@@ -1,8 +1,8 @@
 """The plans of altered tables leave a node's memory long before its caches are full."""
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
-from kit.gauges import resident_mib
+from kit.cluster.gauges import resident_mib
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
 
 VALUES = ", ".join(f"sum(v * {n} + k)" for n in range(40))
 

@@ -2,8 +2,8 @@
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session
-from kit.gauges import MIB, metric, resident_mib
+from kit.cluster.gauges import MIB, metric, resident_mib
+from kit.cluster.nodes import running_cluster, session
 
 LIMIT_MIB = 64
 ONES = ",".join(["1"] * 100_000)

@@ -1,9 +1,9 @@
 """A statement's work depends on the partitions that it needs, not on the others."""
 
 import pytest
-from kit.databases import fresh_database
-from kit.gauges import metric
-from kit.waiting import result
+from kit.cluster.gauges import metric
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import result
 
 DAYS = 20
 ROWS_A_DAY = 200

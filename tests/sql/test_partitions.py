@@ -5,8 +5,8 @@ from contextlib import suppress
 
 import psycopg
 import pytest
-from kit.databases import Database, fresh_database
-from kit.gauges import metric
+from kit.cluster.gauges import metric
+from kit.sql.databases import Database, fresh_database
 
 SCHEMA = """
 CREATE TABLE events (id int, day int, PRIMARY KEY (id, day)) PARTITION BY RANGE (day);

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 import pytest
-from kit.cluster import session
-from kit.databases import fresh_database
-from kit.waiting import Connection, connections, result
+from kit.cluster.nodes import session
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import Connection, connections, result
 
 from phantomdb.tools.processes import NodeProcess
 

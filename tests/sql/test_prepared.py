@@ -26,8 +26,7 @@ from collections.abc import Iterator
 from decimal import Decimal
 
 import pytest
-from kit import drawn
-from kit.frontend import (
+from kit.clients.frontend import (
     SYNC,
     Answer,
     Column,
@@ -37,6 +36,7 @@ from kit.frontend import (
     execute,
     parse,
 )
+from kit.sql import drawn_statements as drawn
 
 from phantomdb.tools.processes import NodeProcess
 

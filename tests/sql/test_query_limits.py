@@ -1,7 +1,7 @@
 """Overridden estimates, and the rare queries that are refused because their result could differ."""
 
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 from psycopg.errors import FeatureNotSupported, InsufficientPrivilege, ReadOnlySqlTransaction
 
 SCHEMA = """

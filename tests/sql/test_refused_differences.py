@@ -2,7 +2,7 @@
 
 import psycopg
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 from psycopg.errors import CheckViolation, FeatureNotSupported, ObjectInUse, StatementTooComplex
 
 SCHEMA = """

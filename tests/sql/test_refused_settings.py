@@ -1,7 +1,7 @@
 """A statement fails if it changes a setting that it has used for many rows at once."""
 
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 from psycopg.errors import FeatureNotSupported
 
 SCHEMA = """

@@ -1,7 +1,7 @@
 """Each system relation of PostgreSQL 15 has its columns here, or is absent for a listed reason."""
 
 import pytest
-from kit.databases import Database
+from kit.sql.databases import Database
 from psycopg.errors import FeatureNotSupported
 
 ABSENT = {

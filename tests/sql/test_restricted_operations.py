@@ -3,9 +3,9 @@
 from contextlib import ExitStack
 
 import pytest
-from kit.databases import Database, fresh_database
-from kit.marks import slow_except
-from kit.sqlfile import assert_same_answers
+from kit.harness.marks import slow_except
+from kit.sql.databases import Database, fresh_database
+from kit.sql.sqlfile import assert_same_answers
 
 SESSION = [
     "GRANT CREATE ON SCHEMA public TO analyst",

@@ -4,7 +4,7 @@ PostgreSQL then shows both rows. Here, reading the key fails rather than hide th
 """
 
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 from psycopg.errors import SerializationFailure
 
 LARGE = "INSERT INTO pair SELECT k, k FROM generate_series(100, 20000) k"

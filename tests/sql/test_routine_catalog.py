@@ -5,10 +5,10 @@ import threading
 
 import psycopg
 import pytest
-from kit.backups import back_up, restored
-from kit.cluster import running_cluster
-from kit.databases import Database, fresh_database
-from kit.pg_tools import dump, run
+from kit.backup.backups import back_up, restored
+from kit.clients.pg_tools import dump, run
+from kit.cluster.nodes import running_cluster
+from kit.sql.databases import Database, fresh_database
 
 DEFINITIONS = r"""
 CREATE SCHEMA "Shop";

@@ -12,11 +12,11 @@ from dataclasses import replace
 import psycopg
 import pytest
 import redis
-from kit import resp
-from kit.cluster import WAIT_S, session
-from kit.databases import fresh_database
-from kit.gauges import metric, wait_zero
-from kit.marks import slow_except
+from kit.cluster.gauges import metric, wait_zero
+from kit.cluster.nodes import WAIT_S, session
+from kit.harness.marks import slow_except
+from kit.redis import resp
+from kit.sql.databases import fresh_database
 from psycopg import errors
 
 SITES = ["postgresql", "one node", "three nodes", "shards"]

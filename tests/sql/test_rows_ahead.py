@@ -2,7 +2,7 @@
 
 import asyncpg
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 from psycopg.errors import FeatureNotSupported, NotNullViolation
 
 SCHEMA = """

@@ -3,9 +3,9 @@
 from contextlib import ExitStack
 
 import pytest
-from kit.databases import fresh_database
-from kit.frontend import Frontend
-from kit.sqlfile import assert_same_answers
+from kit.clients.frontend import Frontend
+from kit.sql.databases import fresh_database
+from kit.sql.sqlfile import assert_same_answers
 
 CLUSTER = """
     CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (2), (3), (1); CREATE SEQUENCE s

@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 import psycopg
 import pytest
-from kit.cluster import session
-from kit.databases import fresh_database
-from kit.waiting import result
+from kit.cluster.nodes import session
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import result
 
 SCHEMA = """
 CREATE EXTENSION vector;

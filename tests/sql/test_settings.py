@@ -1,6 +1,6 @@
 """Every setting that PostgreSQL 15 has: known here, obeyed or refused by its name.
 
-A minor release of PostgreSQL may add settings. So the default lane compares those in
+A minor release of PostgreSQL may add settings. So the test lane compares those in
 `settings.txt`, and the nightly lane reports what the installed release has gained.
 """
 
@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from kit.frontend import Answer, Frontend
+from kit.clients.frontend import Answer, Frontend
 
 from phantomdb.tools.processes import NodeProcess
 

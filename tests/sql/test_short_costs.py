@@ -9,8 +9,8 @@ from itertools import pairwise
 from pathlib import Path
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
-from kit.short_queries import SCHEMA, STATEMENTS, WRITES
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.sql.short_queries import SCHEMA, STATEMENTS, WRITES
 from psycopg import RawCursor
 
 STAMP = Path(sys.prefix) / "wheel.stamp"

@@ -4,14 +4,14 @@ import re
 from contextlib import contextmanager
 
 import pytest
-from kit import drawn_plans
-from kit.cluster import session
-from kit.cold import cold_node
-from kit.databases import fresh_database
-from kit.gauges import metric
-from kit.marks import slow_except
-from kit.plans import is_same_answer
-from kit.short_queries import BY_KEY, SCHEMA, STATEMENTS, WARM_UP_RUNS, WRITES
+from kit.cluster.cold import cold_node
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import session
+from kit.harness.marks import slow_except
+from kit.sharding.plans import is_same_answer
+from kit.sql import drawn_plans
+from kit.sql.databases import fresh_database
+from kit.sql.short_queries import BY_KEY, SCHEMA, STATEMENTS, WARM_UP_RUNS, WRITES
 from psycopg import RawCursor
 
 RUNS = 40

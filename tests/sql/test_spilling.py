@@ -6,10 +6,10 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session, wait_until
-from kit.descriptors import open_descriptors
-from kit.gauges import metric
-from kit.marks import slow_except
+from kit.cluster.descriptors import open_descriptors
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.harness.marks import slow_except
 
 SQL_MEMORY_BYTES = 16 << 20
 NUMBERS = "CREATE TABLE numbers AS SELECT generate_series(1, 12000) AS i"

@@ -3,9 +3,9 @@
 import subprocess
 
 import pytest
-from kit.backups import back_up, restored
-from kit.cluster import STATEMENT_S, running_cluster, session
-from kit.databases import Database, fresh_database
+from kit.backup.backups import back_up, restored
+from kit.cluster.nodes import STATEMENT_S, running_cluster, session
+from kit.sql.databases import Database, fresh_database
 from psycopg.errors import DependentObjectsStillExist, FeatureNotSupported
 
 FUNCTIONS = """

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session, wait_ready
+from kit.cluster.nodes import running_cluster, session, wait_ready
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

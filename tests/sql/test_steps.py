@@ -1,7 +1,7 @@
 """The rows that rewrites and refreshes read, and those that the functions they call read."""
 
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 from psycopg import errors
 
 

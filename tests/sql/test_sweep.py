@@ -11,9 +11,9 @@ import re
 from collections.abc import Iterator, Sequence
 
 import pytest
-from kit.edge_values import ENUM, VALUES
-from kit.frontend import Frontend, bind, execute, message, parse
-from kit.signatures import calls
+from kit.clients.frontend import Frontend, bind, execute, message, parse
+from kit.sql.edge_values import ENUM, VALUES
+from kit.sql.signatures import calls
 
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))
 DATABASE = "sweep"

@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from kit.shop import ROLES, shop
+from kit.sql.shop import ROLES, shop
 from psycopg.errors import InsufficientPrivilege
 
 #: The views, by their column that names a schema.

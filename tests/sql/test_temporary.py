@@ -5,8 +5,8 @@ from typing import Any
 
 import psycopg
 import pytest
-from kit.cluster import session, wait_until
-from kit.frontend import Frontend
+from kit.clients.frontend import Frontend
+from kit.cluster.nodes import session, wait_until
 from psycopg import errors
 
 from phantomdb.tools.processes import Cluster, NodeProcess

@@ -7,7 +7,7 @@ import subprocess
 
 import psycopg
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))
 COUNT = int(os.environ.get("PHANTOM_TEXTS", "400"))

@@ -1,8 +1,8 @@
 """TPC-C's transactions keep its consistency conditions, and read few keys (`bench/kit/tpcc`)."""
 
 import pytest
-from kit.databases import fresh_database
-from kit.gauges import metric
+from kit.cluster.gauges import metric
+from kit.sql.databases import fresh_database
 from kit.tpcc import data, driver
 
 SCALE = data.Scale(2, items=2_000, customers=60)

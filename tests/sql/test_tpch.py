@@ -4,8 +4,8 @@ import os
 
 import psycopg
 import pytest
-from kit import tpch
-from kit.cluster import running_cluster, session
+from kit.cluster.nodes import running_cluster, session
+from kit.sql import tpch
 
 SCALE = os.environ.get("PHANTOM_TPCH_SCALE", "0.01")
 QUERIES = tpch.queries(SCALE)

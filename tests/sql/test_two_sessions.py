@@ -5,9 +5,9 @@ import subprocess
 from contextlib import ExitStack
 
 import pytest
-from kit.databases import fresh_database
-from kit.frontend import SYNC, Answer, Frontend, bind, execute, parse, query
-from kit.pg_tools import dump, run
+from kit.clients.frontend import SYNC, Answer, Frontend, bind, execute, parse, query
+from kit.clients.pg_tools import dump, run
+from kit.sql.databases import fresh_database
 
 pytestmark = pytest.mark.slow
 

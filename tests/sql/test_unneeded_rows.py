@@ -5,8 +5,8 @@ These answers depend on the order of rows, so they are not in a SQL file, which 
 
 import psycopg
 import pytest
-from kit.databases import fresh_database
-from kit.sqlfile import assert_same_answers
+from kit.sql.databases import fresh_database
+from kit.sql.sqlfile import assert_same_answers
 
 TABLES = """
 CREATE TABLE unparsed (k int PRIMARY KEY, s text);

@@ -4,7 +4,7 @@ import random
 
 import psycopg
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 
 WORDS = ["a", "b", "ab", "ba", "é"]
 QUERIES = [

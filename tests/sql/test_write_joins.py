@@ -1,8 +1,8 @@
 """MERGE and writes through views look up the few rows that they join."""
 
 import pytest
-from kit.gauges import metric
-from kit.waiting import connections
+from kit.cluster.gauges import metric
+from kit.transactions.waiting import connections
 
 ROWS = 2000
 SCHEMA = f"""

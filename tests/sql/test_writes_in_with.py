@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
-from kit.cluster import session
+from kit.cluster.nodes import session
 
 from phantomdb.tools.processes import NodeProcess
 

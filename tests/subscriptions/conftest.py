@@ -4,8 +4,8 @@ import os
 from pathlib import Path
 
 import pytest
-from kit.servers import POSTGRES_BIN, has_postgres, postgres_server
-from kit.subscriptions import LOGICAL, paired
+from kit.sql.postgres import POSTGRES_BIN, has_postgres, postgres_server
+from kit.streams.subscriptions import LOGICAL, paired
 
 
 @pytest.fixture(scope="session")

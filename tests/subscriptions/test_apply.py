@@ -5,10 +5,10 @@ from contextlib import suppress
 
 import psycopg
 import pytest
-from kit import typed_tables
-from kit.edge_values import ENUM
-from kit.gauges import reset_peak_memory, resident_mib
-from kit.subscriptions import children, lines, peak_mib
+from kit.cluster.gauges import reset_peak_memory, resident_mib
+from kit.sql import typed_tables
+from kit.sql.edge_values import ENUM
+from kit.streams.subscriptions import children, lines, peak_mib
 
 LARGE = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, 500) n)"
 DISTRIBUTE = "SELECT create_distributed_table('{}', 'k', shard_count => 4)".format

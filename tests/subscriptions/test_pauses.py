@@ -7,13 +7,13 @@ from functools import partial
 
 import psycopg
 import pytest
-from kit.backups import back_up, restored
-from kit.cluster import running_cluster, wait_until
-from kit.console import fetch
-from kit.gauges import series
-from kit.runbooks import quoted_in
-from kit.servers import postgres
-from kit.subscriptions import LOGICAL, children, lines, paired
+from kit.backup.backups import back_up, restored
+from kit.cluster.console import fetch
+from kit.cluster.gauges import series
+from kit.cluster.nodes import running_cluster, wait_until
+from kit.cluster.runbooks import quoted_in
+from kit.sql.postgres import postgres
+from kit.streams.subscriptions import LOGICAL, children, lines, paired
 
 TABLE = "CREATE TABLE t (k int PRIMARY KEY, v text)"
 WAITS = quoted_in("A subscription is behind", "SELECT")

@@ -5,12 +5,12 @@ from zipfile import ZipFile
 import psutil
 import psycopg
 import pytest
-from kit import pg_tools
-from kit.backups import run
-from kit.certified import certified_cluster, made_certificates
-from kit.cluster import running_cluster, session, wait_until
-from kit.console import fetch
-from kit.subscriptions import children, lines, paired
+from kit.backup.backups import run
+from kit.clients import pg_tools
+from kit.cluster.certified import certified_cluster, made_certificates
+from kit.cluster.console import fetch
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.streams.subscriptions import children, lines, paired
 from psycopg import errors
 from psycopg.conninfo import make_conninfo
 

@@ -1,7 +1,7 @@
 """Replica triggers see the changes that they see at a PostgreSQL subscriber."""
 
 import pytest
-from kit.publications import subscribed
+from kit.streams.publications import subscribed
 
 pytestmark = pytest.mark.slow
 

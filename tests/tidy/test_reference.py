@@ -17,8 +17,8 @@ from unittest.mock import Mock
 
 import click
 import pytest
-from kit import definitions
-from kit.status import a_group
+from kit.harness import definitions
+from kit.unit.status import a_group
 from prometheus_client.parser import text_string_to_metric_families
 
 from phantomdb.base.settings import Network

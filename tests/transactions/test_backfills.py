@@ -7,11 +7,11 @@ from contextlib import contextmanager
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, wait_until
-from kit.databases import fresh_database
-from kit.gauges import metric
-from kit.spread import start_shard_groups
-from kit.waiting import blocked, result
+from kit.cluster.gauges import metric
+from kit.cluster.nodes import running_cluster, wait_until
+from kit.sharding.spread import start_shard_groups
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import blocked, result
 
 pytestmark = pytest.mark.slow
 

@@ -1,7 +1,7 @@
 """A cancelled CREATE or DROP reports its true outcome, however late the cancellation comes."""
 
-from kit.frontend import Frontend
-from kit.steady import LEADER_CHANGED, REFUSALS_MAX, lift_timeout, settled, undisturbed
+from kit.clients.frontend import Frontend
+from kit.transactions.steady import LEADER_CHANGED, REFUSALS_MAX, lift_timeout, settled, undisturbed
 
 from phantomdb.tools.processes import Cluster
 

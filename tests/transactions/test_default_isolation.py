@@ -6,9 +6,9 @@ from threading import Barrier
 
 import psycopg
 import pytest
-from kit.cluster import wait_until
-from kit.databases import fresh_database
-from kit.waiting import Connection, blocked, connections, result
+from kit.cluster.nodes import wait_until
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import Connection, blocked, connections, result
 
 ROOMS = 12
 CLIENTS = 4

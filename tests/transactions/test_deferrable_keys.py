@@ -5,8 +5,8 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import nullcontext
 
 import pytest
-from kit.cluster import session
-from kit.databases import fresh_database
+from kit.cluster.nodes import session
+from kit.sql.databases import fresh_database
 from psycopg import errors
 
 #: A local table, one whose equal values share a shard, and one whose equal values do not.

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
-from kit.cluster import session
+from kit.cluster.nodes import session
 from psycopg import errors
 
 from phantomdb.tools.processes import Cluster, NodeProcess

@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext, suppress
 
 import pytest
-from kit.databases import fresh_database
-from kit.gauges import metric
-from kit.waiting import blocked, result
+from kit.cluster.gauges import metric
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import blocked, result
 from psycopg import errors
 
 #: A local table, one whose groups each lie in a shard, and one whose groups do not.

@@ -1,9 +1,9 @@
 """The guards of deferrable keys and EXCLUDE constraints work in table files as in memory."""
 
 import pytest
-from kit.cluster import running_cluster
-from kit.damage import flush
-from kit.waiting import blocked, connections, result
+from kit.cluster.damage import flush
+from kit.cluster.nodes import running_cluster
+from kit.transactions.waiting import blocked, connections, result
 
 RULES = {"UNIQUE (place) DEFERRABLE": "23505", "EXCLUDE (place WITH =)": "23P01"}
 #: The rows of this insert exceed the write buffer.

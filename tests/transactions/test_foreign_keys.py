@@ -8,8 +8,8 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
-from kit.databases import fresh_database
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
+from kit.sql.databases import fresh_database
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

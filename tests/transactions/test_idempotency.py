@@ -6,9 +6,9 @@ from typing import Any
 
 import psycopg
 import pytest
-from kit.cluster import session
-from kit.frontend import Frontend
-from kit.steady import settled
+from kit.clients.frontend import Frontend
+from kit.cluster.nodes import session
+from kit.transactions.steady import settled
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import psycopg
 import pytest
-from kit.databases import Connection, fresh_database
+from kit.sql.databases import Connection, fresh_database
 
 from phantomdb.tools.processes import NodeProcess
 

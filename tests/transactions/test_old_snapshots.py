@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
-from kit.waiting import Connection, connections, result
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
+from kit.transactions.waiting import Connection, connections, result
 
 from phantomdb.tools.processes import NodeProcess
 

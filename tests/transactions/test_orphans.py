@@ -1,8 +1,8 @@
 """A schema change does not make a later check of a foreign key miss a deleted parent."""
 
 import pytest
-from kit.databases import fresh_database
-from kit.waiting import result
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import result
 
 SCHEMA = """
     CREATE TABLE parent (k int PRIMARY KEY, v int);

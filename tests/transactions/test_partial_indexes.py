@@ -6,7 +6,7 @@ from threading import Barrier
 
 import psycopg
 import pytest
-from kit.cluster import session
+from kit.cluster.nodes import session
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

@@ -3,8 +3,8 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from kit.layouts import LAYOUTS, layout_of
-from kit.waiting import result
+from kit.sql.layouts import LAYOUTS, layout_of
+from kit.transactions.waiting import result
 
 SCHEMA = """
 CREATE TABLE jobs (id int PRIMARY KEY, due int) PARTITION BY RANGE (id);

@@ -4,12 +4,12 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from kit.cluster import running_cluster, wait_until
-from kit.databases import fresh_database
-from kit.frontend import Frontend, query
-from kit.layouts import LAYOUTS, layout_of
-from kit.marks import slow_except
-from kit.waiting import blocked, result
+from kit.clients.frontend import Frontend, query
+from kit.cluster.nodes import running_cluster, wait_until
+from kit.harness.marks import slow_except
+from kit.sql.databases import fresh_database
+from kit.sql.layouts import LAYOUTS, layout_of
+from kit.transactions.waiting import blocked, result
 
 SCHEMA = """
 CREATE TABLE item (id int PRIMARY KEY, n int);

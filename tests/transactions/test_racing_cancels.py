@@ -3,8 +3,8 @@
 import time
 
 import pytest
-from kit.cluster import COMMAND, running_cluster, session
-from kit.frontend import Frontend, query
+from kit.clients.frontend import Frontend, query
+from kit.cluster.nodes import COMMAND, running_cluster, session
 
 ROUNDS = 600
 

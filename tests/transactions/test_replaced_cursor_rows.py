@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of
-from kit.databases import Connection, fresh_database
-from kit.steady import settled
-from kit.waiting import blocked
+from kit.cluster.nodes import ROWS_GROUP, leader_of
+from kit.sql.databases import Connection, fresh_database
+from kit.transactions.steady import settled
+from kit.transactions.waiting import blocked
 from psycopg.errors import SerializationFailure
 
 TABLES = """

@@ -4,8 +4,8 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from kit.layouts import LAYOUTS, layout_of
-from kit.waiting import blocked, result
+from kit.sql.layouts import LAYOUTS, layout_of
+from kit.transactions.waiting import blocked, result
 
 CLIENTS = 32
 ROUNDS = 6

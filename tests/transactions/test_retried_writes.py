@@ -1,8 +1,8 @@
 """A write that has to run again still has its deferred keys checked."""
 
 import pytest
-from kit.spread import distribute
-from kit.waiting import blocked, connections
+from kit.sharding.spread import distribute
+from kit.transactions.waiting import blocked, connections
 
 KEY = "ALTER TABLE children ADD FOREIGN KEY (parent) REFERENCES parents INITIALLY DEFERRED"
 

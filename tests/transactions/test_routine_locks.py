@@ -1,8 +1,8 @@
 """Routines and triggers lock the same rows as PostgreSQL's."""
 
 import pytest
-from kit.databases import fresh_database
-from kit.waiting import result
+from kit.sql.databases import fresh_database
+from kit.transactions.waiting import result
 
 SCHEMA = """
 CREATE TABLE job (id int PRIMARY KEY, n int);

@@ -10,7 +10,7 @@ from contextlib import closing
 import psycopg
 import pytest
 from click.testing import CliRunner
-from kit.applications import CommitCutter, SagaWorker, dsn_of, eventually
+from kit.clients.applications import CommitCutter, SagaWorker, dsn_of, eventually
 
 import phantomdb
 from phantomdb import Refused, Retry, Saga

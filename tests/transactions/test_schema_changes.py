@@ -5,8 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, session
-from kit.waiting import connections
+from kit.cluster.nodes import ROWS_GROUP, leader_of, session
+from kit.transactions.waiting import connections
 
 from phantomdb.tools.processes import Cluster
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import psycopg
 import pytest
-from kit.cluster import session
+from kit.cluster.nodes import session
 from psycopg import errors
 
 from phantomdb.tools.processes import Cluster, NodeProcess

@@ -1,8 +1,8 @@
 """As in PostgreSQL, DO NOTHING waits for a transaction that is removing the conflicting key."""
 
 import pytest
-from kit.layouts import LAYOUTS, layout_of
-from kit.waiting import blocked, result
+from kit.sql.layouts import LAYOUTS, layout_of
+from kit.transactions.waiting import blocked, result
 
 SCHEMA = """
 CREATE TABLE job (id int PRIMARY KEY, name text, is_pending bool DEFAULT true);

@@ -1,8 +1,8 @@
 """A snapshot shows its own rows or fails with 40001, whatever schema changes follow it."""
 
 import pytest
-from kit.layouts import LAYOUTS, layout_of
-from kit.waiting import result
+from kit.sql.layouts import LAYOUTS, layout_of
+from kit.transactions.waiting import result
 
 SCHEMA = """
 CREATE TABLE plain (id int PRIMARY KEY, n int);

@@ -1,8 +1,8 @@
 """A statement that calls routines reads one state, while other sessions commit."""
 
 import pytest
-from kit.layouts import LAYOUTS, layout_of
-from kit.waiting import blocked, result
+from kit.sql.layouts import LAYOUTS, layout_of
+from kit.transactions.waiting import blocked, result
 
 SCHEMA = """
 CREATE TABLE account (id int PRIMARY KEY, n int);

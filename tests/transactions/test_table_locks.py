@@ -5,8 +5,8 @@ from itertools import product
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of
-from kit.waiting import Connection, Result, blocked, connections, result
+from kit.cluster.nodes import ROWS_GROUP, leader_of
+from kit.transactions.waiting import Connection, Result, blocked, connections, result
 
 from phantomdb.tools.processes import Cluster
 

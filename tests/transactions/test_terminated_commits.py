@@ -10,8 +10,8 @@ import time
 from contextlib import contextmanager
 
 import pytest
-from kit.cluster import leader_of, running_cluster, session
-from kit.frontend import SYNC, Frontend, bind, cancel, execute, parse, query
+from kit.clients.frontend import SYNC, Frontend, bind, cancel, execute, parse, query
+from kit.cluster.nodes import leader_of, running_cluster, session
 
 from phantomdb.base.groups import ROWS_GROUP
 

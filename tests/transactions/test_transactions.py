@@ -8,8 +8,8 @@ from typing import Any
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, session
-from kit.frontend import FLUSH, SYNC, Frontend, bind, execute, parse, query
+from kit.clients.frontend import FLUSH, SYNC, Frontend, bind, execute, parse, query
+from kit.cluster.nodes import ROWS_GROUP, leader_of, session
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 

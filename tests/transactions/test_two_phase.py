@@ -4,11 +4,11 @@ from contextlib import ExitStack
 
 import psycopg
 import pytest
-from kit.backups import run
-from kit.cluster import running_cluster, session
-from kit.servers import has_postgres, postgres
-from kit.spread import distribute
-from kit.waiting import blocked, connections, result
+from kit.backup.backups import run
+from kit.cluster.nodes import running_cluster, session
+from kit.sharding.spread import distribute
+from kit.sql.postgres import has_postgres, postgres
+from kit.transactions.waiting import blocked, connections, result
 
 from phantomdb.control.transactions.prepared.service import PREPARED_MAX
 

@@ -1,9 +1,9 @@
 """The rows of a large transaction stay locked after it has overwritten them and undone that."""
 
 import pytest
-from kit.layouts import LAYOUTS, layout_of
-from kit.loading import COLUMNS, copy_in, lines
-from kit.waiting import blocked, result
+from kit.sql.layouts import LAYOUTS, layout_of
+from kit.sql.loading import COLUMNS, copy_in, lines
+from kit.transactions.waiting import blocked, result
 
 #: These rows are several times as large as the write buffer, so they become intents.
 ROWS = 20_000

@@ -1,8 +1,8 @@
 """Plain reads take no table lock, so a transaction fails where it would see an exclusive change."""
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of
-from kit.waiting import connections, result
+from kit.cluster.nodes import ROWS_GROUP, leader_of
+from kit.transactions.waiting import connections, result
 
 LOCKED_UPDATE = "LOCK t; UPDATE t SET v = v + 10"
 READ_AND_LOG = "BEGIN; SELECT max(v) FROM t; INSERT INTO log VALUES (100)"

@@ -1,8 +1,8 @@
 """VALIDATE CONSTRAINT beside writers and other schema changes."""
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of
-from kit.waiting import blocked, connections, result
+from kit.cluster.nodes import ROWS_GROUP, leader_of
+from kit.transactions.waiting import blocked, connections, result
 
 PLAIN = "CREATE TABLE p (k int PRIMARY KEY); CREATE TABLE t (k int PRIMARY KEY, v int)"
 LAYOUTS = {

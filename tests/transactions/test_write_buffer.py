@@ -1,9 +1,9 @@
 """A transaction outgrows its write buffer under savepoints, after schema changes and in calls."""
 
 import pytest
-from kit.gauges import series
-from kit.layouts import LAYOUTS, layout_of
-from kit.waiting import connections, result
+from kit.cluster.gauges import series
+from kit.sql.layouts import LAYOUTS, layout_of
+from kit.transactions.waiting import connections, result
 
 #: The buffer of 2 MiB holds about 70 of these rows.
 SCHEMA = """

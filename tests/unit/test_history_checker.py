@@ -1,7 +1,7 @@
 """The checker of histories reports each kind of anomaly, and accepts the nearest legal history."""
 
 import pytest
-from kit.histories.checker import Read, Transaction, find_cycle
+from kit.transactions.histories.checker import Read, Transaction, find_cycle
 
 
 def cycle(history, final, *, real_time=True):

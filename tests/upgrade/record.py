@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 HERE = Path(__file__).parent
 sys.path.append(str(HERE.parent))
 
-from kit.cluster import running_cluster, wait_caught_up  # noqa: E402
+from kit.cluster.nodes import running_cluster, wait_caught_up  # noqa: E402
 from upgrade import stored_logic, stored_services, surfaces, workload  # noqa: E402
 
 from phantomdb.client.admin import Admin  # noqa: E402

@@ -13,8 +13,8 @@ from tempfile import TemporaryDirectory
 HERE = Path(__file__).parent
 sys.path.append(str(HERE.parent))
 
-from kit.backups import back_up  # noqa: E402
-from kit.cluster import running_cluster  # noqa: E402
+from kit.backup.backups import back_up  # noqa: E402
+from kit.cluster.nodes import running_cluster  # noqa: E402
 from upgrade import workload  # noqa: E402
 from upgrade.record import psql, save  # noqa: E402
 

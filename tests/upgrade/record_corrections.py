@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 
 sys.path.append(str(Path(__file__).parents[1]))
 
-from kit.cluster import running_cluster, wait_caught_up
+from kit.cluster.nodes import running_cluster, wait_caught_up
 from upgrade.record import psql
 
 FOLDER = Path(__file__).parent / "corrections-0"

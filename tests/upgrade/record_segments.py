@@ -10,8 +10,8 @@ from tempfile import TemporaryDirectory
 
 sys.path.append(str(Path(__file__).parents[1]))
 
-from kit.cluster import running_cluster, wait_until
-from kit.search import ok
+from kit.cluster.nodes import running_cluster, wait_until
+from kit.search.indexes import ok
 from upgrade.test_segments import ARCHIVE, DOCUMENTS, FIELDS
 
 

@@ -16,9 +16,9 @@ sys.path.append(str(Path(__file__).parent.parent))
 
 import psycopg
 import pytest
-from kit.backups import back_up, restored
-from kit.bank import Books, Tellers, audit, open_bank
-from kit.cluster import running_cluster, session, wait_caught_up
+from kit.backup.backups import back_up, restored
+from kit.cluster.nodes import running_cluster, session, wait_caught_up
+from kit.transactions.bank import Books, Tellers, audit, open_bank
 from upgrade import stored_logic, stored_services, workload
 from upgrade.record import psql
 from upgrade.test_clusters import check_answers, check_rules

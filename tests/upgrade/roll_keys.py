@@ -10,8 +10,8 @@ from tempfile import TemporaryDirectory
 
 sys.path.append(str(Path(__file__).parent.parent))
 
-from kit.cluster import running_cluster, session, wait_caught_up, wait_until
-from kit.resp import client
+from kit.cluster.nodes import running_cluster, session, wait_caught_up, wait_until
+from kit.redis.resp import client
 from upgrade.roll import START
 
 #: Each node adds this many elements to each collection in each state, too many for a key's row.

@@ -9,10 +9,10 @@ from tempfile import TemporaryDirectory
 
 sys.path.append(str(Path(__file__).parent.parent))
 
-from kit import damage
-from kit.cluster import session
-from kit.damage import flip, restart, rows, verify
-from kit.spread import distribute
+from kit.cluster import damage
+from kit.cluster.damage import flip, restart, rows, verify
+from kit.cluster.nodes import session
+from kit.sharding.spread import distribute
 from upgrade.roll import START
 
 JOINED = "SELECT substr(v, 1, 10) FROM cold JOIN spread USING (k)"

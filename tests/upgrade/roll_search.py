@@ -10,8 +10,8 @@ from tempfile import TemporaryDirectory
 
 sys.path.append(str(Path(__file__).parent.parent))
 
-from kit.cluster import running_cluster, wait_caught_up
-from kit.search import MAPPINGS, ids, ok, send, wait_green
+from kit.cluster.nodes import running_cluster, wait_caught_up
+from kit.search.indexes import MAPPINGS, ids, ok, send, wait_green
 from upgrade.roll import START
 
 FIELDS = MAPPINGS["properties"] | {"title": {"type": "text", "analyzer": "english"}}

@@ -13,14 +13,14 @@ from tempfile import TemporaryDirectory
 
 sys.path.append(str(Path(__file__).parent.parent))
 
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_caught_up
-from kit.databases import fresh_database
-from kit.distributing import Distributor
-from kit.edge_values import VALUES
-from kit.frontend import Frontend, message, query
-from kit.servers import postgres
-from kit.signatures import calls
-from kit.sqlfile import brief, statements
+from kit.clients.frontend import Frontend, message, query
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session, wait_caught_up
+from kit.sql.databases import fresh_database
+from kit.sql.distributing import Distributor
+from kit.sql.edge_values import VALUES
+from kit.sql.postgres import postgres
+from kit.sql.signatures import calls
+from kit.sql.sqlfile import brief, statements
 from upgrade.roll import START
 
 SQL = Path(__file__).parents[1] / "sql"

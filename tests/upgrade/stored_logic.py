@@ -2,8 +2,8 @@
 
 import psycopg
 import pytest
-from kit.cluster import session
-from kit.resp import client
+from kit.cluster.nodes import session
+from kit.redis.resp import client
 from upgrade.workload import SCHEMAS
 
 #: Written in UTC. The time literals have no zone, and the rows lie an hour on either side of them.

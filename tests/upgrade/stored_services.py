@@ -6,9 +6,9 @@ the state of slots, subscriptions, prepared transactions, Redis's functions and 
 
 import psycopg
 import pytest
-from kit.cluster import session
-from kit.resp import client
-from kit.search import send
+from kit.cluster.nodes import session
+from kit.redis.resp import client
+from kit.search.indexes import send
 
 OBJECTS = """
 CREATE SCHEMA services;

@@ -2,10 +2,10 @@
 
 import json
 
-from kit.applications import dsn_of
-from kit.cluster import session
-from kit.resp import client
-from kit.search import send, wait_green
+from kit.clients.applications import dsn_of
+from kit.cluster.nodes import session
+from kit.redis.resp import client
+from kit.search.indexes import send, wait_green
 from upgrade.workload import SCHEMAS
 
 import phantomdb

@@ -4,8 +4,8 @@ import json
 from pathlib import Path
 
 import pytest
-from kit.backups import back_up, restored, run
-from kit.cluster import running_cluster, session
+from kit.backup.backups import back_up, restored, run
+from kit.cluster.nodes import running_cluster, session
 from upgrade import stored_logic, surfaces, workload
 from upgrade.archives import unpack
 from upgrade.test_clusters import check_answers, check_rules, extract

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session
-from kit.marks import slow_except
-from kit.members import wait_members
+from kit.cluster.members import wait_members
+from kit.cluster.nodes import running_cluster, session
+from kit.harness.marks import slow_except
 from upgrade import stored_logic, stored_services, surfaces, workload
 from upgrade.archives import unpack
 from upgrade.record import psql
@@ -19,7 +19,7 @@ ARCHIVES = sorted(
     file for file in HERE.glob("*/*.tar.xz") if (file.parent / "killed.json").exists()
 )
 SURFACES = sorted(HERE.glob("*/*-surfaces.json"))
-#: The default lane opens only the killed nodes of the previous release.
+#: The test lane opens only the killed nodes of the previous release.
 QUICK = {HERE / "cb9e43a2" / name for name in ("killed.tar.xz", "killed-surfaces.json")}
 
 

@@ -1,9 +1,9 @@
 """The `hstore` and `tsquery` keys of release 50ec0068 outlive the change of their comparisons."""
 
 import pytest
-from kit.backups import restored
-from kit.cluster import running_cluster, session
-from kit.regions import linked, refusal, run_sql
+from kit.backup.backups import restored
+from kit.cluster.nodes import running_cluster, session
+from kit.streams.regions import linked, refusal, run_sql
 from upgrade.archives import unpack
 from upgrade.record_comparisons import FOLDER
 

@@ -6,10 +6,10 @@ from contextlib import contextmanager
 
 import psycopg
 import pytest
-from kit.backups import restored
-from kit.cluster import leader_of, running_cluster, session, wait_until
-from kit.damage import verify
-from kit.steady import settled
+from kit.backup.backups import restored
+from kit.cluster.damage import verify
+from kit.cluster.nodes import leader_of, running_cluster, session, wait_until
+from kit.transactions.steady import settled
 from upgrade import record_moved_rows
 from upgrade.archives import unpack
 from upgrade.record_corrections import DEFINITIONS, FOLDER, HEAD

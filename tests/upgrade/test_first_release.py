@@ -4,7 +4,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import running_cluster, session
+from kit.cluster.nodes import running_cluster, session
 from upgrade.archives import unpack
 
 from phantomdb.tools.processes import NodeProcess

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import cbor2
 import pytest
-from kit.table_files import crc32c, indexed, take, unpacked
+from kit.backup.table_files import crc32c, indexed, take, unpacked
 
 RELEASES = sorted(path for path in Path(__file__).parent.iterdir() if (path / "stopped").exists())
 DIRECTORIES = [release / kind for release in RELEASES for kind in ("stopped", "killed")]

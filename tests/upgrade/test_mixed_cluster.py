@@ -4,10 +4,10 @@ import sys
 from contextlib import contextmanager
 
 import pytest
-from kit import availability
-from kit.cluster import running_cluster, session, wait_until
-from kit.steady import settled
-from kit.waiting import result
+from kit.cluster import availability
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.transactions.steady import settled
+from kit.transactions.waiting import result
 from psycopg.errors import ObjectNotInPrerequisiteState
 
 from phantomdb.client.admin import Admin

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import pytest
-from kit.cluster import running_cluster
-from kit.search import ids, ok
+from kit.cluster.nodes import running_cluster
+from kit.search.indexes import ids, ok
 from upgrade.archives import unpack
 
 #: One node with the index `old`, whose segment has a file of version 0.

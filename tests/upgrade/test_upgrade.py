@@ -14,7 +14,7 @@ from typing import Any, get_args
 
 import cbor2
 import pytest
-from kit.cluster import running_cluster, session
+from kit.cluster.nodes import running_cluster, session
 from upgrade.control_messages import MESSAGES
 
 from phantomdb.core import messages

@@ -1,7 +1,7 @@
 """A fresh database with the extension `vector`, on one node."""
 
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 
 
 @pytest.fixture

@@ -6,9 +6,9 @@ import subprocess
 
 import psycopg
 import pytest
-from kit.databases import Database
-from kit.servers import postgres_server
-from kit.vectors import pgvector_programs
+from kit.sql.databases import Database
+from kit.sql.postgres import postgres_server
+from kit.sql.vectors import pgvector_programs
 
 pytestmark = pytest.mark.slow
 

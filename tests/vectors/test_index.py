@@ -3,8 +3,8 @@
 import random
 
 import pytest
-from kit.cluster import wait_until
-from kit.vectors import INDEX, TABLE, Embeddings, Items, searches, text, top_10
+from kit.cluster.nodes import wait_until
+from kit.sql.vectors import INDEX, TABLE, Embeddings, Items, searches, text, top_10
 
 CLASSES = {"<->": "vector_l2_ops", "<#>": "vector_ip_ops", "<=>": "vector_cosine_ops"}
 NEAR = "SELECT id FROM items ORDER BY embedding <-> '[0,0,0]' LIMIT 3"

@@ -1,8 +1,8 @@
 """Probing all lists of an `ivfflat` index gives the exact neighbours, as in pgvector."""
 
 import pytest
-from kit.layouts import LAYOUTS, layout_of
-from kit.vectors import searches
+from kit.sql.layouts import LAYOUTS, layout_of
+from kit.sql.vectors import searches
 
 NEAR = "SELECT id FROM items ORDER BY embedding <-> '[0,0,0]' LIMIT 3"
 

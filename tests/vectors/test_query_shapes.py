@@ -4,8 +4,8 @@ import uuid
 
 import psycopg
 import pytest
-from kit.cluster import wait_until
-from kit.vectors import searches
+from kit.cluster.nodes import wait_until
+from kit.sql.vectors import searches
 
 TABLES = """
 CREATE TABLE papers (paper int PRIMARY KEY, year int);

@@ -5,7 +5,7 @@ import subprocess
 
 import psycopg
 import pytest
-from kit.databases import fresh_database
+from kit.sql.databases import fresh_database
 
 ANSWERS = {
     "' [ 1, -2.50 ,1e-46,3e7] '::vector": "[1,-2.5,0,3e+07]",

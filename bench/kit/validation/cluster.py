@@ -9,13 +9,13 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from kit.availability import command, get, settled
-from kit.cluster import running_cluster, session, wait_until
-from kit.members import listed, running, wait_members, wait_voters
-from kit.rebalancing import wait_moved, wait_status
-from kit.spread import distribute, wait_spread
+from kit.cluster.availability import command, get, settled
+from kit.cluster.members import listed, running, wait_members, wait_voters
+from kit.cluster.nodes import running_cluster, session, wait_until
+from kit.sharding.rebalancing import wait_moved, wait_status
+from kit.sharding.spread import distribute, wait_spread
+from kit.transactions.writer import writing
 from kit.validation.sizes import Figures, Sizes
-from kit.writer import writing
 
 from phantomdb.client.admin import Admin
 

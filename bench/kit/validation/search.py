@@ -13,9 +13,9 @@ from pathlib import Path
 from statistics import median
 
 import pytest
-from kit.cluster import running_cluster
+from kit.cluster.nodes import running_cluster
 from kit.cpu import settle
-from kit.search import MAPPINGS, corpus, send, wait_green
+from kit.search.indexes import MAPPINGS, corpus, send, wait_green
 from kit.searching import QUERIES, aggregating, bulk_bodies, hammer
 from kit.validation.sizes import Figures, Sizes
 

@@ -6,11 +6,11 @@ import time
 from functools import partial
 from pathlib import Path
 
-from kit.applications import dsn_of
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
+from kit.clients.applications import dsn_of
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster, session
 from kit.endpoints import connect, peer_endpoint
 from kit.pgbench import WORKLOADS, pgbench
-from kit.spread import distribute, wait_spread
+from kit.sharding.spread import distribute, wait_spread
 from kit.validation.cluster import timed
 from kit.validation.sizes import Figures, Sizes
 

@@ -23,11 +23,12 @@ from tempfile import TemporaryDirectory
 HERE = Path(__file__).parent
 sys.path.insert(0, str(HERE.parents[1]))
 
-from kit import offline, outside_suites  # noqa: E402  # As below.
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster  # noqa: E402  # Found just above.
-from kit.databases import fresh_database  # noqa: E402  # As above.
-from kit.outside_suites import SUITES  # noqa: E402  # As above.
-from kit.servers import postgres  # noqa: E402  # As above.
+from kit.clients import outside_suites  # noqa: E402  # Found just above.
+from kit.clients.outside_suites import SUITES  # noqa: E402  # As above.
+from kit.cluster.nodes import ROWS_GROUP, leader_of, running_cluster  # noqa: E402  # As above.
+from kit.harness import offline  # noqa: E402  # As above.
+from kit.sql.databases import fresh_database  # noqa: E402  # As above.
+from kit.sql.postgres import postgres  # noqa: E402  # As above.
 
 ENVIRONMENT = os.environ | {
     # ci/setup puts postgres_exporter beside the interpreter.

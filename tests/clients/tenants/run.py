@@ -17,8 +17,8 @@ HERE = Path(__file__).parent
 sys.path.insert(0, str(HERE.parents[1]))
 
 from kit import offline  # noqa: E402  # As below.
-from kit.cluster import running_cluster, session  # noqa: E402  # Found just above.
-from kit.rebalancing import wait_moved, wait_no_strays  # noqa: E402  # As above.
+from kit.cluster.nodes import running_cluster, session  # noqa: E402  # Found just above.
+from kit.sharding.rebalancing import wait_moved, wait_no_strays  # noqa: E402  # As above.
 
 from phantomdb.tools.processes import COMMAND  # noqa: E402  # As above.
 

@@ -1,6 +1,6 @@
 """The soak test's client of search aliases, which it swaps between two indexes while it writes."""
 
-from kit.search import ok, wait_green
+from kit.search.indexes import ok, wait_green
 from kit.soak.search import HttpLoad, request
 
 INDEXES = ("blue", "green")

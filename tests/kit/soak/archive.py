@@ -3,7 +3,7 @@
 import random
 from functools import partial
 
-from kit.cluster import session
+from kit.cluster.nodes import session
 from kit.soak.sql import StagedLoad, create
 
 ROW_BYTES = 2_000

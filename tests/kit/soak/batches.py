@@ -6,7 +6,6 @@ The table has a gin index and a policy. It has no trigger, which would turn a CO
 from functools import partial
 from hashlib import md5
 
-from kit.loading import copy_in
 from kit.soak.sql import (
     CLERK,
     OWN_ROWS,
@@ -18,6 +17,7 @@ from kit.soak.sql import (
     has_index,
     through_index,
 )
+from kit.sql.loading import copy_in
 
 LOADED, DELETED = 1, 2
 #: An index that `kit.soak.reshaping` builds and drops.

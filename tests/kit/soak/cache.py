@@ -3,7 +3,7 @@
 from contextlib import ExitStack
 
 import redis
-from kit.resp import client
+from kit.redis.resp import client
 from kit.soak.loads import Load
 
 #: The errors with which the Redis listener reports a fault.

@@ -12,13 +12,13 @@ from functools import partial
 from itertools import count
 from pathlib import Path
 
-from kit.applications import eventually
-from kit.cluster import WAIT_S, wait_ready
-from kit.damage import DATA, flip, table_of, verify, wait_healthy
-from kit.far import FarPlace, near_places
-from kit.gauges import metric
-from kit.members import wait_members, wait_voters
-from kit.rebalancing import wait_moved
+from kit.clients.applications import eventually
+from kit.cluster.damage import DATA, flip, table_of, verify, wait_healthy
+from kit.cluster.far import FarPlace, near_places
+from kit.cluster.gauges import metric
+from kit.cluster.members import wait_members, wait_voters
+from kit.cluster.nodes import WAIT_S, wait_ready
+from kit.sharding.rebalancing import wait_moved
 
 from phantomdb.base.world import Address
 from phantomdb.client.admin import Admin

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from kit.descriptors import open_descriptors
+from kit.cluster.descriptors import open_descriptors
 
 #: The fewest samples of one process that are judged.
 SAMPLES_MIN = 6

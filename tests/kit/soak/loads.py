@@ -1,4 +1,6 @@
-"""The base of the soak test's loads, and the threads that run them. `kit.bank` has the transfers.
+"""The base of the soak test's loads, and the threads that run them.
+
+`kit.transactions.bank` has the transfers.
 
 Each load takes numbered steps through drawn nodes, and checks every answer. A step that fails as a
 fault allows is unknown: it may take effect at any later time, but at most once. `audit` compares
@@ -11,7 +13,7 @@ from collections.abc import Collection, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 
-from kit.applications import eventually
+from kit.clients.applications import eventually
 
 #: How long a load may go without an acknowledged step.
 PATIENCE_S = 180

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 from functools import partial
 
 import psycopg
-from kit.applications import eventually
-from kit.cluster import STATEMENT_S
+from kit.clients.applications import eventually
+from kit.cluster.nodes import STATEMENT_S
 from kit.soak.loads import PATIENCE_S
 from kit.soak.parcels import TABLES, ParcelLoad, stored_parcels
 from kit.soak.sql import SqlLoad, create
-from kit.steady import settled
+from kit.transactions.steady import settled
 
 DATABASE = "mirror"
 _SOURCE = (

@@ -8,9 +8,9 @@ from contextlib import suppress
 from functools import partial
 
 import psycopg
-from kit.cluster import session
+from kit.cluster.nodes import session
 from kit.soak.sql import SqlLoad, create
-from kit.steady import settled
+from kit.transactions.steady import settled
 
 TABLES = (
     "CREATE SCHEMA depot",

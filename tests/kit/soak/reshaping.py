@@ -8,12 +8,12 @@ from dataclasses import dataclass, field
 from functools import partial
 
 import psycopg
-from kit.bank import REFUSALS
-from kit.cluster import session
+from kit.cluster.nodes import session
 from kit.soak.batches import CODE_INDEX
 from kit.soak.notes import META_INDEX
 from kit.soak.sql import SqlLoad, StagedLoad, as_owner, has_index
-from kit.steady import settled
+from kit.transactions.bank import REFUSALS
+from kit.transactions.steady import settled
 
 #: The errors of a change that an earlier one with an unknown outcome has overtaken.
 _OVERTAKEN = frozenset({"42P16", "55000", "42P07", "42704"})

@@ -3,11 +3,11 @@
 from collections import defaultdict
 from functools import partial
 
-from kit.applications import dsn_of, eventually
-from kit.cluster import session
+from kit.clients.applications import dsn_of, eventually
+from kit.cluster.nodes import session
 from kit.soak.loads import Load
 from kit.soak.orders import order
-from kit.steady import settled
+from kit.transactions.steady import settled
 
 import phantomdb
 

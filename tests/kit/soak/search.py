@@ -2,7 +2,7 @@
 
 import http.client
 
-from kit.search import ids, send, wait_green
+from kit.search.indexes import ids, send, wait_green
 from kit.soak.loads import Load
 
 

@@ -4,11 +4,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 import psycopg
-from kit.bank import REFUSALS
-from kit.cluster import STATEMENT_S, session
-from kit.ledger import TRANSIENT
+from kit.cluster.nodes import STATEMENT_S, session
 from kit.soak.loads import Load
-from kit.steady import settled
+from kit.transactions.bank import REFUSALS
+from kit.transactions.ledger import TRANSIENT
+from kit.transactions.steady import settled
 
 #: A role that owns nothing, and sees the rows of one of `TENANTS` tenants.
 CLERK, TENANTS = "clerk", 4

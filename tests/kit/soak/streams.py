@@ -1,6 +1,6 @@
 """The soak test's producer and consumer of a Redis stream."""
 
-from kit.resp import client
+from kit.redis.resp import client
 from kit.soak.cache import RedisLoad
 
 STREAM, GROUP, HANDLED = "soak:stream", "workers", "soak:handled"

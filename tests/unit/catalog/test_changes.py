@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from kit.schema_messages import decoded, encoded, message
+from kit.unit.schema_messages import decoded, encoded, message
 
 from phantomdb.base.errors import Notice, NotSupported
 from phantomdb.control.catalog import changes

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from kit.schema_messages import encoded
+from kit.unit.schema_messages import encoded
 
 from phantomdb.control.catalog.changes import decode
 from phantomdb.control.catalog.decisions import Decision

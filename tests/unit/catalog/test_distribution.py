@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from kit.schema_messages import decoded, message
+from kit.unit.schema_messages import decoded, message
 
 from phantomdb.control.catalog.descriptors import Column, Index, Reference, Sharding, Table
 from phantomdb.control.catalog.distribution.tables import Colocation, ShardRequest

@@ -6,9 +6,10 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit import stand_in, steady
-from kit.cluster import leader_of, running_cluster, wait_ready
-from kit.steady import LEADER_CHANGED, settled
+from kit.cluster.nodes import leader_of, running_cluster, wait_ready
+from kit.transactions import steady
+from kit.transactions.steady import LEADER_CHANGED, settled
+from kit.unit import stand_in
 
 from phantomdb.client import view
 from phantomdb.client.transport import Unreachable

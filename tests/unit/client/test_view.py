@@ -3,8 +3,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from kit import stand_in
-from kit.cluster import running_cluster
+from kit.cluster.nodes import running_cluster
+from kit.unit import stand_in
 
 from phantomdb.base.world import Address
 from phantomdb.client import view

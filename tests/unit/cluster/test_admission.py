@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 import trio
-from kit.fake_world import FakeNetwork
+from kit.unit.fake_world import FakeNetwork
 from trio.testing import MockClock
 
 from phantomdb.base.errors import Conflict, NoLeader, Refused, UsageError

@@ -7,8 +7,8 @@ from typing import Any
 import cbor2
 import pytest
 import trio
-from kit.fake_core import CLUSTER, FakeCore
-from kit.fake_world import FakeWorld
+from kit.unit.fake_core import CLUSTER, FakeCore
+from kit.unit.fake_world import FakeWorld
 from trio.testing import MockClock, wait_all_tasks_blocked
 
 from phantomdb.base.errors import IdentityTaken

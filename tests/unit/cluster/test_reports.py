@@ -8,7 +8,7 @@ import cbor2
 import pytest
 import trio
 import trio.testing
-from kit.status import a_group, a_report
+from kit.unit.status import a_group, a_report
 
 from phantomdb.control.cluster.control import Control
 from phantomdb.control.cluster.disks import Disks

@@ -6,7 +6,7 @@ from typing import Any
 
 import trio
 import trio.testing
-from kit.status import a_group
+from kit.unit.status import a_group
 
 from phantomdb.control.cluster.availability.roster import MemberView
 from phantomdb.control.cluster.availability.switchover import NoSwitchover, Switcher, Switchover

@@ -4,7 +4,7 @@ import trio
 import trio.testing
 from hypothesis import given
 from hypothesis import strategies as st
-from kit.fake_world import FakeWorld
+from kit.unit.fake_world import FakeWorld
 
 from phantomdb.base.settings import Network
 from phantomdb.control.consensus.elections import (

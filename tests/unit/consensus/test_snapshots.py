@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 import trio
-from kit.status import a_group
+from kit.unit.status import a_group
 
 from phantomdb.base.errors import Refused
 from phantomdb.control.consensus.snapshots import (

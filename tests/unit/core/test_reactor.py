@@ -5,8 +5,8 @@ from collections.abc import Callable
 import cbor2
 import pytest
 import trio
-from kit.fake_core import FakeCore
-from kit.fake_world import FakeWorld
+from kit.unit.fake_core import FakeCore
+from kit.unit.fake_world import FakeWorld
 from trio.testing import wait_all_tasks_blocked
 
 from phantomdb.base.errors import Conflict, Corrupted, DiskFailed, PhantomError

@@ -1,7 +1,7 @@
 """Files that look like a program's, and values that look like a type's, but need not be."""
 
 import pytest
-from kit.imports import plan_of, rows_of
+from kit.unit.imports import plan_of, rows_of
 
 from phantomdb.tools.importing.options import BadFile
 

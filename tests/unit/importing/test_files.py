@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from kit.imports import plan_of, rows_of
+from kit.unit.imports import plan_of, rows_of
 
 from phantomdb.tools.importing.layout import Column
 from phantomdb.tools.importing.options import BadFile

@@ -1,7 +1,7 @@
 """A new column gets a type only if no value changes by it."""
 
 import pytest
-from kit.imports import plan_of
+from kit.unit.imports import plan_of
 
 from phantomdb.tools.importing.layout import Column
 from phantomdb.tools.importing.options import BadFile

@@ -1,7 +1,7 @@
 """The files that COPY, pandas and R write by default, and JSON Lines."""
 
 import pytest
-from kit.imports import plan_of, rows_of
+from kit.unit.imports import plan_of, rows_of
 
 from phantomdb.tools.importing.layout import Column
 from phantomdb.tools.importing.options import BadFile

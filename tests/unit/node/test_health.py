@@ -7,7 +7,7 @@ from typing import Any, ClassVar
 
 import pytest
 import trio.testing
-from kit.status import a_group, a_report
+from kit.unit.status import a_group, a_report
 
 from phantomdb.base.settings import Network
 from phantomdb.base.world import Address

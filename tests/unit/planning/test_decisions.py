@@ -6,9 +6,9 @@ from unittest.mock import AsyncMock, Mock
 import cbor2
 import pytest
 import trio
-from kit.fake_core import FakeCore
-from kit.fake_world import FakeWorld
-from kit.schema_messages import encoded, message
+from kit.unit.fake_core import FakeCore
+from kit.unit.fake_world import FakeWorld
+from kit.unit.schema_messages import encoded, message
 from trio.testing import wait_all_tasks_blocked
 
 from phantomdb.control.catalog.descriptors import Column, Table

@@ -4,7 +4,7 @@ import json
 import sys
 
 import pytest
-from kit.bodies import EVERYTHING, KINDS, invalid_bodies, mutations
+from kit.sql.bodies import EVERYTHING, KINDS, invalid_bodies, mutations
 
 from phantomdb.base.errors import UsageError
 from phantomdb.control.routines import INLINE, CompileError, Signature, compile_body

@@ -5,7 +5,7 @@ from collections import Counter
 from random import Random
 
 import pytest
-from kit import drawn_requests as drawn
+from kit.search import drawn_requests as drawn
 
 from phantomdb.server.search.dates import DEFAULT_FORMAT, date_format, zone_of
 from phantomdb.server.search.errors import SearchError

@@ -5,8 +5,11 @@ from contextlib import suppress
 from random import Random
 
 import pytest
-from kit import search_options, search_requests, search_types, search_vectors
-from kit.search import MAPPINGS
+from kit.search import field_types as search_types
+from kit.search import options as search_options
+from kit.search import requests as search_requests
+from kit.search import vectors as search_vectors
+from kit.search.indexes import MAPPINGS
 
 from phantomdb.server.search import values
 from phantomdb.server.search.aggregations.base import Round, compile_all, reduce_all

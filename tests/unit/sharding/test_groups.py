@@ -5,7 +5,7 @@ from itertools import count
 import cbor2
 import pytest
 import trio
-from kit.placements import hosts_of
+from kit.unit.placements import hosts_of
 
 from phantomdb.base.errors import Conflict, NoLeader, UnknownOutcome
 from phantomdb.control.catalog.distribution.tables import Colocation, ShardRequest

@@ -3,7 +3,7 @@
 from collections import Counter
 from dataclasses import replace
 
-from kit.placements import founded, hosts_of
+from kit.unit.placements import founded, hosts_of
 
 from phantomdb.control.consensus.members import Actual
 from phantomdb.control.sharding import jobs, store

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from kit.placements import applied, founded, hosts_of
+from kit.unit.placements import applied, founded, hosts_of
 
 from phantomdb.control.consensus.elections import succession
 from phantomdb.control.sharding.placement import Condition, Host, Placement

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from kit.placements import applied, hosts_of
+from kit.unit.placements import applied, hosts_of
 
 from phantomdb.control.sharding.jobs import Rebalancing
 from phantomdb.control.sharding.leaders import preferred_leader

@@ -8,7 +8,7 @@ from functools import cache
 from typing import NamedTuple
 
 import pytest
-from kit.model_checking import reachable_ends, replaced
+from kit.unit.model_checking import reachable_ends, replaced
 
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.transactions.coordinator import Action, Origin, Reply, begin, step

@@ -17,7 +17,7 @@ from functools import cache
 from typing import NamedTuple
 
 import pytest
-from kit.model_checking import reachable_ends, replaced
+from kit.unit.model_checking import reachable_ends, replaced
 
 from phantomdb.control.transactions.coordinator import Action, Origin, Reply, State, begin, step
 from phantomdb.control.transactions.prepared import protocol

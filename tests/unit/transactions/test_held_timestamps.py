@@ -12,7 +12,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 import pytest
-from kit.model_checking import reachable_ends, replaced
+from kit.unit.model_checking import reachable_ends, replaced
 
 Stage = IntEnum("Stage", "NEW LOCKED HELD VOTED COMMITTED ABORTED")
 GROUPS = (0, 1)

@@ -1,4 +1,4 @@
-"""Selects the tests of an outside suite and records their outcomes, for `kit.outside_suites`.
+"""Selects an outside suite's tests and records their outcomes, for `kit.clients.outside_suites`.
 
 This runs in the suite's environment: as a program for unittest, or as a plugin of pytest.
 """
