@@ -3,5 +3,5 @@
 #: Their values are fixed words or numbers, or describe nodes. Any other label is private.
 PUBLIC_LABELS = frozenset(
     {"cause", "group", "kind", "le", "level", "name", "outcome", "path", "peer", "scope", "state"}
-    | {"sqlstate", "version", "why"}
+    | {"sqlstate", "task", "version", "why"}
 )

@@ -1,11 +1,17 @@
-"""Classes of SQLSTATEs by what a caller may do next, and the pauses between attempts.
+"""Classes of SQLSTATEs by what a caller may do next, and the retry loop of nodes.
 
 Callers retry different errors, because they know different things: a read can always be repeated,
 and an INCR only if it provably had no effect. Each caller names the classes that it means.
 """
 
-from collections.abc import Iterator
+import math
+from collections.abc import Callable, Iterable, Iterator
+from itertools import repeat
+from typing import Self
 
+lazy import trio  # Programs outside nodes use only the classes.
+
+from phantomdb.base.errors import PhantomError
 from phantomdb.base.world import Random
 
 
@@ -61,9 +67,93 @@ TRANSIENT_SQL = (
 )
 
 
+def doubling(first_s: float = 0.001, max_s: float = 0.1) -> Iterator[float]:
+    """Yield pauses without end, which double up to `max_s`."""
+    pause_s = first_s
+    while True:
+        yield pause_s
+        pause_s = min(2 * pause_s, max_s)
+
+
 def backoff(random: Random, first_s: float = 0.001, max_s: float = 0.1) -> Iterator[float]:
     """Yield pauses without end. Each is random, below a bound that doubles up to `max_s`."""
-    bound_s = first_s
-    while True:
-        yield bound_s * random.random()
-        bound_s = min(2 * bound_s, max_s)
+    return (bound_s * random.random() for bound_s in doubling(first_s, max_s))
+
+
+#: The errors to retry: by SQLSTATE, by class, or by a predicate on a `PhantomError`.
+type Retryable = (
+    SqlStates | type[Exception] | tuple[type[Exception], ...] | Callable[[PhantomError], bool]
+)
+
+
+def retrying(
+    errors: Retryable,
+    *,
+    attempts: float = math.inf,
+    deadline_s: float = math.inf,
+    pause_s: float | Iterable[float] | None = None,
+) -> Attempts:
+    """Repeat a block while it raises one of `errors`.
+
+        async for attempt in retrying(TRANSIENT_SQL, deadline_s=10):
+            with attempt:
+                await session.execute(statement)
+
+    The loop ends with the first success. The block's error is raised once there were `attempts`,
+    `deadline_s` has passed, or the pauses have run out. The deadline interrupts no attempt.
+    The pauses are `doubling()` by default; with 0, the next attempt begins at once.
+    """
+    if isinstance(pause_s, int | float):
+        pause_s = repeat(pause_s)
+    pauses = doubling() if pause_s is None else iter(pause_s)
+    return Attempts(errors, attempts, trio.current_time() + deadline_s, pauses)
+
+
+class Attempts:
+    """The state of one `retrying` loop. It is also the context manager of the current attempt."""
+
+    def __init__(
+        self, errors: Retryable, count_max: float, deadline: float, pauses: Iterator[float]
+    ) -> None:
+        self._errors = errors
+        self._count_max = count_max
+        self._deadline = deadline
+        self._pauses = pauses
+        #: The number of the current attempt, from 1.
+        self.number = 0
+        #: After the block: the error that will be retried and the pause before that, if it failed.
+        self.error: Exception | None = None
+        self.pause_s = 0.0
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Self:
+        if self.number and self.error is None:
+            raise StopAsyncIteration
+        if self.pause_s:
+            await trio.sleep(self.pause_s)
+        self.number += 1
+        self.error = None
+        return self
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _class: object, error: BaseException | None, _traceback: object) -> bool:
+        if not isinstance(error, Exception) or not self._is_retryable(error):
+            return False
+        if self.number >= self._count_max or trio.current_time() >= self._deadline:
+            return False
+        if (pause_s := next(self._pauses, None)) is None:
+            return False
+        self.error, self.pause_s = error, pause_s
+        return True
+
+    def _is_retryable(self, error: Exception) -> bool:
+        errors = self._errors
+        if isinstance(errors, type | tuple):
+            return isinstance(error, errors)
+        if not isinstance(error, PhantomError):
+            return False
+        return error.sqlstate in errors if isinstance(errors, SqlStates) else errors(error)

@@ -15,25 +15,43 @@ LASTING_S = 10.0
 class Troubles:
     """The last failure of each of some jobs."""
 
-    def __init__(self, logger: logging.Logger) -> None:
+    def __init__(
+        self, logger: logging.Logger, errors: tuple[type[Exception], ...] = (PhantomError,)
+    ) -> None:
+        """`errors` are caught. `Exception` among them adds bugs, which get a traceback."""
         self._logger = logger
+        self._errors = errors
+        self._expected = tuple(error for error in errors if error is not Exception)
         self._last: dict[str, str] = {}
 
     @contextmanager
     def logged(self, what: str) -> Iterator[None]:
-        """Catch a `PhantomError`, and warn unless it repeats. `what` follows "cannot"."""
+        """Catch an error of the block, and `record` the outcome."""
         try:
             yield
-        except PhantomError as error:
-            trouble = f"{error.sqlstate}: {error.message}"
-            if self._last.pop(what, None) != trouble:
-                self._logger.warning("cannot %s yet: %s", what, trouble)
-            self._last[what] = trouble
-            if len(self._last) > JOBS_MAX:
-                del self._last[next(iter(self._last))]
+        except self._errors as error:
+            self.record(what, error)
         else:
-            if self._last.pop(what, None) is not None:
+            self.record(what, None)
+
+    def record(self, what: str, error: Exception | None) -> None:
+        """Log a failure unless it repeats, or a success after one. `what` follows "cannot"."""
+        last = self._last.pop(what, None)
+        if error is None:
+            if last is not None:
                 self._logger.info("can %s again", what)
+            return
+
+        trouble = (
+            f"{error.sqlstate}: {error.message}" if isinstance(error, PhantomError) else str(error)
+        )
+        if trouble != last and isinstance(error, self._expected):
+            self._logger.warning("cannot %s yet: %s", what, trouble)
+        elif trouble != last:
+            self._logger.error("cannot %s because of a bug", what, exc_info=error)
+        self._last[what] = trouble
+        if len(self._last) > JOBS_MAX:
+            del self._last[next(iter(self._last))]
 
 
 class LastingTrouble:

@@ -196,6 +196,7 @@ def metrics_page() -> list[str]:
             subscriptions=[link | {"lag_bytes": 0}],
             slots=[link | {"lag_bytes": 0, "room_bytes": 0, "decoding_lag_s": 0}],
         ),
+        success_ages_s={"any": 0},
         certificate_left_s=0,
         shows_names=True,
     )

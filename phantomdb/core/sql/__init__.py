@@ -7,17 +7,14 @@ They are prepared on first use. The encoding is in
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from string.templatelib import Template
 from typing import Any, Self, cast
 
 import cbor2
 
 from phantomdb.base.errors import by_sqlstate
+from phantomdb.base.sql_templates import Parameter, Statement, render
 from phantomdb.core.reactor import Reactor
-
-#: A parameter. Its SQL type is inferred from the statement, and a list is an array.
-type Parameter = bytes | str | int | float | bool | Sequence[Parameter] | None
-#: A statement's text and its parameters.
-type Statement = tuple[str, Sequence[Parameter]]
 
 _OPEN, _CALL, _CLOSE = range(3)
 #: Parameters of these types travel as they are.
@@ -70,18 +67,21 @@ class SqlSession:
             self.is_closed, self.in_transaction = True, False
             self._reactor.core.sql(0, cbor2.dumps([_CLOSE, self._handle]))
 
-    async def execute(self, text: str, *parameters: Parameter) -> Result:
+    async def execute(self, statement: str | Template, *parameters: Parameter) -> Result:
         """Run one statement. Errors and cancellation are as in `execute_many`."""
-        [result] = await self.execute_many([(text, parameters)])
+        [result] = await self.execute_many([statement_of(statement, parameters)])
         return result
 
-    async def execute_many(self, statements: Sequence[Statement]) -> list[Result]:
+    async def execute_many(self, statements: Sequence[Statement | Template]) -> list[Result]:
         """Run statements in one round trip. Outside a block they form one transaction.
 
         The first failure skips the rest and raises its `PhantomError`. Cancellation closes the
         session; a commit in flight may still take effect.
         """
-        encoded = [(text, _encode_all(parameters)) for text, parameters in statements]
+        encoded = []
+        for statement in statements:
+            text, parameters = render(statement) if isinstance(statement, Template) else statement
+            encoded.append((text, _encode_all(parameters)))
         answer = await self._ask([_CALL, self._handle, encoded])
         self.in_transaction, (has_succeeded, outcome) = cast("list[Any]", answer)
         if not has_succeeded:
@@ -101,10 +101,18 @@ class SqlSession:
             self._is_busy = False
 
 
+def statement_of(statement: str | Template, parameters: Sequence[Parameter]) -> Statement:
+    """Return the statement of a template, or of a constant text and its parameters."""
+    if isinstance(statement, str):
+        return statement, parameters
+    assert not parameters, "a template holds its own parameters"
+    return render(statement)
+
+
 def _encode_all(parameters: Sequence[Parameter]) -> list[Parameter]:
     return [
-        f"{it}" if type(it) is int else it if type(it) in _NATIVE else _encode(it)
-        for it in parameters
+        f"{value}" if type(value) is int else value if type(value) in _NATIVE else _encode(value)
+        for value in parameters
     ]
 
 

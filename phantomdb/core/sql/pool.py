@@ -3,12 +3,14 @@
 import math
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from string.templatelib import Template
 from typing import cast
 
 import trio
 
+from phantomdb.base.sql_templates import Parameter, Statement
 from phantomdb.core.node import Node
-from phantomdb.core.sql import Parameter, Result, SqlSession, Statement
+from phantomdb.core.sql import Result, SqlSession, statement_of
 
 #: The role that stands for the bootstrap superuser.
 SUPERUSER = ""
@@ -105,14 +107,14 @@ class Pool:
         self._is_closed = True
         self.close_old()
 
-    async def run(self, statements: Sequence[Statement]) -> list[Result]:
+    async def run(self, statements: Sequence[Statement | Template]) -> list[Result]:
         """Run statements in one round trip. Raises `PhantomError`."""
         async with self.session() as session:
             return await session.execute_many(statements)
 
-    async def query(self, text: str, *parameters: Parameter) -> Result:
+    async def query(self, statement: str | Template, *parameters: Parameter) -> Result:
         """Run one statement. Raises `PhantomError`."""
-        [result] = await self.run([(text, parameters)])
+        [result] = await self.run([statement_of(statement, parameters)])
         return result
 
 

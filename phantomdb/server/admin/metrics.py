@@ -186,6 +186,7 @@ def exposition(
     *,
     accept: str = "",
     reported: Reported | None = None,
+    success_ages_s: Mapping[str, float] | None = None,
     certificate_left_s: float = math.inf,
     shows_names: bool = False,
 ) -> tuple[bytes, str]:
@@ -201,6 +202,7 @@ def exposition(
         *_of_groups(groups),
         *_of_cluster(cluster),
         _of_links(cluster),
+        _of_tasks(success_ages_s or {}),
         *_of_scaling(cluster, stats.get("paused_policies", 0)),
         *(_of_reported(reported) if reported else ()),
         *(_of_subscriptions(reported) if reported else ()),
@@ -352,6 +354,14 @@ def _of_links(cluster: ClusterHealth) -> Metric:
     for peer in (it.name for it in cluster.members if it.name != own):
         for state in ("routed", "down"):
             family.add_metric([peer, state], states.get(frozenset((own, peer))) == state)
+    return family
+
+
+def _of_tasks(success_ages_s: Mapping[str, float]) -> Metric:
+    help_ = "Time since a periodic background task last succeeded, or else since it started."
+    family = GaugeMetricFamily("phantomdb_task_success_age_seconds", help_, labels=["task"])
+    for task, age_s in sorted(success_ages_s.items()):
+        family.add_metric([task], age_s)
     return family
 
 

@@ -15,9 +15,9 @@ from urllib.parse import parse_qsl
 import trio
 
 from phantomdb.base.errors import NoLeader, PhantomError
+from phantomdb.base.sql_templates import Parameter
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.core import Node
-from phantomdb.core.sql import Parameter
 from phantomdb.server.admin.login import require_connect
 from phantomdb.server.console.samples import Sample
 from phantomdb.server.console.shard_map import Group

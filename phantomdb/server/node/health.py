@@ -113,6 +113,8 @@ class NodeHealth:
         self.serving_stats: Callable[[], dict[str, int]] = dict
         #: Returns the counts of damage, repairs and scrubs.
         self.repair_stats: Callable[[], dict[str, int]] = dict
+        #: The time since the last success of each periodic task, in all processes.
+        self.success_ages_s: Callable[[], dict[str, float]] = dict
         self.search_metrics = SearchMetrics()
         #: Returns the number of scaling policies that are paused.
         self.paused_policies: Callable[[], int] = int
@@ -215,6 +217,7 @@ class NodeHealth:
             self.search_metrics,
             accept=accept,
             reported=self.reported.now(),
+            success_ages_s=self.success_ages_s(),
             certificate_left_s=self.certificate_left_s(),
             shows_names=shows_names,
         )

@@ -5,6 +5,7 @@ from importlib.metadata import version
 
 import trio
 
+from phantomdb.base.periodic import success_ages_s
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import World
 from phantomdb.control.cluster.activity import peers as activity
@@ -246,6 +247,7 @@ class Parts:
         serving = Supervisor(node, listening, self.links, layouts, metrics)
         serving.on_call["changes"] = partial(read_recent, survey)
         health.cache_stats, health.serving_stats = serving.cache_stats, serving.stats
+        health.success_ages_s = lambda: serving.success_ages_s() | success_ages_s()
         return serving
 
     def _on_link_changed(self, event: LinkUp | LinkDown) -> None:

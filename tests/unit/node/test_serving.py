@@ -198,7 +198,7 @@ def test_counters_go_on_after_a_restart_and_gauges_do_not():
             continue
         child.counts["requests"] += 1
         child.timings["query_seconds"].add(0.25)
-        counts.add(Report({"commands": commands}, {"clients": 2}, child.take(), 0, None))
+        counts.add(Report({"commands": commands}, {"clients": 2}, child.take(), 0, None, {}))
     assert counts.cache({"commands": 10}) == {
         "resp_commands": 16,
         "resp_shortcut_commands": 10,

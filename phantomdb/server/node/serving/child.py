@@ -11,6 +11,7 @@ import cbor2
 import trio
 
 from phantomdb.base.errors import NotSupported
+from phantomdb.base.periodic import every, success_ages_s
 from phantomdb.core import messages, pacing
 from phantomdb.core.events import ControlReceived, SearchRequest
 from phantomdb.core.messages.cache import CacheAnswer, CacheRequest
@@ -161,7 +162,7 @@ class Child:
     async def run(self) -> None:
         """Start the services, and tell the node that they are ready."""
         self._nursery.start_soon(self._reactor.run)
-        self._nursery.start_soon(self._keep_reporting)
+        self._nursery.start_soon(every, "report to the node", REPORT_S, self._report)
         if self._setup.rank:
             self._start_secondary()
         else:
@@ -236,16 +237,12 @@ class Child:
         self._layout.invalidate()
         self._peers.on_link_changed(changed)
 
-    async def _keep_reporting(self) -> None:
-        while True:
-            await self._report()
-            await trio.sleep(REPORT_S)
-
     async def _report(self) -> None:
         cache, timer = self._cache, self._timer
         interrupts, timer.interrupts = timer.interrupts, 0
         counts, gauges = cache.stats() if cache else ({}, {})
-        report = Report(counts, gauges, self._metrics.take(), interrupts, self._changed_points())
+        search, points = self._metrics.take(), self._changed_points()
+        report = Report(counts, gauges, search, interrupts, points, success_ages_s())
         self._calls.note("report", system.cpu_s(), report)
 
     def _changed_points(self) -> list[str] | None:

@@ -18,6 +18,8 @@ class Report(NamedTuple):
     interrupts: int
     #: The ids of the points in time of its scrolls; `None` if they have not changed.
     points: list[str] | None
+    #: The time since the last success of each of its periodic tasks.
+    success_ages_s: Mapping[str, float]
 
 
 class Counts:

@@ -7,7 +7,7 @@ the first page of the console. Nothing here waits for a process without a deadli
 import logging
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import count
 
 import cbor2
@@ -72,6 +72,8 @@ class _Child:
     route: Route
     calls: Calls
     is_ready: bool = False
+    #: When each of its periodic tasks last succeeded, by the node's clock.
+    succeeded_at: dict[str, float] = field(default_factory=dict)
 
     async def refresh_report(self) -> None:
         """Wait for a new report, unless the process is busy or stuck."""
@@ -179,6 +181,14 @@ class Supervisor:
             "serving_interrupts": counts.interrupts,
         }
 
+    def success_ages_s(self) -> dict[str, float]:
+        """Return the time since each periodic task's last success; the longest of any process."""
+        now, ages_s = trio.current_time(), dict[str, float]()
+        for child in self._current:
+            for task, succeeded_at in child.succeeded_at.items():
+                ages_s[task] = max(ages_s.get(task, 0), now - succeeded_at)
+        return ages_s
+
     async def refresh_stats(self, first_rank: int = 0) -> None:
         """Wait for new reports of the processes from a rank on, unless they are busy or stuck."""
         async with trio.open_nursery() as nursery:
@@ -269,7 +279,7 @@ class Supervisor:
 
         def on_report(cpu_s: float, fields: list[object]) -> None:
             watchdog.heard(cpu_s)
-            self._on_report(Report(*fields), child.rank)  # type: ignore[arg-type]
+            self._on_report(Report(*fields), child)  # type: ignore[arg-type]
 
         calls.on_note |= {
             "setup": lambda: answers.append(self._setup(child.number, child.rank)),
@@ -317,9 +327,11 @@ class Supervisor:
             self._points,
         )
 
-    def _on_report(self, report: Report, rank: int) -> None:
-        self._counts.add(report, rank)
-        if report.points is not None and rank == 0:
+    def _on_report(self, report: Report, child: _Child) -> None:
+        self._counts.add(report, child.rank)
+        now = trio.current_time()
+        child.succeeded_at = {task: now - age_s for task, age_s in report.success_ages_s.items()}
+        if report.points is not None and child.rank == 0:
             self._points = report.points
 
     def _on_ready(self, child: _Child) -> None:

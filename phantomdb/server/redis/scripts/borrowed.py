@@ -4,10 +4,12 @@ Nothing here suspends: a missing key or item blocks the process until its parent
 """
 
 from collections.abc import Callable, Iterable, Sequence
+from string.templatelib import Template
 from typing import cast
 
+from phantomdb.base.sql_templates import Statement, render
 from phantomdb.base.world import Random
-from phantomdb.core.sql import Result, SqlSession, Statement
+from phantomdb.core.sql import Result, SqlSession
 from phantomdb.server.redis.scripts.messages import (
     Borrow,
     Changes,
@@ -38,8 +40,9 @@ class _ParentSession(SqlSession):
     def __init__(self, ask: Ask) -> None:
         self._ask_parent = ask
 
-    async def execute_many(self, statements: Sequence[Statement]) -> list[Result]:
-        found = cast("list[list[list[object]]]", self._ask_parent(Query(statements)))
+    async def execute_many(self, statements: Sequence[Statement | Template]) -> list[Result]:
+        rendered = [render(one) if isinstance(one, Template) else one for one in statements]
+        found = cast("list[list[list[object]]]", self._ask_parent(Query(rendered)))
         return [Result(len(rows), [], rows) for rows in found]
 
 

@@ -13,7 +13,7 @@ import struct
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from phantomdb.core.sql import Statement
+from phantomdb.base.sql_templates import Statement
 from phantomdb.server.redis.replies import Reply, ReplyError
 from phantomdb.server.redis.store.entry import EntryState
 from phantomdb.server.redis.store.keyspace import Event, Key

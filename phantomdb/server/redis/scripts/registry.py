@@ -7,7 +7,8 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from phantomdb.core.sql import SqlSession, Statement
+from phantomdb.base.sql_templates import Statement
+from phantomdb.core.sql import SqlSession
 from phantomdb.core.sql.pool import Pool
 from phantomdb.server.redis.limits import SCRIPT_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError, shown

@@ -10,7 +10,8 @@ from collections.abc import Callable, Sequence
 from hashlib import sha256
 from typing import cast
 
-from phantomdb.core.sql import Result, Statement
+from phantomdb.base.sql_templates import Statement
+from phantomdb.core.sql import Result
 from phantomdb.core.sql.pool import byte_rows, integer_rows
 from phantomdb.server.redis.store.tables import in_chunks, values_list
 from phantomdb.server.redis.store.transaction import Access, Restart, Transaction

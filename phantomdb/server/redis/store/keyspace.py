@@ -11,10 +11,10 @@ from itertools import chain
 from typing import Protocol, cast
 
 from phantomdb.base.budget import charge
+from phantomdb.base.sql_templates import Parameter, Statement
 from phantomdb.base.world import Random
 from phantomdb.core.pacing import Pacer, Slices
 from phantomdb.core.resp import kv_id
-from phantomdb.core.sql import Parameter, Statement
 from phantomdb.core.sql.pool import integer_rows
 from phantomdb.server.redis.limits import ELEMENT_BYTES, KEY_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError

@@ -19,8 +19,8 @@ import trio
 from phantomdb.base.errors import PhantomError, by_sqlstate
 from phantomdb.base.own_schemas import FOREIGN_OBJECTS, OWN_PATH, refuse_foreign
 from phantomdb.base.retries import WRITE_RACE, SqlStates
+from phantomdb.base.sql_templates import Statement
 from phantomdb.core.resp import kv_id
-from phantomdb.core.sql import Statement
 from phantomdb.core.sql.pool import SUPERUSER, Pool, text_rows
 from phantomdb.server.redis.limits import DATABASES
 

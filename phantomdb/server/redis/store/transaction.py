@@ -7,7 +7,8 @@ from enum import Enum
 from phantomdb.base.budget import check_time
 from phantomdb.base.errors import PhantomError, UnknownOutcome
 from phantomdb.base.retries import CANCELLED, CONNECTION_FAILED, INTERNAL_ERROR, SESSION_ENDED
-from phantomdb.core.sql import Parameter, Result, SqlSession, Statement
+from phantomdb.base.sql_templates import Parameter, Statement
+from phantomdb.core.sql import Result, SqlSession
 
 #: Queued statements are sent once they have this many parameters, or about this many bytes.
 _QUEUED_PARAMETERS_MAX = 2_048

@@ -8,9 +8,10 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.own_schemas import OWN_PATH
 from phantomdb.base.retries import CONFLICT, backoff
+from phantomdb.base.sql_templates import Parameter
 from phantomdb.base.world import Random
 from phantomdb.core import Node
-from phantomdb.core.sql import Parameter, Result, SqlSession
+from phantomdb.core.sql import Result, SqlSession
 from phantomdb.core.sql.pool import Pool
 
 #: The most sessions in use at once. Further statements wait.

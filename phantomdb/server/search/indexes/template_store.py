@@ -10,9 +10,9 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.retries import CONFLICT, backoff
+from phantomdb.base.sql_templates import Statement
 from phantomdb.base.world import Random
 from phantomdb.control.catalog.search_names import META_SCHEMA
-from phantomdb.core.sql import Statement
 from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import illegal
