@@ -6,6 +6,7 @@ Python, loop in C, and ask for 8 GiB. Its serving process imports this module to
 
 import sys
 from contextlib import suppress
+from pathlib import Path
 
 import psutil
 
@@ -51,6 +52,7 @@ def _add_faults() -> None:
 
 
 if __name__ == "__main__":
+    sys.path.append(str(Path(__file__).parent))  # The serving process gets this path.
     modules = Listening.modules.fget
     Listening.modules = property(lambda it: ["serving", *modules(it)])
     main(["start", *sys.argv[1:]])
