@@ -35,8 +35,8 @@ BANNED_CALLS = {"open", "input", "hash", "id", "exec", "eval"}
 ALLOWED = {
     "server/node/world.py": "makes the real world out of what is banned",
     "server/redis/scripts/child.py": "is the program of a Lua process, not a node",
-    "server/redis/scripts/processes.py": "starts Lua's processes, which no simulation runs",
-    "server/node/serving/system.py": "starts and confines the serving process",
+    "server/redis/scripts/processes.py": "shares memory with Lua's processes",
+    "server/children": "starts and confines child processes, which no simulation runs",
     "server/node/subscriptions/__main__.py": "is the program of a worker, not a node",
     "logical/subscriber": "runs in a worker, as a client of its node",
     "control/publications/decoding/window.py": "runs in a child, and spills to a temporary file",

@@ -15,7 +15,7 @@ from phantomdb.server.node.subscriptions.decoder import DecoderSupervisor
     ("lag_s", "loss", "problem"),
     [(5, None, ""), (90, None, "logical decoding is 90 s behind"), (90, "it is lost", "")],
 )
-def test_a_long_lag_is_a_problem_while_a_slot_waits(lag_s, loss, problem):
+async def test_a_long_lag_is_a_problem_while_a_slot_waits(lag_s, loss, problem):
     service = SlotService(Mock())
     service.node.hlc.return_value = (1 + lag_s) * 1_000 << COUNTER_BITS
     service.journal.head = Head(mark=1_000 << COUNTER_BITS)

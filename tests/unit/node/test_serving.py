@@ -11,12 +11,13 @@ from phantomdb.base.budget import Budget, OverBudget, Spending
 from phantomdb.core.events import HttpRequest
 from phantomdb.core.remote import CoreConnection, RemoteReactor
 from phantomdb.server.admin.search_metrics import SearchMetrics
+from phantomdb.server.children.frames import Frames
+from phantomdb.server.children.process import STABLE_S, RestartPauses
+from phantomdb.server.children.watchdog import Sample, Watchdog
 from phantomdb.server.console.pages import PAGES
 from phantomdb.server.console.service import PAGE_NAMES
 from phantomdb.server.node.serving.counts import Counts, Report
-from phantomdb.server.node.serving.system import Frames
 from phantomdb.server.node.serving.timer import StretchTimer
-from phantomdb.server.node.serving.watchdog import Sample, Watchdog
 from phantomdb.server.search.node import is_read
 from phantomdb.server.search.shards.layout import GroupLayout, Layout, LayoutCopy
 
@@ -123,6 +124,24 @@ def test_frames_survive_any_split_and_precede_the_end():
             assert first + frames.poll() == [b"abc", b"", b"d"]
             with pytest.raises(EOFError):
                 frames.poll()
+
+
+def test_a_blocking_read_takes_one_frame_at_a_time():
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        frames = Frames(ours)
+        theirs.sendall(b"\0\0\0\1a\0\0\0\1b\0\0\0\2c")
+        theirs.close()
+        assert [frames.read(), frames.read()] == [b"a", b"b"]
+        with pytest.raises(EOFError):
+            frames.read()
+
+
+async def test_restarts_slow_down_until_a_process_has_lasted(mock_clock):
+    pauses = RestartPauses()
+    assert [next(pauses) for _ in range(8)] == [0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 5, 5]
+    mock_clock.jump(5 + STABLE_S)
+    assert next(pauses) == 0.1
 
 
 def test_the_rest_of_a_frame_is_no_frame_even_if_it_looks_like_one():

@@ -8,16 +8,14 @@ import importlib
 import logging
 import sys
 
+from phantomdb.server.children.confinement import confine
 from phantomdb.server.node.logs import to_stderr
-from phantomdb.server.node.serving import system
 
 
 def main() -> None:
     """Serve until the node closes the sockets."""
-    parent, events, queries, control, name, *modules = sys.argv[1:]
-    system.confine(int(parent))
+    sockets, (name, *modules) = confine(socket_count=3)
     to_stderr(name)
-    sockets = [system.Frames.inherited(int(it)) for it in (events, queries, control)]
     try:
         try:
             from phantomdb.server.node.serving.child import serve  # noqa: PLC0415 - once it is confined

@@ -29,7 +29,8 @@ from phantomdb.core.remote import (
 from phantomdb.core.resp import RespEvent
 from phantomdb.server.admin.login import Guesses, SharedGuesses
 from phantomdb.server.admin.search_metrics import SearchMetrics
-from phantomdb.server.node.serving import system
+from phantomdb.server.children import confinement
+from phantomdb.server.children.frames import Frames
 from phantomdb.server.node.serving.calls import REPORT_S, Calls, Setup, encode_note
 from phantomdb.server.node.serving.counts import Report
 from phantomdb.server.node.serving.timer import TICK_S, StretchTimer
@@ -67,13 +68,13 @@ class _Flusher(trio.abc.Instrument):
             pass  # The reader sees that too, and ends the process.
 
 
-def serve(events: system.Frames, queries: system.Frames, control: system.Frames) -> None:
+def serve(events: Frames, queries: Frames, control: Frames) -> None:
     """Run until the node closes the sockets, which raises `EOFError`."""
     connection = CoreConnection(events, queries)
 
     def report_progress() -> None:
         with suppress(EOFError):
-            control.send(encode_note("alive", system.cpu_s()))
+            control.send(encode_note("alive", confinement.cpu_s()))
 
     def ask_node(topic: str, *arguments: object) -> Any:
         return cbor2.loads(control.call(encode_note(topic, *arguments)))
@@ -91,12 +92,12 @@ def serve(events: system.Frames, queries: system.Frames, control: system.Frames)
     # Collections then skip the modules' objects.
     gc.freeze()
     gc.set_threshold(*_GC_THRESHOLDS)
-    pacing.use_clock(system.monotonic_s)
-    system.start_timer(TICK_S, timer.tick)
+    pacing.use_clock(confinement.monotonic_s)
+    confinement.start_timer(TICK_S, timer.tick)
     try:
         trio.run(run, instruments=[timer, _Flusher(connection)])
     finally:
-        system.start_timer(0, timer.tick)
+        confinement.start_timer(0, timer.tick)
 
 
 class Child:
@@ -243,7 +244,7 @@ class Child:
         counts, gauges = cache.stats() if cache else ({}, {})
         search, points = self._metrics.take(), self._changed_points()
         report = Report(counts, gauges, search, interrupts, points, success_ages_s())
-        self._calls.note("report", system.cpu_s(), report)
+        self._calls.note("report", confinement.cpu_s(), report)
 
     def _changed_points(self) -> list[str] | None:
         points = self._search.service.scroll_points() if self._search else []

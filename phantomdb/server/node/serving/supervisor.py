@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import count
+from typing import NoReturn
 
 import cbor2
 import trio
@@ -20,17 +21,15 @@ from phantomdb.core import Node
 from phantomdb.core.remote import VERSION, Route
 from phantomdb.server.admin.login import Guesses
 from phantomdb.server.admin.search_metrics import SearchMetrics
+from phantomdb.server.children.process import Process, RestartPauses, Stuck
 from phantomdb.server.node.serving.calls import REPORT_S, CallHandler, Calls, Setup
 from phantomdb.server.node.serving.counts import Counts, Report
 from phantomdb.server.node.serving.layouts import Layouts
-from phantomdb.server.node.serving.system import Process
-from phantomdb.server.node.serving.watchdog import SAMPLE_S, Watchdog
 
 logger = logging.getLogger("phantomdb.node.serving.supervisor")
 
-#: The pause before a restart doubles within these bounds, unless the process had run for a while.
-BACKOFF_S_MIN, BACKOFF_S_MAX = 0.1, 5.0
-STABLE_S = 30.0
+#: How long an answer may wait for room in a process's socket.
+_UNREAD_S = 5.0
 #: How long a process may take to exit once its sockets have closed.
 EXIT_S = 0.5
 #: `/metrics` waits for a fresh report in steps of this length, while the process is only waiting
@@ -137,16 +136,14 @@ class Supervisor:
     async def run(self) -> None:
         """Run until cancelled, and then end the process."""
         await self._is_needed.wait()
-        pause_s = 0.0
+        pauses = RestartPauses()
         while True:
-            started_at = trio.current_time() + pause_s
             try:
-                why = await self._run_all(pause_s)
+                why = await self._run_all(pauses.pause_s)
             except OSError as error:
                 why = f"cannot be started: {error}"
-                await trio.sleep_until(started_at)
-            is_stable = trio.current_time() - started_at >= STABLE_S
-            pause_s = min(max(0 if is_stable else 2 * pause_s, BACKOFF_S_MIN), BACKOFF_S_MAX)
+                await trio.sleep(pauses.pause_s)
+            pause_s = next(pauses)
             self._counts.retire()
             self._retired_s, self._used_s = self._retired_s + self._used_s, 0.0
             self._has_started.set()
@@ -223,7 +220,10 @@ class Supervisor:
         """Run the processes after a pause, during which clients wait. Return why one has ended."""
         children: list[_Child] = []
         ended: list[tuple[_Child, str | None]] = []
-        processes = [Process() for _ in range(self._listening.process_count)]
+        processes = [
+            Process(__package__, core_sockets=2, report_s=REPORT_S)
+            for _ in range(self._listening.process_count)
+        ]
 
         async def run(child: _Child) -> None:
             ended.append((child, await self._run_one(child, pause_s)))
@@ -261,9 +261,11 @@ class Supervisor:
             await trio.sleep(pause_s)
             pid = child.process.start([self._listening.name, *self._listening.modules])
             logger.info("started the serving process %d", pid)
-            return await self._watch(child)
+            await self._watch(child)
         except EOFError:
             return None
+        except Stuck as stuck:
+            return str(stuck)
         except OSError as error:
             return f"cannot be started: {error}"
         except Exception:
@@ -271,10 +273,9 @@ class Supervisor:
             logger.exception("a message of the serving process failed")
             return "sent an invalid message"
 
-    async def _watch(self, child: _Child) -> str:
-        """Handle a process's messages until it is stuck, and return why. Raises `EOFError`."""
-        process, calls = child.process, child.calls
-        watchdog, control = Watchdog(), process.control
+    async def _watch(self, child: _Child) -> NoReturn:
+        """Handle a process's messages. Raises `EOFError` or `Stuck`."""
+        process, calls, watchdog = child.process, child.calls, child.process.watchdog
         answers: list[object] = []
 
         def on_report(cpu_s: float, fields: list[object]) -> None:
@@ -292,25 +293,14 @@ class Supervisor:
             "ready": lambda: self._on_ready(child),
         }
         await self._is_open.wait()
-        patience_s = REPORT_S + SAMPLE_S
         while True:
-            frames = []
-            with trio.move_on_after(patience_s) as silence:
-                frames = await control.receive()
-            if silence.cancelled_caught:
-                why = watchdog.check(process.sample())
-                # A report may have come just before the sample.
-                frames = control.poll()
-                if why and not frames:
-                    return why
-            patience_s = REPORT_S + SAMPLE_S if frames else SAMPLE_S
-            for frame in frames:
+            for frame in await process.receive():
                 calls.take(frame)
             if answers:
-                with trio.move_on_after(BACKOFF_S_MAX) as unread:
-                    await control.answer(cbor2.dumps(answers.pop()))
+                with trio.move_on_after(_UNREAD_S) as unread:
+                    await process.control.send_async(cbor2.dumps(answers.pop()))
                 if unread.cancelled_caught:
-                    return "does not read its socket"
+                    raise Stuck("does not read its socket")
 
     def _setup(self, number: int, rank: int) -> Setup:
         node, listening = self._node, self._listening

@@ -4,7 +4,7 @@
 in the node   service     answers statements and views
               supervisor  keeps a worker running for each enabled subscription
               decoder     keeps the decoder running while there are slots
-              child       starts one process, and watches it
+              child       the requests to one process (`server.children`)
 in the child  __main__    the entry point
 ```
 """

@@ -18,8 +18,9 @@ import cbor2
 from phantomdb.base.errors import NotSupported, PhantomError
 from phantomdb.control.publications.decoding.window import Decoder
 from phantomdb.logical.jobs import Progress, Subscription
+from phantomdb.server.children.confinement import confine, cpu_s
+from phantomdb.server.children.frames import Frames
 from phantomdb.server.node.logs import to_stderr
-from phantomdb.server.node.serving import system
 
 _REPORT_S = 0.2
 #: The child of a frozen node exits after this long, so that another node can take its slot.
@@ -40,13 +41,13 @@ def _answer(request: dict[str, Any], progress: Progress) -> object:
     return requests.REQUESTS[request["name"]](subscription)
 
 
-def _serve(node: system.Frames) -> None:
+def _serve(node: Frames) -> None:
     progress = Progress()
     sending = threading.Lock()
 
     def send(**message: object) -> None:
         with sending:
-            message |= {"cpu_s": system.cpu_s(), "progress": asdict(progress)}
+            message |= {"cpu_s": cpu_s(), "progress": asdict(progress)}
             node.send(cbor2.dumps(message))
 
     def report() -> None:
@@ -76,14 +77,13 @@ def _serve(node: system.Frames) -> None:
 
 def main() -> None:
     """Answer requests until the node closes the socket."""
-    parent, control, name = sys.argv[1:]
-    system.confine(int(parent))
+    [node], [name] = confine()
     to_stderr(name)
     # A connection string must mean the same on every node.
-    for variable in [it for it in os.environ if it.startswith("PG")]:
+    for variable in [key for key in os.environ if key.startswith("PG")]:
         del os.environ[variable]
     try:
-        _serve(system.Frames.inherited(int(control)))
+        _serve(node)
     except EOFError:
         pass
     except Exception:

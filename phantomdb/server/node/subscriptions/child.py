@@ -5,13 +5,11 @@ from dataclasses import asdict
 from typing import Any, Self
 
 import cbor2
-import trio
 
 from phantomdb.base.errors import PhantomError, by_sqlstate
 from phantomdb.control.publications.rounds import Serve
 from phantomdb.logical.jobs import Progress, Subscription
-from phantomdb.server.node.serving.system import Process
-from phantomdb.server.node.serving.watchdog import SAMPLE_S, Watchdog
+from phantomdb.server.children.process import Process, Stuck
 
 
 class Child:
@@ -45,33 +43,26 @@ class Child:
         """
         try:
             if self._process is None:
-                self._process = Process(__package__, core_sockets=0)
+                self._process = Process(__package__)
                 self._process.start([self._node_name])
-            await self._process.control.answer(cbor2.dumps(request))
+            await self._process.control.send_async(cbor2.dumps(request))
             return await self._result(self._process, serve)
         except EOFError:
             raise PhantomError(f"{self._title} has ended") from None
+        except Stuck as stuck:
+            raise PhantomError(f"{self._title} {stuck}") from None
         except OSError as error:
             raise PhantomError(f"{self._title} cannot be started: {error}") from None
 
     async def _result(self, process: Process, serve: Serve | None) -> Any:
-        watchdog = Watchdog()
         while True:
-            frames = []
-            with trio.move_on_after(SAMPLE_S):
-                frames = await process.control.receive()
-            # A report may have come just before the sample.
-            why = None if frames else watchdog.check(process.sample())
-            if why and not (frames := process.control.poll()):
-                raise PhantomError(f"{self._title} {why}")
-
-            for message in map(cbor2.loads, frames):
-                watchdog.heard(message["cpu_s"])
+            for message in map(cbor2.loads, await process.receive()):
+                process.watchdog.heard(message["cpu_s"])
                 self.on_progress(Progress(**message["progress"]))
                 if "error" in message:
                     sqlstate, text, hint = message["error"]
                     raise by_sqlstate(sqlstate, text, hint=hint)
                 if "call" in message and serve:
-                    await process.control.answer(cbor2.dumps(await serve(*message["call"])))
+                    await process.control.send_async(cbor2.dumps(await serve(*message["call"])))
                 if "result" in message:
                     return message["result"]

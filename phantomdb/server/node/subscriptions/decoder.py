@@ -8,6 +8,7 @@ from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.publications.rounds import Rounds, sweep
 from phantomdb.control.publications.service import SlotService
+from phantomdb.server.children.process import RestartPauses
 from phantomdb.server.node.subscriptions.child import Child
 
 logger = logging.getLogger("phantomdb.publications")
@@ -15,8 +16,8 @@ logger = logging.getLogger("phantomdb.publications")
 #: The pause between two rounds, which grows while nothing is published.
 _PAUSE_S_MIN, _PAUSE_S_MAX = 0.02, 0.2
 _SWEEP_S = 60
-#: The longest pause before a decoder that keeps failing is started again.
-_BACKOFF_S_MAX = 5.0
+#: The longest pause after a slow round without results.
+_WASTED_S_MAX = 5.0
 #: The cluster is unhealthy from this many failures in a row, or from this lag.
 _FAILURES_MAX = 3
 _LAG_S_MAX = 60.0
@@ -30,7 +31,7 @@ class DecoderSupervisor:
         self._node = service.node
         self._node_name = node_name
         self._swept_index = 0
-        self._backoff_s = 0.0
+        self._restarts = RestartPauses()
         #: How many decoders in a row have failed without finishing a round.
         self._failures = 0
 
@@ -54,8 +55,8 @@ class DecoderSupervisor:
         if not (has_work and self._is_primary()):
             self._failures = 0
             return
-        await trio.sleep(self._backoff_s)
-        self._backoff_s = min(2 * self._backoff_s + _PAUSE_S_MAX, _BACKOFF_S_MAX)
+        if self._failures:
+            await trio.sleep(next(self._restarts))
         try:
             async with Child(self._node_name, "the decoder's process") as child:
                 await self._repeat(Rounds(service, child.request))
@@ -72,13 +73,13 @@ class DecoderSupervisor:
         while self._is_primary():
             started_at = trio.current_time()
             has_work = await rounds.step()
-            self._backoff_s = 0.0
+            self._restarts.pause_s = 0.0
             self._failures = 0
             if has_work is None:
                 return
             pause_s = _PAUSE_S_MIN if has_work else min(pause_s + _PAUSE_S_MIN, _PAUSE_S_MAX)
             # A round without results is slow if it scans the rows of a large open transaction.
-            wasted_s = 0.0 if has_work else min(trio.current_time() - started_at, _BACKOFF_S_MAX)
+            wasted_s = 0.0 if has_work else min(trio.current_time() - started_at, _WASTED_S_MAX)
             await trio.sleep(max(pause_s, wasted_s))
 
     async def sweep(self) -> None:

@@ -12,13 +12,14 @@ import trio
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.retries import retrying
 from phantomdb.base.troubles import Troubles
 from phantomdb.base.world import Address
 from phantomdb.control.subscriptions.store import Report, Store, Stored
 from phantomdb.core import Node
 from phantomdb.logical.jobs import Failure, Progress
 from phantomdb.logical.pgoutput import format_lsn
-from phantomdb.server.node.serving.supervisor import BACKOFF_S_MAX, BACKOFF_S_MIN, STABLE_S
+from phantomdb.server.children.process import RestartPauses
 from phantomdb.server.node.subscriptions.child import Child
 
 logger = logging.getLogger("phantomdb.subscriptions")
@@ -86,24 +87,17 @@ class _Supervised:
                 scope.cancel()
 
     async def _keep_running(self) -> None:
-        pause_s = 0.0
-        while True:
-            started_at = trio.current_time()
-            try:
+        # Nothing that the process sends may end the node.
+        async for attempt in retrying(Exception, pause_s=RestartPauses()):
+            with attempt:
                 async with Child(self._supervisor.name) as child:
                     child.on_progress = self._on_progress
                     failure = await child.ask("work", self._subscription, await self._login())
                 await self._pause(Failure(**failure))
-            except PhantomError as error:
+            if isinstance(error := attempt.error, PhantomError):
                 self._on_progress(Progress("retrying", error.message))
-            except Exception:
-                # Nothing that the process sends may end the node.
-                logger.exception("the worker of a subscription cannot be supervised")
-            else:
-                return
-            is_stable = trio.current_time() - started_at >= STABLE_S
-            pause_s = min(max(0 if is_stable else 2 * pause_s, BACKOFF_S_MIN), BACKOFF_S_MAX)
-            await trio.sleep(pause_s)
+            elif error:
+                logger.error("the worker of a subscription cannot be supervised", exc_info=error)
 
     async def _login(self) -> dict[str, str]:
         subscription = self._subscription

@@ -1,8 +1,8 @@
-"""The main program of a Lua process. Its standard input is a socket to its parent.
+"""The main program of a Lua process.
 
 The kernel ends the process with SIGPROF once a script has computed for too long, even inside a C
-function. Its parent then finds that script's position in the file whose descriptor is the only
-argument. Otherwise the process ends at the socket's EOF.
+function. Its parent then finds that script's position in the file whose descriptor is the last
+argument. Otherwise the process ends with its parent, or at the socket's EOF.
 """
 
 import gc
@@ -10,7 +10,6 @@ import math
 import mmap
 import resource
 import signal
-import socket
 import sys
 import time
 from contextlib import suppress
@@ -19,6 +18,8 @@ from typing import cast
 
 from phantomdb.base.budget import Budget, OverBudget, Spending
 from phantomdb.core import pacing
+from phantomdb.server.children.confinement import confine
+from phantomdb.server.children.frames import Frames
 from phantomdb.server.redis.limits import (
     SCRIPT_PROCESS_BYTES_MAX,
     SCRIPT_S_MAX,
@@ -32,7 +33,6 @@ from phantomdb.server.redis.scripts.calls import ScriptRun
 from phantomdb.server.redis.scripts.interpreter import Interpreter
 from phantomdb.server.redis.scripts.loading import functions_of
 from phantomdb.server.redis.scripts.messages import (
-    LENGTH,
     POSITION,
     Answer,
     Compile,
@@ -60,9 +60,8 @@ class _Aborted(Exception):
 class _Child:
     """Serves the parent's messages, one at a time."""
 
-    def __init__(self, link: socket.socket, position: mmap.mmap) -> None:
+    def __init__(self, link: Frames, position: mmap.mmap) -> None:
         self._link = link
-        self._incoming = link.makefile("rb")
         self._position = position
         self._interpreter = Interpreter()
         self._random = Random()  # noqa: S311 - for versions and samples
@@ -70,11 +69,11 @@ class _Child:
         self._deadline = math.inf
 
     def serve(self) -> None:
-        """Run until the parent has gone, which raises `EOFError` or `ConnectionError`."""
+        """Run until the parent has gone, which raises `EOFError`."""
         while True:
             message = cast("Compile | Run", self._receive())
             with suppress(_Aborted):
-                self._link.sendall(self._response_to(message))
+                self._link.send(self._response_to(message))
 
     def tick(self) -> None:
         """Restart the timer, because a command is running. Raises an error if the run must end."""
@@ -132,24 +131,18 @@ class _Child:
         return Finished(results, pacing.run_blocking(databases.give_back()))
 
     def _ask(self, request: Request) -> object:
-        self._link.sendall(messages.encode(request))
+        self._link.send(messages.encode(request))
         if not isinstance(answer := self._receive(), Answer):
             raise _Aborted
         return answer.value
 
     def _receive(self) -> object:
-        [size_bytes] = LENGTH.unpack(self._read(LENGTH.size))
         try:
-            payload = self._read(size_bytes)
+            payload = self._link.read()
         except MemoryError:
             sys.exit(1)  # The rest of the frame would be taken for the next one.
         self._received_at = time.monotonic()
         return messages.decode(payload)
-
-    def _read(self, size_bytes: int) -> bytes:
-        if len(data := self._incoming.read(size_bytes)) < size_bytes:
-            raise EOFError
-        return data
 
 
 def _limit_process() -> None:
@@ -163,10 +156,11 @@ def _limit_process() -> None:
 
 def main() -> None:
     """Serve requests until the parent has gone."""
+    [link], [position] = confine()
     _limit_process()
     gc.freeze()  # Collections then skip the modules' objects.
-    with socket.socket(fileno=0) as link, suppress(ConnectionError, EOFError):
-        child = _Child(link, mmap.mmap(int(sys.argv[1]), POSITION.size))
+    with suppress(EOFError):
+        child = _Child(link, mmap.mmap(int(position), POSITION.size))
         pacing.do_without_event_loop(time.monotonic, child.tick)
         child.serve()
 

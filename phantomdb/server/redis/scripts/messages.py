@@ -4,7 +4,7 @@
     Run     -> any number of requests, each with its `Answer`; then Finished or Exceeded
 
 `Abort` in place of an answer ends a run, and has no response. Both ends run the same installation,
-so messages are pickled, behind their length.
+so messages are pickled.
 """
 
 import hashlib
@@ -18,7 +18,6 @@ from phantomdb.server.redis.replies import Reply, ReplyError
 from phantomdb.server.redis.store.entry import EntryState
 from phantomdb.server.redis.store.keyspace import Event, Key
 
-LENGTH = struct.Struct("<Q")
 #: The content of the file in which a process notes the running script's position in its `Run`.
 POSITION = struct.Struct("<I")
 
@@ -185,12 +184,11 @@ def sha1_of(body: bytes) -> str:
 
 
 def encode(message: ToChild | FromChild) -> bytes:
-    """Return a message's frame."""
-    payload = pickle.dumps((_TYPES.index(type(message)), *message), pickle.HIGHEST_PROTOCOL)
-    return LENGTH.pack(len(payload)) + payload
+    """Return the body of a message's frame."""
+    return pickle.dumps((_TYPES.index(type(message)), *message), pickle.HIGHEST_PROTOCOL)
 
 
-def decode(payload: bytes | memoryview) -> object:
-    """Return the message in a frame without its length."""
+def decode(payload: bytes) -> object:
+    """Return the message in the body of a frame."""
     tag, *fields = pickle.loads(payload)  # noqa: S301 - only a node and its child share the socket
     return _TYPES[tag](*fields)

@@ -4,29 +4,24 @@ A transaction has a process to itself while its scripts run. One that loses it t
 a script gets a `Conflict`, and so runs again. A transaction may hold locks while it waits for a
 process, so scripts wait only briefly for a lock (`store/runner.py`).
 
-Processes start on demand, by exec, because the core has threads.
+Processes start on demand (`server.children`).
 """
 
 import ctypes
 import mmap
 import os
-import select
 import signal
-import socket
-import subprocess
-import sys
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Self, cast
 
 import trio
 
 from phantomdb.base.budget import REQUEST_S, OverBudget
 from phantomdb.base.errors import Conflict, PhantomError, by_sqlstate
+from phantomdb.server.children.process import Process
 from phantomdb.server.redis.limits import SCRIPT_STRETCH_S_MAX, ScriptOverrun
 from phantomdb.server.redis.scripts import messages
 from phantomdb.server.redis.scripts.messages import (
-    LENGTH,
     POSITION,
     Abort,
     Compiled,
@@ -37,11 +32,9 @@ from phantomdb.server.redis.scripts.messages import (
 )
 
 PROCESSES_MAX = 4
-#: `-P` keeps the working directory off the module path.
-_COMMAND = (sys.executable, "-P", "-m", "phantomdb.server.redis.scripts.child")
+_MODULE = "phantomdb.server.redis.scripts.child"
 #: Most steps of a script end this soon. Blocking for them saves a round of the event loop.
 _BLOCKING_MS = 1
-_RECEIVED_AT_ONCE = 64 << 10
 #: The signals with which an operator or the kernel ends a process.
 _FROM_OUTSIDE = (signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 _MFD_CLOEXEC = 1
@@ -69,25 +62,16 @@ class LuaProcess:
     def __init__(self, on_free: Callable[[LuaProcess], None]) -> None:
         """Start the process. Raises `OSError`."""
         self._on_free = on_free
-        self._link, theirs = socket.socketpair()
+        self._process = Process(_MODULE)
+        self._link = self._process.control
         try:
-            with theirs, os.fdopen(_memory_file(b"position"), "r+b") as file:
+            with os.fdopen(_memory_file(b"position"), "r+b") as file:
                 file.truncate(POSITION.size)
                 self._position = mmap.mmap(file.fileno(), POSITION.size)
-                # In a session of its own, the child gets no signals from the node's terminal.
-                self._process = subprocess.Popen(  # noqa: S603 - the command is a constant
-                    [*_COMMAND, str(file.fileno())],
-                    stdin=theirs.fileno(),
-                    stdout=subprocess.DEVNULL,
-                    pass_fds=[file.fileno()],
-                    start_new_session=True,
-                )
+                self._process.start([str(file.fileno())], files=[file.fileno()])
         except OSError:
-            self._link.close()
+            self._process.kill()
             raise
-        self._link.setblocking(False)  # noqa: FBT003
-        self._readable = select.poll()
-        self._readable.register(self._link, select.POLLIN)
         self._awaits_answer = False
 
     def __enter__(self) -> Self:
@@ -98,9 +82,9 @@ class LuaProcess:
         if self._awaits_answer:
             self._awaits_answer = False
             try:
-                self._link.sendall(messages.encode(Abort()))  # The socket's buffer is empty.
-            except OSError:
-                self._kill()
+                self._link.send(messages.encode(Abort()))  # The socket's buffer is empty.
+            except EOFError, OSError:
+                self._process.kill()
         self._on_free(self)
 
     @property
@@ -110,9 +94,9 @@ class LuaProcess:
 
     def check_alive(self) -> bool:
         """Return whether the child still runs, and release it if not."""
-        if self._process.poll() is not None:
-            self._link.close()
-        return self._process.returncode is None
+        if not (is_running := self._process.is_running()):
+            self._process.kill()
+        return is_running
 
     async def ask(self, message: ToChild) -> FromChild:
         """Return the response. Raises `OverBudget` or `Conflict`. Cancelling kills the child."""
@@ -122,44 +106,26 @@ class LuaProcess:
             raise (ScriptOverrun if response.is_script_limit else OverBudget)(response.message)
         return response
 
-    def _kill(self) -> int:
-        """Kill and reap the child. Returns its exit status, which is negative for a signal."""
-        self._link.close()
-        self._process.kill()
-        return self._process.wait()
-
     async def _exchange(self, frame: bytes) -> FromChild:
         try:
-            await self._send(memoryview(frame))
+            await self._link.send_async(frame, REQUEST_S)
             return await self._receive()
-        except EOFError, ConnectionError:
-            raise _reason(self._kill()) from None
+        except EOFError:
+            raise _reason(self._process.kill()) from None
         except trio.TooSlowError:
-            self._kill()
+            self._process.kill()
             raise ScriptOverrun(f"script made no progress for {REQUEST_S:g} seconds") from None
         except BaseException:
-            self._kill()
+            self._process.kill()
             raise
 
-    async def _send(self, rest: memoryview) -> None:
-        while rest:
-            try:
-                rest = rest[self._link.send(rest) :]
-            except BlockingIOError:
-                with trio.fail_after(REQUEST_S):
-                    await trio.lowlevel.wait_writable(self._link)
-
     async def _receive(self) -> FromChild:
-        frame = bytearray()
-        while len(frame) < LENGTH.size or len(frame) < LENGTH.size + LENGTH.unpack_from(frame)[0]:
-            if not self._readable.poll(0 if frame else _BLOCKING_MS):
-                with trio.fail_after(REQUEST_S):
-                    await trio.lowlevel.wait_readable(self._link)
-            with suppress(BlockingIOError):
-                if not (received := self._link.recv(_RECEIVED_AT_ONCE)):
-                    raise EOFError
-                frame += received
-        return cast("FromChild", messages.decode(memoryview(frame)[LENGTH.size :]))
+        frames = self._link.poll() if self._link.has_input(_BLOCKING_MS) else []
+        while not frames:
+            with trio.fail_after(REQUEST_S):
+                frames = await self._link.receive()
+        [frame] = frames
+        return cast("FromChild", messages.decode(frame))
 
 
 def _reason(status: int) -> OverBudget | PhantomError:

@@ -1,4 +1,4 @@
-"""Decides whether a silent serving process is stuck.
+"""Decides whether a silent child process is stuck.
 
 Silence alone proves nothing: on a busy machine the process may wait for a processor, or for its
 pages. So the watchdog counts only the processor time that it has used, and the samples in which it
