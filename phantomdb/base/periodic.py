@@ -18,6 +18,8 @@ from phantomdb.base.troubles import Troubles
 
 _LOGGER = logging.getLogger("phantomdb.node.housekeeping")
 
+#: The interval of cheap tasks that follow the cluster's state.
+FREQUENT_S = 0.5
 #: The pause before another attempt at a task that must succeed.
 RETRY_S = 1.0
 #: A pause ends on a multiple of the first of these that fits into it. Binary fractions are exact.
@@ -39,6 +41,8 @@ class Wakeup:
 
     def __init__(self) -> None:
         self._event = trio.Event()
+        #: Whether the last `wait` has returned, as opposed to being cancelled.
+        self.has_woken = False
 
     def set(self) -> None:
         """Wake the task."""
@@ -46,8 +50,10 @@ class Wakeup:
 
     async def wait(self) -> None:
         """Return once `set` was called since the last return."""
+        self.has_woken = False
         await self._event.wait()
         self._event = trio.Event()
+        self.has_woken = True
 
 
 async def every(
@@ -55,6 +61,7 @@ async def every(
     interval_s: float | Callable[[], float],
     function: Callable[[], Awaitable[object] | None],
     *,
+    subject: str = "",
     wake: Callable[[], Awaitable[object]] = trio.sleep_forever,
     sleeps_first: bool = False,
     retry_s: float | None = None,
@@ -63,9 +70,9 @@ async def every(
 ) -> None:
     """Call `function` until cancelled, with pauses of at most `interval_s`.
 
-    `what` follows "cannot" in the log. It is also a public label of a metric, so it must not name
-    a user's object. A pause ends early when `wake` returns. After one of `errors`, the pause is
-    `retry_s` if that is given. Any other exception ends the loop.
+    `what` and `subject` follow "cannot" in the log. `what` is also a public label of a metric, so
+    only `subject` may name a user's object. A pause ends early when `wake` returns. After one of
+    `errors`, the pause is `retry_s` if that is given. Any other exception ends the loop.
     """
     troubles = Troubles(logger, errors)
 
@@ -80,7 +87,7 @@ async def every(
             await pause()
         while True:
             has_succeeded = False
-            with troubles.logged(what):
+            with troubles.logged(f"{what} {subject}" if subject else what):
                 if (running := function()) is not None:
                     await running
                 has_succeeded = True

@@ -9,7 +9,7 @@ import psycopg
 import pytest
 from kit.cluster.nodes import running_cluster, session, wait_until
 
-from phantomdb.server.node.housekeeping import HOUSEKEEPING_S
+from phantomdb.control.cluster.orphaned_schemas import CHECK_S
 
 TERMINATE = "SELECT pg_terminate_backend($1::int, $2::int8)"
 
@@ -72,7 +72,7 @@ def test_it_waits_for_a_target_that_is_already_ending(shared_cluster, db):
 @pytest.mark.timed
 def test_a_temporary_schema_that_appears_late_is_dropped_before_the_next_sweep(shared_cluster, db):
     """The signal arrives at each stage of a session's first CREATE TEMPORARY TABLE."""
-    timeout_ms = int(HOUSEKEEPING_S * 1000 / 4)
+    timeout_ms = int(CHECK_S * 1000 / 4)
     for step in range(120):
         with closing(session(shared_cluster.nodes[step % 3])) as target:
             pid = target.info.backend_pid

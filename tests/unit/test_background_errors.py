@@ -27,7 +27,7 @@ async def analyze(fail, monkeypatch):
 
 async def report(fail, _monkeypatch):
     stored = Mock(report=Mock(progress=supervisor.Progress()))
-    await supervisor._Supervised(Mock(store=Mock(report=fail)), stored)._report()
+    await supervisor._Supervised(Mock(store=Mock(report=fail)), stored)._keep_reporting()
 
 
 async def remove_entry(fail, monkeypatch):

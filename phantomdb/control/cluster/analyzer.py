@@ -9,6 +9,7 @@ import logging
 import trio
 
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.periodic import every
 from phantomdb.base.troubles import Troubles
 from phantomdb.control.cluster.churn import Churn, due, pause_s
 from phantomdb.core import Node
@@ -29,18 +30,21 @@ class Analyzer:
         self._node = node
         self._interval_s = interval_s
         self._last_oid = 0
+        #: The rounds since this node has taken charge.
+        self._rounds = 0
         self._troubles = Troubles(logger)
 
     async def run(self) -> None:
         """Analyse stale tables until cancelled."""
-        rounds = 0
-        while self._interval_s:
-            await trio.sleep(self._interval_s)
-            if self._is_in_charge():
-                await self._round(of_all=rounds % SURVEY_ROUNDS == 0)
-                rounds += 1
-            else:
-                rounds = 0
+        if self._interval_s:
+            await every("analyze tables", self._interval_s, self._look, sleeps_first=True)
+
+    async def _look(self) -> None:
+        if self._is_in_charge():
+            await self._round(of_all=self._rounds % SURVEY_ROUNDS == 0)
+            self._rounds += 1
+        else:
+            self._rounds = 0
 
     def _is_in_charge(self) -> bool:
         return ROWS_GROUP in self._node.led()

@@ -16,6 +16,7 @@ from itertools import pairwise
 
 from phantomdb.base.errors import Conflict, Corrupted
 from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.base.retries import retrying
 from phantomdb.core import Node
 from phantomdb.core.rows import RowSpan, RowWrite
 
@@ -41,14 +42,9 @@ class Journal:
 
         Raises as `Node.write_rows` does, including `Conflict` if a row `beside` has changed.
         """
-        for left in reversed(range(_TRIES)):
-            try:
+        async for attempt in retrying(Conflict, attempts=_TRIES, pause_s=0):
+            with attempt:
                 await self.node.write_rows(SYSTEM_GROUP, [*await self.writes(entry), *beside])
-            except Conflict:
-                if not left:
-                    raise
-            else:
-                return
 
     async def writes(self, entry: Mapping[str, object]) -> list[RowWrite]:
         """Return the writes that append an entry. They conflict with a concurrent append."""

@@ -10,7 +10,6 @@ Addresses are further rows: each node writes its own at startup, since it may ha
 
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 
 import cbor2
@@ -18,6 +17,8 @@ import trio
 
 from phantomdb.base.errors import Conflict, Refused
 from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.base.periodic import every
+from phantomdb.base.retries import retrying
 from phantomdb.base.world import Address
 from phantomdb.control.catalog.keys import NODE_LIST, NODES, Key
 from phantomdb.control.cluster.formation import Self
@@ -28,6 +29,9 @@ from phantomdb.core.messages.membership import NodeListUpdate
 from phantomdb.core.rows import RowSpan, RowWrite
 
 logger = logging.getLogger("phantomdb.cluster.membership")
+
+#: The interval between reads of the members' rows, and the same while an address is unknown.
+LEARN_S, ACQUAINT_S = 5.0, 0.5
 
 
 class Removed(Refused):
@@ -225,17 +229,18 @@ class Membership:
 
         Raises as `update` does, but never `Conflict`.
         """
-        while own := (nodes := await self.read()).live.get(self._node.id):
+        async for attempt in retrying(Conflict, pause_s=0):
+            nodes = await self.read()
+            if (own := nodes.live.get(self._node.id)) is None:
+                return
             state = NodeState.UP if own.state == NodeState.JOINING else own.state
             wanted = replace(own, state=state, labels=own.labels if labels is None else labels)
             # The formation stands for the list until an entry changes.
             if nodes.version or wanted != own:
                 wanted = replace(wanted, address=self.own.peer, features=FEATURES)
-            if wanted == own:
-                return
-            with suppress(Conflict):
-                await self.update(nodes.with_entry(wanted))
-                return
+            if wanted != own:
+                with attempt:
+                    await self.update(nodes.with_entry(wanted))
 
     # Addresses.
 
@@ -267,6 +272,22 @@ class Membership:
         row = cbor2.dumps([own.node, own.name, own.peer, own.pg, own.admin])
         key: Key = [own.node]
         await self._node.write_rows(SYSTEM_GROUP, [RowWrite(NODES, key, row, seen=None)])
+
+    async def keep_learning(self) -> None:
+        """Refresh the other members' addresses until cancelled."""
+        version = 0
+
+        async def learn() -> None:
+            nonlocal version
+            version = self.nodes.version
+            await self.learn()
+
+        await every(
+            "read the other members' addresses",
+            lambda: LEARN_S if self.is_complete else ACQUAINT_S,
+            learn,
+            wake=lambda: self.changed(version),
+        )
 
     async def learn(self) -> None:
         """Read the list and the other members' rows. Raises as `Node.read_rows` does."""

@@ -12,12 +12,15 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.periodic import Wakeup, every
 from phantomdb.control.cluster.availability.absences import Absences
 from phantomdb.core import Node
 from phantomdb.core.node import TemporarySchema
 
 #: After this long without a link to a node, the leader drops its sessions' schemas.
 GIVEN_UP_S = 30.0
+#: The interval between checks, while no session with a temporary schema ends.
+CHECK_S = 5.0
 
 
 def is_left(schema: TemporarySchema, own: int, given_up: Collection[int]) -> bool:
@@ -41,22 +44,21 @@ class OrphanedSchemas:
         self._node = node
         self._connected = connected
         self._absences = Absences()
-        self._has_more = trio.Event()
+        self._has_more = Wakeup()
 
     def has_more(self) -> None:
         """Signal that a session with a temporary schema has ended."""
         self._has_more.set()
 
-    async def wait(self) -> None:
-        """Wait for `has_more`."""
-        await self._has_more.wait()
+    async def run(self) -> None:
+        """Drop orphaned schemas until cancelled."""
+        await every("drop orphaned temporary schemas", CHECK_S, self.drop, wake=self._has_more.wait)
 
     async def drop(self) -> None:
         """Drop all orphaned schemas. If cancelled, it may have dropped some.
 
         If one cannot be dropped, this drops the others and then raises `PhantomError`.
         """
-        self._has_more = trio.Event()
         node = self._node
         away = node.members.keys() - {node.id, *self._connected()}
         self._absences.look(away, trio.current_time())

@@ -9,16 +9,17 @@ An idle group repeats its entry, so an entry is built and parsed only when it ha
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 import cbor2
 import trio
 
+from phantomdb.base.periodic import every
 from phantomdb.control.cluster.disks import Disks
 from phantomdb.control.consensus.members import Actual
 from phantomdb.core import GroupStatus, Node, messages
 from phantomdb.core.messages import GroupEntry, GroupReport, LedGroup
 from phantomdb.core.status import Members
-from phantomdb.core.ticks import tick_within
 
 #: The interval between reports.
 REPORT_S = 0.5
@@ -87,17 +88,23 @@ class Reports:
 
     async def run(self, connected: Callable[[], frozenset[int]]) -> None:
         """Report to all `connected` peers until cancelled."""
-        while True:
-            with trio.move_on_at(tick_within(REPORT_S)):
-                await self._is_due.wait()
-            if self._is_due.is_set():
-                await trio.sleep(max(GATHER_S, GATHER_PER_GROUP_S * len(self._node.status())))
-                self._is_due = trio.Event()
-                await self._node.look()
-            reported = [messages.encode(self._disks.report()), self._report_groups()]
-            for peer in connected():
-                for message in filter(None, reported):
-                    self._node.send_control(peer, message)
+        report = partial(self._report, connected)
+        await every(
+            "report to peers", REPORT_S, report, wake=self._wait_until_due, sleeps_first=True
+        )
+
+    async def _wait_until_due(self) -> None:
+        await self._is_due.wait()
+
+    async def _report(self, connected: Callable[[], frozenset[int]]) -> None:
+        if self._is_due.is_set():
+            await trio.sleep(max(GATHER_S, GATHER_PER_GROUP_S * len(self._node.status())))
+            self._is_due = trio.Event()
+            await self._node.look()
+        reported = [messages.encode(self._disks.report()), self._report_groups()]
+        for peer in connected():
+            for message in filter(None, reported):
+                self._node.send_control(peer, message)
 
     def _report_groups(self) -> bytes:
         """Return the report of the led groups; empty if there are none, and were none before."""

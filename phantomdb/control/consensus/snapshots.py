@@ -12,11 +12,14 @@ costs time but no data.
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from itertools import count
 
 import trio
 
 from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.base.periodic import Wakeup, every
+from phantomdb.base.retries import doubling, retrying
 from phantomdb.core import GroupStatus, Node, messages
 from phantomdb.core.messages.snapshots import (
     SnapshotAck,
@@ -26,7 +29,6 @@ from phantomdb.core.messages.snapshots import (
     SnapshotWanted,
 )
 from phantomdb.core.status import node_of
-from phantomdb.core.ticks import tick_within
 
 logger = logging.getLogger("phantomdb.consensus.snapshots")
 
@@ -99,7 +101,7 @@ class Snapshots:
         self.is_disputed: Callable[[int], bool] = lambda _: False
         #: Receives a replica and its sender, and raises `PhantomError` if its rows must stay.
         self.before_purge: Callable[[GroupStatus, int], Awaitable[None]] | None = None
-        self._is_due = trio.Event()
+        self._is_due = Wakeup()
         self._nursery: trio.Nursery | None = None
         #: The groups that a task is bringing up to date.
         self._healing: set[int] = set()
@@ -133,25 +135,22 @@ class Snapshots:
         try:
             async with trio.open_nursery() as nursery:
                 self._nursery = nursery
-                await self._watch(nursery)
+                look = partial(self._start_healing, nursery)
+                await every("look for lagging replicas", LOOK_S, look, wake=self._is_due.wait)
         finally:
             self._nursery = None
 
-    async def _watch(self, nursery: trio.Nursery) -> None:
-        while True:
-            for group in self._node.status():
-                if group.too_far_behind and group.id not in self._healing:
-                    self._healing.add(group.id)
-                    nursery.start_soon(self._heal, group.id)
-            with trio.move_on_at(tick_within(LOOK_S)):
-                await self._is_due.wait()
-                self._is_due = trio.Event()
+    def _start_healing(self, nursery: trio.Nursery) -> None:
+        for group in self._node.status():
+            if group.too_far_behind and group.id not in self._healing:
+                self._healing.add(group.id)
+                nursery.start_soon(self._heal, group.id)
 
     # The receiver.
 
     async def _heal(self, group: int) -> None:
         """Install snapshots until the replica is no longer too far behind, or is gone."""
-        pause_s, reported = RETRY_S[0], ""
+        pauses, reported = doubling(*RETRY_S), ""
         for attempt in count():
             status = self._node.find_group(group)
             if status is None or not status.too_far_behind:
@@ -162,8 +161,7 @@ class Snapshots:
                 if error.message != reported:
                     reported = error.message
                     logger.info("group %d waits for a snapshot: %s", group, reported)
-                await trio.sleep(pause_s)
-                pause_s = min(2 * pause_s, RETRY_S[1])
+                await trio.sleep(next(pauses))
         self._healing.discard(group)
 
     def _sender(self, group: int, attempt: int) -> int:
@@ -268,15 +266,15 @@ class Snapshots:
 
     async def _open(self, wanted: SnapshotWanted) -> int:
         request = (wanted.replica, wanted.term, wanted.index, wanted.index_term)
-        deadline = trio.current_time() + OPEN_S
-        while True:
-            try:
-                return await self._node.open_snapshot(wanted.group, request)
-            except Refused:
-                status = self._node.find_group(wanted.group)
-                if status is None or status.is_installing or trio.current_time() >= deadline:
-                    raise
-            await trio.sleep(OPEN_AGAIN_S)
+
+        def may_catch_up(error: PhantomError) -> bool:
+            status = self._node.find_group(wanted.group)
+            return isinstance(error, Refused) and status is not None and not status.is_installing
+
+        async for attempt in retrying(may_catch_up, deadline_s=OPEN_S, pause_s=OPEN_AGAIN_S):
+            with attempt:
+                opened = await self._node.open_snapshot(wanted.group, request)
+        return opened
 
     async def _send_chunks(self, peer: int, transfer: int, name: int, inbox: _Inbox) -> bool:
         """Send all chunks; return false if the receiver gives up first."""

@@ -17,8 +17,8 @@ import trio
 
 from phantomdb.base.errors import Conflict, PhantomError
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.periodic import every
 from phantomdb.base.quoting import quote_identifier
-from phantomdb.base.troubles import Troubles
 from phantomdb.base.world import Random
 from phantomdb.control.catalog import keys
 from phantomdb.control.catalog.decisions import Change, Decision
@@ -89,7 +89,6 @@ class Migration:
         self._retries: dict[_Task, tuple[float, float]] = {}
         #: The OIDs of the partitioned tables that the log has warned of.
         self._reported: set[int] = set()
-        self._troubles = Troubles(logger)
         self._is_finished = False
         self._next_clearing = -math.inf
         # No index of an earlier release is trusted before `clear_indexes` has seen it.
@@ -105,12 +104,17 @@ class Migration:
 
     async def run(self) -> None:
         """Migrate whenever this node is in charge, and return once the cluster is up to date."""
-        while not self._is_finished:
-            with self._troubles.logged("check for outdated indexes"):
-                if self._is_in_charge():
-                    await self._round()
-                await self.clear_indexes()
-            await trio.sleep(POLL_S)
+
+        async def step() -> None:
+            if self._is_in_charge():
+                await self._round()
+            await self.clear_indexes()
+            if self._is_finished:
+                running.cancel()
+
+        with trio.CancelScope() as running:
+            if not self._is_finished:
+                await every("check for outdated indexes", POLL_S, step, logger=logger)
 
     async def clear_indexes(self) -> None:
         """Let this node's queries read the indexes of earlier releases that need no rebuild."""

@@ -8,6 +8,7 @@ import trio
 
 from phantomdb.base.errors import Conflict, InUse, Refused, by_sqlstate
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.retries import retrying
 from phantomdb.control.catalog.decisions import UndefinedObject
 from phantomdb.control.catalog.holds import HEAD
 from phantomdb.control.catalog.keys import HOLDS
@@ -111,16 +112,12 @@ class Holder:
                 raise InUse(f'replication slot "{name}" is active for PID {slot.pid or 0}')
             return replace(slot, holder=self.identifier, pid=self.pid, sender={})
 
-        until = trio.current_time() + patience_s
-        while True:
-            try:
+        async for attempt in retrying(InUse, deadline_s=patience_s, pause_s=0):
+            if attempt.number > 1:
+                await self._pause(_RETRY_S)  # Unlike the loop's own pause, it can be interrupted.
+            with attempt:
                 self.held[name] = await self.slots.update(await self.slots.named(name), taken)
-            except InUse:
-                if trio.current_time() >= until:
-                    raise
-                await self._pause(_RETRY_S)
-            else:
-                return self.held[name]
+        return self.held[name]
 
     def check_readable(self, slot: Slot) -> None:
         """Raise `Refused` unless this holder can read or advance a slot."""
@@ -168,11 +165,11 @@ class Holder:
 
     async def drop(self, name: str, patience_s: float = RELEASE_S) -> None:
         """Drop a slot."""
-        while True:
+        async for attempt in retrying(Conflict, pause_s=0):
             slot = await self.acquire(name, patience_s)
             del self.held[name]
-            with suppress(Conflict):
-                return await self.slots.remove(slot)
+            with attempt:
+                await self.slots.remove(slot)
 
     async def release(self, name: str) -> None:
         """Give up a slot, and drop it if it is temporary. After an error, its lease runs out."""

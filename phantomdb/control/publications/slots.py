@@ -7,11 +7,11 @@ so a former holder cannot move the slot.
 import json
 import re
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 
 from phantomdb.base.errors import Conflict, InUse, Refused, UnknownOutcome, by_sqlstate
 from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.base.retries import retrying
 from phantomdb.control.catalog.decisions import DuplicateObject, UndefinedObject
 from phantomdb.control.catalog.keys import SLOTS
 from phantomdb.control.catalog.statements.databases import InvalidName
@@ -138,11 +138,13 @@ class Slots:
 
     async def update(self, slot: Slot, change: Callable[[Slot], Slot]) -> Slot:
         """Apply an idempotent change to a slot's newest state. Raises `UndefinedObject`."""
-        while (old := await self.named(slot.name)).key == slot.key:
+        async for attempt in retrying((Conflict, UnknownOutcome), pause_s=0):
+            if (old := await self.named(slot.name)).key != slot.key:
+                raise _absent(slot.name)
             new = change(old)
-            with suppress(Conflict, UnknownOutcome):
-                return replace(new, version=await self._write(old, new))
-        raise _absent(slot.name)
+            with attempt:
+                version = await self._write(old, new)
+        return replace(new, version=version)
 
     async def remove(self, slot: Slot) -> None:
         """Delete a slot. Raises `Conflict` if it has changed since it was read."""

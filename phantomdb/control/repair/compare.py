@@ -12,6 +12,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError, Refused, UnknownOutcome
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.retries import SqlStates, retrying
 from phantomdb.control.repair.disputes import Span, bounded, read_spans, witnesses_of
 from phantomdb.control.repair.peers import Peers
 from phantomdb.control.repair.plan import outvoted
@@ -30,6 +31,7 @@ AGAIN_S = 0.5
 #: How long a replica waits for the prepared parts below the timestamp, and how often it looks.
 SETTLE_S = 2.0
 SETTLE_AGAIN_S = 0.02
+_UNSETTLED = SqlStates(Refused.sqlstate)
 #: The most tables that a message names.
 NAMED_MAX = 20
 #: Relations with lower numbers belong to the system, and have no descriptors.
@@ -65,19 +67,19 @@ async def local_digest(
     if any(await local_progress(node, keys.group)):
         # Each attempt would otherwise wait out the barrier's timeout.
         raise Refused(f"the replica of group {keys.group} awaits a snapshot")
-    deadline = trio.current_time() + SETTLE_S
+    attempts = retrying(_UNSETTLED, deadline_s=SETTLE_S, pause_s=SETTLE_AGAIN_S)
     await node.barrier(keys.group)
-    while True:
-        try:
-            return await core.digest(keys, at, bytes_max)
-        except PhantomError as error:
-            if error.sqlstate != Refused.sqlstate:
-                if any(it.file.holds(keys.group) for it in await core.damaged()):
-                    return []
-                raise
-            if trio.current_time() >= deadline:
-                raise
-        await trio.sleep(SETTLE_AGAIN_S)
+    try:
+        async for attempt in attempts:
+            with attempt:
+                digest = await core.digest(keys, at, bytes_max)
+    except PhantomError as error:
+        if error.sqlstate in _UNSETTLED:
+            raise
+        if not any(damage.file.holds(keys.group) for damage in await core.damaged()):
+            raise
+        return []
+    return digest
 
 
 async def local_progress(node: Node, group: int) -> list[object]:

@@ -12,6 +12,7 @@ from functools import partial
 import trio
 
 from phantomdb.base.errors import Refused
+from phantomdb.base.periodic import every
 from phantomdb.base.world import Random
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.availability.switchover import PAUSE_S
@@ -236,9 +237,7 @@ class Healer:
             logger.warning("this node restarts, to rejoin as its own replacement", extra=_EVENT)
             self._emptied = set(sources)
             self.restart()
-            while True:
-                await self._renew_claim()
-                await trio.sleep(LOOK_S)
+            await every("renew the claim to repair", LOOK_S, self._renew_claim, errors=())
         else:
             await self._empty(sorted(sources))
 

@@ -9,13 +9,13 @@ from collections.abc import Callable
 
 import trio
 
+from phantomdb.base.periodic import every
 from phantomdb.base.world import Processors
 from phantomdb.control.cluster.availability.candidates import LAG_MS_MAX
 from phantomdb.control.cluster.availability.roster import MemberView, Roster
 from phantomdb.control.cluster.nodes import NodeEntry, NodeState
 from phantomdb.control.cluster.usage import HISTORY_S, Sample, Usage
 from phantomdb.control.sharding.rebalancing.survey import Survey
-from phantomdb.core.ticks import sleep_to_tick
 
 #: The interval between samples.
 SAMPLE_S = 1.0
@@ -41,12 +41,13 @@ class Monitor:
 
     async def run(self) -> None:
         """Take samples until cancelled."""
-        while True:
-            self._roster.set_usage(self._measure())
-            total = Usage.total(seen.usage for _, seen in self.members() if seen.usage)
-            is_steady = not self.obstacle()
-            self.samples.append(Sample(trio.current_time(), self.nodes(), total, is_steady))
-            await sleep_to_tick(SAMPLE_S)
+        await every("measure the usage", SAMPLE_S, self._sample)
+
+    def _sample(self) -> None:
+        self._roster.set_usage(self._measure())
+        total = Usage.total(seen.usage for _, seen in self.members() if seen.usage)
+        is_steady = not self.obstacle()
+        self.samples.append(Sample(trio.current_time(), self.nodes(), total, is_steady))
 
     def _measure(self) -> Usage:
         stats = self.survey.node.stats()

@@ -14,6 +14,7 @@ from graphlib import CycleError, TopologicalSorter
 
 import trio
 
+from phantomdb.base.periodic import Wakeup
 from phantomdb.base.troubles import Troubles
 from phantomdb.core import Node
 from phantomdb.core.status import LockWait
@@ -68,7 +69,7 @@ class DeadlockDetector:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._troubles = Troubles(logger)
-        self._wanted = trio.Event()
+        self._wanted = Wakeup()
 
     def on_long_wait(self) -> None:
         """Note that a request has waited for long at a leader on this node."""
@@ -78,7 +79,6 @@ class DeadlockDetector:
         """Break deadlocks until cancelled."""
         while True:
             await self._wanted.wait()
-            self._wanted = trio.Event()
             # The core reports a lasting wait again each second.
             with trio.move_on_after(COLLECT_S), self._troubles.logged("look for deadlocks"):
                 await self._look()

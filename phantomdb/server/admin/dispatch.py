@@ -6,7 +6,6 @@ at a time.
 
 import logging
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
@@ -21,6 +20,7 @@ from phantomdb.base.errors import (
     UnknownOutcome,
     UsageError,
 )
+from phantomdb.base.retries import retrying
 from phantomdb.control.cluster.availability.switchover import NoSwitchover
 from phantomdb.control.scaling.operations import NotFound
 from phantomdb.control.sharding.rebalancing.abandoning import CannotAbandon
@@ -168,10 +168,10 @@ class AdminApi:
             caller = await identify()
         caller.needs(power)
         call = Call(request, caller, self.services)
-        for _ in range(_REPEATS):
-            with suppress(Conflict):
-                return await route(call)
-        return await route(call)
+        async for attempt in retrying(Conflict, attempts=1 + _REPEATS, pause_s=0):
+            with attempt:
+                response = await route(call)
+        return response
 
 
 def _no_route(method: str, path: str) -> Response:

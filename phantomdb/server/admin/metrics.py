@@ -358,7 +358,7 @@ def _of_links(cluster: ClusterHealth) -> Metric:
 
 
 def _of_tasks(success_ages_s: Mapping[str, float]) -> Metric:
-    help_ = "Time since a periodic background task last succeeded, or else since it started."
+    help_ = "Time since a periodic task last finished without an error. It grows during long work."
     family = GaugeMetricFamily("phantomdb_task_success_age_seconds", help_, labels=["task"])
     for task, age_s in sorted(success_ages_s.items()):
         family.add_metric([task], age_s)

@@ -13,6 +13,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.periodic import Wakeup
 from phantomdb.control.repair.audits import audit, list_indexes
 from phantomdb.control.repair.compare import Comparison
 from phantomdb.control.repair.files import read_files
@@ -55,7 +56,7 @@ class Verifier:
         self.latest: Run | None = None
         self._count = 0
         self._scope = trio.CancelScope()
-        self._is_due = trio.Event()
+        self._is_due = Wakeup()
 
     def start(self, wanted: list[str]) -> Run:
         """Start a run of some `CHECKS`, or return the one that is running."""
@@ -88,7 +89,6 @@ class Verifier:
         }
         while True:
             await self._is_due.wait()
-            self._is_due = trio.Event()
             run = self.latest
             assert run is not None, "a run was started"
             with self._scope:

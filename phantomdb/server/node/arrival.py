@@ -10,13 +10,13 @@ from functools import partial
 import trio
 
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.periodic import every, until_done
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.formation import Waiting
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.nodes import NodeState
 from phantomdb.core import Node
 from phantomdb.server.node.health import NodeHealth
-from phantomdb.server.node.housekeeping import Housekeeper
 
 #: The polling interval.
 LOOK_S = 0.02
@@ -36,9 +36,7 @@ class Arrival:
         self._roster = roster
         self._health = health
 
-    async def run(
-        self, nursery: trio.Nursery, house: Housekeeper, labels: Mapping[str, str] | None
-    ) -> None:
+    async def run(self, nursery: trio.Nursery, labels: Mapping[str, str] | None) -> None:
         """Return once the node can serve. Tasks that need not hold it up go on in `nursery`."""
         is_joining = self._membership.state == NodeState.JOINING
         async with trio.open_nursery() as waits:
@@ -48,24 +46,33 @@ class Arrival:
             if is_joining:
                 for group in _FIRST_GROUPS:
                     barrier = partial(self._node.barrier, group)
-                    await house.see_to(f"catch up in group {group}", barrier)
-                await house.announce()
-                await house.register(labels)
+                    await until_done(f"catch up in group {group}", barrier)
+                await self._announce()
+                await self._register(labels)
             waits.cancel_scope.cancel()
         self._health.missing = {}
         if not is_joining:
-            nursery.start_soon(house.announce)
-            nursery.start_soon(house.register, labels)
+            nursery.start_soon(self._announce)
+            nursery.start_soon(self._register, labels)
+
+    async def _announce(self) -> None:
+        await until_done("publish this node's addresses", self._membership.announce)
+
+    async def _register(self, labels: Mapping[str, str] | None) -> None:
+        register = partial(self._membership.register, labels)
+        await until_done("update this node's entry in the list of nodes", register)
 
     async def _explain(self) -> None:
         waiting, since = Waiting(), trio.current_time()
-        while True:
+
+        def explain() -> None:
             missing = self._obstacles() or {"groups 1 and 2": "this node is catching up"}
             away = [it for it in self._roster.members() if it.state in AWAY]
             self._health.missing = missing | {it.name: f"it is {it.state}" for it in away}
             if trio.current_time() - since >= QUIET_S:
                 waiting.say(self._health.missing)
-            await trio.sleep(LOOK_S * 10)
+
+        await every("explain the wait for groups", LOOK_S * 10, explain)
 
     def _obstacles(self) -> dict[str, str]:
         """Return what keeps each of the first groups from being usable here."""

@@ -8,6 +8,7 @@ from collections.abc import Callable
 import trio
 
 from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.base.periodic import every
 from phantomdb.control.cluster.links import Links
 from phantomdb.control.sharding.transfers import Transfers
 from phantomdb.core import Node
@@ -48,9 +49,7 @@ class Handover:
 
     async def run(self) -> None:
         """Transfer groups until cancelled, also those that return to this node."""
-        while True:
-            await self._leave_all()
-            await trio.sleep(LOOK_AGAIN_S)
+        await every("transfer leaderships", LOOK_AGAIN_S, self._leave_all)
 
     async def _leave_all(self) -> bool:
         """Try to transfer every group that this node leads. Return whether any has a successor."""

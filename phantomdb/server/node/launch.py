@@ -17,6 +17,7 @@ from functools import partial
 import trio
 
 from phantomdb.base.errors import Corrupted, NotFormed, PhantomError
+from phantomdb.base.periodic import every
 from phantomdb.base.settings import NodeSettings, Slots
 from phantomdb.base.world import Address, Request, World
 from phantomdb.control.cluster.dialling import Dialler
@@ -29,7 +30,6 @@ from phantomdb.control.cluster.membership import Member, Membership
 from phantomdb.control.cluster.reports import REPORT_S
 from phantomdb.core import Node, Reactor
 from phantomdb.core.events import Event, FirstMessage, HttpRequest
-from phantomdb.core.ticks import sleep_to_tick
 from phantomdb.server.admin.calls import Services
 from phantomdb.server.admin.dispatch import AdminApi
 from phantomdb.server.console.service import Console, NodeFacts
@@ -163,7 +163,7 @@ class Launcher:
         listener_events = ListenerEvents(listeners, greetings, self._stopping, admin)
         reactor.on_event = listener_events.take
         nursery.start_soon(reactor.run)
-        nursery.start_soon(self._keep_publishing_state)
+        nursery.start_soon(every, "publish the node's state", REPORT_S, self._publish_state)
 
         node = self._node = await self._replacement.open_or_rejoin(joining.join, own, dialler.ask)
         scratch.prepare(settings.directory)
@@ -307,11 +307,6 @@ class Launcher:
             membership.check_not_removed()
         logger.warning("this node was removed from the cluster, and stops")
         self.stop()
-
-    async def _keep_publishing_state(self) -> None:
-        while True:
-            self._publish_state()
-            await sleep_to_tick(REPORT_S)
 
     def _publish_state(self) -> None:
         """Publish this node's current state to the reactor and to the other nodes."""

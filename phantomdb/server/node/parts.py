@@ -1,11 +1,14 @@
 """Builds the services of a node whose core is open, each with its dependencies."""
 
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 from importlib.metadata import version
 
 import trio
 
-from phantomdb.base.periodic import success_ages_s
+from phantomdb.base.errors import PhantomError
+from phantomdb.base.periodic import FREQUENT_S, every, success_ages_s, until_done
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import World
 from phantomdb.control.cluster.activity import peers as activity
@@ -52,7 +55,6 @@ from phantomdb.server.admin.changes.recent import read_recent
 from phantomdb.server.node.arrival import Arrival
 from phantomdb.server.node.events import Events, ListenerEvents
 from phantomdb.server.node.health import NodeHealth
-from phantomdb.server.node.housekeeping import Housekeeper
 from phantomdb.server.node.logs.disks import DiskLog
 from phantomdb.server.node.repairs import RepairServices
 from phantomdb.server.node.serving.layouts import Layouts
@@ -324,39 +326,42 @@ class Parts:
         nursery.start_soon(self.shards.loads.run, lambda: self.links.connected)
         nursery.start_soon(self.scaling.monitor.run)
         self.shards.start_replicas(nursery)
-        house = Housekeeper(self.membership, self._orphaned_schemas)
-        self.repairs.start_healing(nursery, house)
+        self.repairs.start_healing(nursery)
         arrival = Arrival(self.node, self.membership, self.roster, self.health)
-        await arrival.run(nursery, house, self._labels)
-        nursery.start_soon(house.run)
+        await arrival.run(nursery, self._labels)
+        nursery.start_soon(self.membership.keep_learning)
         if self.node.incarnation == 1:
             # New sessions could otherwise inherit the temporary schemas of a restored backup.
-            await house.clear_once()
-        nursery.start_soon(house.clear)
+            with suppress(PhantomError):  # The periodic task tries again, and logs.
+                await self._orphaned_schemas.drop()
+        nursery.start_soon(self._orphaned_schemas.run)
         nursery.start_soon(self._disk_log.run)
         nursery.start_soon(self.switcher.run)
         nursery.start_soon(self._analyzer.run)
         reading = "read the cluster's configuration"
-        await house.see_to(reading, self.configured.follow)
-        await house.see_to("check for outdated indexes", self._migration.clear_indexes)
-        await self.shards.start(nursery, house)
-        nursery.start_soon(house.keep, "split shards", self._splitter.step, splitting.CHECK_S)
-        nursery.start_soon(house.keep, reading, self.configured.follow)
-        nursery.start_soon(house.keep, "read the reports of backups", self.health.reported.follow)
-        nursery.start_soon(house.keep, "read the prepared transactions", self._prepared.follow)
-        nursery.start_soon(house.keep, "finish prepared transactions", self._prepared.sweep)
-        nursery.start_soon(house.keep, "switch over", self.switcher.look)
-        nursery.start_soon(house.keep, "move the primary to its region", self._primary_region.step)
-        nursery.start_soon(house.keep, "record cluster events", self.event_history.write)
-        nursery.start_soon(house.keep, "decide on scaling", self.scaling.controller.step)
-        nursery.start_soon(house.keep, "save the history of figures", self.trends.save, SAVE_S)
-        supervise = partial(self._subscriptions.step, nursery)
-        nursery.start_soon(house.keep, "read the subscriptions", supervise)
-        nursery.start_soon(house.keep, "read the replication slots", self._slots.step)
-        nursery.start_soon(house.keep, "decode published changes", self._decoder.decode)
-        nursery.start_soon(house.keep, "remove logical messages", self._decoder.sweep)
+        await until_done(reading, self.configured.follow)
+        await until_done("check for outdated indexes", self._migration.clear_indexes)
+        await self.shards.start(nursery)
+        nursery.start_soon(every, "split shards", splitting.CHECK_S, self._splitter.step)
+        nursery.start_soon(every, "save the history of figures", SAVE_S, self.trends.save)
+        frequent: dict[str, Callable[[], Awaitable[None]]] = {
+            reading: self.configured.follow,
+            "read the reports of backups": self.health.reported.follow,
+            "read the prepared transactions": self._prepared.follow,
+            "finish prepared transactions": self._prepared.sweep,
+            "switch over": self.switcher.look,
+            "move the primary to its region": self._primary_region.step,
+            "record cluster events": self.event_history.write,
+            "decide on scaling": self.scaling.controller.step,
+            "read the subscriptions": partial(self._subscriptions.step, nursery),
+            "read the replication slots": self._slots.step,
+            "decode published changes": self._decoder.decode,
+        }
+        for what, task in frequent.items():
+            nursery.start_soon(every, what, FREQUENT_S, task)
+        nursery.start_soon(self._decoder.keep_sweeping)
         nursery.start_soon(self._migration.run)
-        self.repairs.start_scrubbing(nursery, house)
+        self.repairs.start_scrubbing(nursery)
         await self.serving.open()
 
     def _publish(self) -> None:

@@ -5,6 +5,7 @@ from functools import partial
 import trio
 
 from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.base.periodic import FREQUENT_S, every
 from phantomdb.base.world import Random
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.links import Links
@@ -21,7 +22,6 @@ from phantomdb.control.repair.scrub import Scrub
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.core.integrity import Integrity
 from phantomdb.server.admin.verification import Verifier
-from phantomdb.server.node.housekeeping import Housekeeper
 
 #: The interval at which a changed record is written.
 RECORD_S = 2.0
@@ -74,18 +74,20 @@ class RepairServices:
             "rejoin": self.rejoins.on_check,
         }
 
-    def start_healing(self, nursery: trio.Nursery, house: Housekeeper) -> None:
+    def start_healing(self, nursery: trio.Nursery) -> None:
         """Start the tasks that a node may need before it can serve."""
-        nursery.start_soon(house.keep, "watch for damage", self.healer.look, LOOK_S)
-        nursery.start_soon(house.keep, "repair this node", self.healer.repair)
-        nursery.start_soon(house.keep, "check the disputed replicas", self.healer.disputed.step)
-        nursery.start_soon(house.keep, "record the peers", self._update_record, RECORD_S)
-        nursery.start_soon(house.keep, "check a rejoin", self.rejoins.verify_pending)
+        nursery.start_soon(every, "watch for damage", LOOK_S, self.healer.look)
+        nursery.start_soon(every, "repair this node", FREQUENT_S, self.healer.repair)
+        nursery.start_soon(
+            every, "check the disputed replicas", FREQUENT_S, self.healer.disputed.step
+        )
+        nursery.start_soon(every, "record the peers", RECORD_S, self._update_record)
+        nursery.start_soon(every, "check a rejoin", FREQUENT_S, self.rejoins.verify_pending)
         nursery.start_soon(self.verifier.run)
 
-    def start_scrubbing(self, nursery: trio.Nursery, house: Housekeeper) -> None:
+    def start_scrubbing(self, nursery: trio.Nursery) -> None:
         """Start the scrub."""
-        nursery.start_soon(house.keep, "end the scrub", self._scrub.step, self._scrub.look_s)
+        nursery.start_soon(every, "end the scrub", self._scrub.look_s, self._scrub.step)
 
     def stats(self) -> dict[str, int]:
         """Return the counts for `/metrics`."""

@@ -21,6 +21,7 @@ import trio
 
 from phantomdb.base.errors import Corrupted, DiskFailed, InUse, Refused
 from phantomdb.base.paths import exists
+from phantomdb.base.retries import retrying
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import Address, World
 from phantomdb.control.cluster.formation import Ask, Self
@@ -187,14 +188,14 @@ class Replacement:
         discovery = Discovery(self._world.network, known, settings.discovery, own.peer)
         request = replace(join_request(own, record.labels, replaces=True), former_id=record.node)
         self._joiner = Joiner(request, discovery, ask, rejoins=record.cluster)
-        refusal = ""
-        for _ in range(REFUSALS_MAX):
-            try:
-                return await self._joiner.run(REOPEN_S if _may_pass(damage) else math.inf)
-            except Refused as error:
-                refusal = error.message
-            await trio.sleep(1)
-        raise Corrupted(damage.message, hint=f"It is not repaired: {refusal}. {_RUNBOOK}")
+        try:
+            async for attempt in retrying(Refused, attempts=REFUSALS_MAX, pause_s=1):
+                with attempt:
+                    admitted = await self._joiner.run(REOPEN_S if _may_pass(damage) else math.inf)
+        except Refused as error:
+            hint = f"It is not repaired: {error.message}. {_RUNBOOK}"
+            raise Corrupted(damage.message, hint=hint) from None
+        return admitted
 
     @contextmanager
     def _locked(self) -> Iterator[None]:

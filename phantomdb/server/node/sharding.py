@@ -11,6 +11,7 @@ import trio
 
 from phantomdb.base.errors import Refused
 from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.base.periodic import FREQUENT_S, RETRY_S, Wakeup, every, until_done
 from phantomdb.control.catalog.keys import FIRST_SHARD_SET
 from phantomdb.control.cluster.availability.candidates import Candidate, as_leader
 from phantomdb.control.cluster.availability.roster import Roster
@@ -22,8 +23,6 @@ from phantomdb.control.sharding.rebalancing.operations import Operations
 from phantomdb.control.sharding.rebalancing.repairs import Repairs
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.control.sharding.reconciler import Reconciler
-from phantomdb.core.ticks import tick_within
-from phantomdb.server.node.housekeeping import Housekeeper
 
 #: The interval of a task that has nothing to do, and of one that watches for changes.
 IDLE_S = 5.0
@@ -32,24 +31,6 @@ WATCH_S = 0.5
 BUSY_S = 0.05
 #: How long a starting node waits for the shards' leaders. A dead shard must not keep it down.
 LEADERS_WAIT_S = 5.0
-
-
-class _Wakeup:
-    """Wakes one task early. A call before the task sleeps is not lost."""
-
-    def __init__(self) -> None:
-        self._event = trio.Event()
-
-    def set(self) -> None:
-        self._event.set()
-
-    async def sleep(self, most_s: float) -> bool:
-        """Return whether the sleep was ended early."""
-        with trio.move_on_at(tick_within(most_s)):
-            await self._event.wait()
-        if is_set := self._event.is_set():
-            self._event = trio.Event()
-        return is_set
 
 
 class ShardServices:
@@ -67,8 +48,8 @@ class ShardServices:
         self.loads = survey.loads
         self.operations = Operations(survey)
         self._reconciler = Reconciler(node, store, survey.hosts, roster.is_stopping, survey.damage)
-        self._rows, self._founding, self._replicas = _Wakeup(), _Wakeup(), _Wakeup()
-        self._steps, self._jobs = _Wakeup(), _Wakeup()
+        self._rows, self._founding, self._replicas = Wakeup(), Wakeup(), Wakeup()
+        self._steps, self._jobs = Wakeup(), Wakeup()
         store.on_change = self._on_placements
         survey.reports.on_change = self._on_reports
         survey.membership.check_removal = self.operations.check_loss
@@ -100,15 +81,15 @@ class ShardServices:
         """Start creating and dropping replicas. A joiner gets groups 1 and 2 this way."""
         nursery.start_soon(self._keep_replicas)
 
-    async def start(self, nursery: trio.Nursery, house: Housekeeper) -> None:
+    async def start(self, nursery: trio.Nursery) -> None:
         """Start the other tasks. Returns once the placements are read and shards have leaders."""
-        await house.see_to("read the placements of shards", self._store.refresh)
-        nursery.start_soon(self._follow_rows, house)
+        await until_done("read the placements of shards", self._store.refresh)
+        nursery.start_soon(self._follow_rows)
         nursery.start_soon(self._follow_nodes)
-        nursery.start_soon(self._reconcile, house)
+        nursery.start_soon(self._reconcile)
         found, decide = self.groups.found_missing, Controller(self._survey).step
-        nursery.start_soon(_repeat, house, "add shard groups", found, self._founding, IDLE_S)
-        nursery.start_soon(_repeat, house, "move shards", decide, self._jobs, WATCH_S)
+        nursery.start_soon(_repeat, "add shard groups", IDLE_S, found, self._founding)
+        nursery.start_soon(_repeat, "move shards", WATCH_S, decide, self._jobs)
         balancer = LeaderBalancer(
             self._node,
             self._store,
@@ -116,19 +97,25 @@ class ShardServices:
             lambda: self._survey.configured.known.is_paused or self._roster.is_stopping(),
             self._survey.loads.has_locks,
         )
-        nursery.start_soon(house.keep, "spread shard leaders", balancer.step)
-        nursery.start_soon(house.keep, "repair emptied shards", Repairs(self._survey).step)
-        nursery.start_soon(house.keep, "list the shards in use", self._survey.follow_tables)
+        nursery.start_soon(every, "spread shard leaders", FREQUENT_S, balancer.step)
+        nursery.start_soon(every, "repair emptied shards", FREQUENT_S, Repairs(self._survey).step)
+        nursery.start_soon(every, "list the shards in use", FREQUENT_S, self._survey.follow_tables)
         groups = range(FIRST_SHARD_SET + 1, self._store.end + 1)
         await self.groups.wait_for_leaders(groups, LEADERS_WAIT_S)
 
-    async def _follow_rows(self, house: Housekeeper) -> None:
-        applied = 0
-        while True:
-            was_woken = await self._rows.sleep(IDLE_S)
-            if was_woken or applied != self._node.group(SYSTEM_GROUP).applied:
-                applied = self._node.group(SYSTEM_GROUP).applied
-                await house.see_to("read the placements of shards", self._store.refresh)
+    async def _follow_rows(self) -> None:
+        read_at = 0
+
+        async def follow() -> None:
+            nonlocal read_at
+            applied = self._node.group(SYSTEM_GROUP).applied
+            if self._rows.has_woken or applied != read_at:
+                await self._store.refresh()
+                read_at = applied
+
+        await _repeat(
+            "read the placements of shards", IDLE_S, follow, self._rows, sleeps_first=True
+        )
 
     async def _follow_nodes(self) -> None:
         membership = self._survey.membership
@@ -140,8 +127,10 @@ class ShardServices:
     async def _keep_replicas(self) -> None:
         """Make the local replicas match the committed member lists of the leaders' reports."""
         node, wait_s = self._node, IDLE_S
-        while True:
-            if await self._replicas.sleep(wait_s):
+
+        async def follow() -> None:
+            nonlocal wait_s
+            if self._replicas.has_woken:
                 self._publish()
             wait_s = IDLE_S
             own = {group.id: group for group in node.status()}
@@ -153,18 +142,20 @@ class ShardServices:
                     except Refused:
                         wait_s = WATCH_S  # The former replica is still being purged.
 
-    async def _reconcile(self, house: Housekeeper) -> None:
+        what = "follow the members of groups"
+        await _repeat(what, lambda: wait_s, follow, self._replicas, sleeps_first=True)
+
+    async def _reconcile(self) -> None:
         wait_s = BUSY_S
         is_changing = False
 
         async def step() -> None:
-            nonlocal is_changing
+            nonlocal is_changing, wait_s
+            wait_s = BUSY_S if self._steps.has_woken else min(wait_s * 1.2, WATCH_S)
             is_changing = await self._reconciler.step()
 
-        while True:
-            await house.see_to("change the members of groups", step)
-            is_woken = await self._steps.sleep(wait_s if is_changing else IDLE_S)
-            wait_s = BUSY_S if is_woken else min(wait_s * 1.2, WATCH_S)
+        what = "change the members of groups"
+        await _repeat(what, lambda: wait_s if is_changing else IDLE_S, step, self._steps)
 
     def transfer_targets(self, groups: list[int]) -> dict[int, int]:
         """Return where the shard groups of a stopping node belong, so that they move once."""
@@ -181,12 +172,13 @@ class ShardServices:
 
 
 async def _repeat(
-    house: Housekeeper,
     what: str,
-    act: Callable[[], Awaitable[None]],
-    wakeup: _Wakeup,
-    most_s: float,
+    interval_s: float | Callable[[], float],
+    task: Callable[[], Awaitable[None]],
+    wakeup: Wakeup,
+    *,
+    sleeps_first: bool = False,
 ) -> None:
-    while True:
-        await house.see_to(what, act)
-        await wakeup.sleep(most_s)
+    await every(
+        what, interval_s, task, wake=wakeup.wait, sleeps_first=sleeps_first, retry_s=RETRY_S
+    )

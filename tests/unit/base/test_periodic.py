@@ -3,6 +3,7 @@
 
 import logging
 from functools import partial
+from itertools import pairwise
 
 import pytest
 import trio
@@ -30,6 +31,16 @@ async def test_tasks_that_start_apart_wake_together(nursery, autojump_clock):
     nursery.start_soon(partial(every, "work", lambda: 1, late, sleeps_first=True))
     await trio.sleep(2)
     assert (early.times, late.times) == ([0, 1, 2], [1, 2])
+
+
+@pytest.mark.parametrize("interval_s", [0.1, 0.25, 0.3, 0.5, 60])
+async def test_a_task_pauses_no_longer_than_its_interval(interval_s, autojump_clock):
+    task = Task()
+    await trio.sleep(0.123)
+    with trio.move_on_after(20 * interval_s):
+        await every("work", interval_s, task)
+    assert 20 <= len(task.times) <= 25
+    assert all(0 < after - before < interval_s + 1e-9 for before, after in pairwise(task.times))
 
 
 async def test_a_wakeup_during_the_work_ends_the_next_pause(autojump_clock):

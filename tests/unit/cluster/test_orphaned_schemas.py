@@ -115,15 +115,18 @@ async def test_a_failed_drop_does_not_hold_up_the_others() -> None:
     assert core.schemas.keys() == core.held
 
 
-async def test_a_waiter_is_woken_when_the_next_session_ends(
-    autojump_clock: trio.testing.MockClock,
+async def test_a_schema_is_dropped_as_soon_as_its_session_ends(
+    autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     del autojump_clock
     core: Any = Core([])
     orphaned_schemas = OrphanedSchemas(core, frozenset, is_removed)
+    nursery.start_soon(orphaned_schemas.run)
+    await trio.sleep(1)
+    ended = schema(1, 4)
+    core.schemas[ended.name] = ended
+    await trio.sleep(1)
+    assert core.schemas
     orphaned_schemas.has_more()
-    await orphaned_schemas.wait()
-    await orphaned_schemas.drop()
-    with trio.move_on_after(5) as waits:
-        await orphaned_schemas.wait()
-    assert waits.cancelled_caught
+    await trio.sleep(1)
+    assert not core.schemas

@@ -26,9 +26,10 @@ def test_a_vote_can_be_withheld_but_not_taken_back(voters, may_vote, wanted):
 
 async def test_damage_wakes_the_reconciler(autojump_clock, nursery):
     del autojump_clock
-    services, house = ShardServices(MagicMock(), Mock(), Mock()), AsyncMock()
-    nursery.start_soon(services._reconcile, house)
+    services = ShardServices(MagicMock(), Mock(), Mock())
+    step = services._reconciler.step = AsyncMock(return_value=False)
+    nursery.start_soon(services._reconcile)
     await trio.sleep(IDLE_S / 4)
     services.on_damage(())
     await trio.sleep(IDLE_S / 4)
-    assert house.see_to.await_count == 2
+    assert step.await_count == 2

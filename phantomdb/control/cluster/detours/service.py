@@ -8,9 +8,11 @@ import math
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 
 import trio
 
+from phantomdb.base.periodic import every
 from phantomdb.base.settings import Network
 from phantomdb.control.cluster.detours import policy
 from phantomdb.control.cluster.dialling import Dialler
@@ -18,7 +20,6 @@ from phantomdb.control.cluster.links import Links
 from phantomdb.core import Node, messages
 from phantomdb.core.messages import MalformedMessage
 from phantomdb.core.messages.detours import DIRECT, LinkProbe, LinkReport
-from phantomdb.core.ticks import sleep_to_tick
 
 #: The interval between checks, and between probes.
 CHECK_S = 0.5
@@ -51,6 +52,9 @@ class Detours:
         self._dialler = dialler
         self._network = network
         self._reports: dict[int, LinkReport] = {}
+        #: This node's last report, and when it was sent.
+        self._sent: LinkReport | None = None
+        self._sent_at = -math.inf
         #: Since when only other members have received from a peer.
         self._down_since: dict[int, float] = {}
         self._repairing: set[int] = set()
@@ -82,21 +86,24 @@ class Detours:
 
     async def run(self) -> None:
         """Watch the links until cancelled. Raises as `Links.keep` does."""
-        sent, sent_at = None, -math.inf
         async with trio.open_nursery() as nursery:
-            while True:
-                await sleep_to_tick(CHECK_S)
-                now, own = trio.current_time(), self._current_reports()[self._node.id]
-                if own != sent or now - sent_at >= _REPEAT_S:
-                    sent, sent_at = own, now
-                    for peer in self._links.connected:
-                        self._node.send_control(peer, messages.encode(own))
-                down = self._heard_members() - own.routes.keys()
-                self._down_since = {peer: self._down_since.get(peer, now) for peer in down}
-                for peer in sorted(self._watched_members() - self._repairing):
-                    if own.routes.get(peer) != DIRECT:
-                        self._repairing.add(peer)
-                        nursery.start_soon(self._repair, peer)
+            await every(
+                "check the links", CHECK_S, partial(self._check, nursery), sleeps_first=True
+            )
+
+    def _check(self, nursery: trio.Nursery) -> None:
+        now, own = trio.current_time(), self._current_reports()[self._node.id]
+        if own != self._sent or now - self._sent_at >= _REPEAT_S:
+            self._sent, self._sent_at = own, now
+            for peer in self._links.connected:
+                self._node.send_control(peer, messages.encode(own))
+
+        down = self._heard_members() - own.routes.keys()
+        self._down_since = {peer: self._down_since.get(peer, now) for peer in down}
+        for peer in sorted(self._watched_members() - self._repairing):
+            if own.routes.get(peer) != DIRECT:
+                self._repairing.add(peer)
+                nursery.start_soon(self._repair, peer)
 
     def _current_reports(self) -> dict[int, LinkReport]:
         """Return this node's report, and those of the peers whose links work."""

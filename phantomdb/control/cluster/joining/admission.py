@@ -6,11 +6,11 @@ written by compare and set, so concurrent joins through different members are sa
 
 import logging
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
 
 import trio
 
 from phantomdb.base.errors import Conflict, LimitExceeded, NoLeader, PhantomError, Refused
+from phantomdb.base.retries import retrying
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.membership import Membership, too_old
 from phantomdb.control.cluster.nodes import NodeEntry, NodeList, NodeState
@@ -110,8 +110,8 @@ class Admission:
             check_joiner(join, certified, self._membership.common_features())
             with trio.move_on_after(ADMIT_S):
                 async with self._turn:
-                    while True:
-                        with suppress(Conflict):
+                    async for attempt in retrying(Conflict, pause_s=0):
+                        with attempt:
                             return await self._admit(join, proposed)
         except JoinRefused as error:
             # A node that rejoins keeps asking while it is needed, and logs the reason itself.

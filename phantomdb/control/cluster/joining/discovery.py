@@ -15,6 +15,7 @@ import trio
 
 from phantomdb.base.errors import UsageError
 from phantomdb.base.paths import is_file
+from phantomdb.base.periodic import every
 from phantomdb.base.settings import Source
 from phantomdb.base.world import Address, Network
 from phantomdb.core import messages
@@ -124,19 +125,16 @@ class Discovery:
 
     async def announce(self) -> None:
         """Send beacons until cancelled, if this node was started with a `lan:` entry."""
-        port, trouble = self._listener.port, ""
+        port = self._listener.port
         beacons = [messages.encode(Beacon(name, port)) for name in lan_names(self._sources)]
-        while beacons:
-            try:
-                with self._network.multicast(self._listener.host, listens=False) as group:
-                    for beacon in beacons:
-                        await group.send(beacon)
-                trouble = ""
-            except OSError as error:
-                if trouble != str(error):
-                    logger.warning("cannot send beacons: %s", error)
-                trouble = str(error)
-            await trio.sleep(BEACON_S)
+
+        async def send() -> None:
+            with self._network.multicast(self._listener.host, listens=False) as group:
+                for beacon in beacons:
+                    await group.send(beacon)
+
+        if beacons:
+            await every("send beacons", BEACON_S, send, errors=(OSError,), logger=logger)
 
 
 def _read_file(path: Path) -> tuple[list[Address], str]:

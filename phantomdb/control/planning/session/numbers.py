@@ -5,12 +5,14 @@ left when it stops.
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 import trio
 
 from phantomdb.base.errors import Conflict
 from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.oids import FIRST_USER_OID
+from phantomdb.base.retries import retrying
 from phantomdb.control.catalog.keys import (
     COUNTERS,
     OID_COUNTER,
@@ -49,14 +51,13 @@ class ObjectNumbers:
 
     async def _next_range(self, count: int) -> range:
         key: Key = [OID_COUNTER]
-        for _ in range(TRIES):
-            [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(COUNTERS, key)])
-            first = value_number(rows[0].value) if rows else FIRST_USER_OID
-            version = rows[0].version if rows else 0
-            write = RowWrite(COUNTERS, key, number_value(first + count), seen=version)
-            try:
-                await self._node.write_rows(SYSTEM_GROUP, [write])
-            except Conflict:
-                continue
+        with suppress(Conflict):
+            async for attempt in retrying(Conflict, attempts=TRIES, pause_s=0):
+                [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(COUNTERS, key)])
+                first = value_number(rows[0].value) if rows else FIRST_USER_OID
+                version = rows[0].version if rows else 0
+                write = RowWrite(COUNTERS, key, number_value(first + count), seen=version)
+                with attempt:
+                    await self._node.write_rows(SYSTEM_GROUP, [write])
             return range(first, first + count)
         raise Conflict("cannot allocate OIDs: too many concurrent requests")

@@ -16,6 +16,7 @@ import trio
 
 from phantomdb.base.errors import Conflict, Notice, PhantomError, Refused, UsageError
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.retries import retrying
 from phantomdb.base.world import Address
 from phantomdb.control.catalog.decisions import SUCCESS, WARNING
 from phantomdb.control.catalog.descriptors import Table
@@ -290,18 +291,20 @@ class ClusterFunctions:
             "act": call.function,
             "detail": dict(call.arguments),
         }
-        for _ in range(_TRIES):
-            known, version = await configured.read()
-            kept = {it: old for it, old in known.parameters.items() if name and it.lower() != name}
-            if name and value is not None:
-                kept[name] = value
-            check_parameters(kept)
-            rows = [replace(known, parameters=kept).write(version)]
-            with suppress(Conflict):
-                audited = await Journal(self._node, AUDIT).writes(entry)
-                await self._node.write_rows(SYSTEM_GROUP, rows + audited)
-                await configured.read()
-                return Result([])
+        with suppress(Conflict):
+            async for attempt in retrying(Conflict, attempts=_TRIES, pause_s=0):
+                known, version = await configured.read()
+                given = known.parameters.items()
+                kept = {key: old for key, old in given if name and key.lower() != name}
+                if name and value is not None:
+                    kept[name] = value
+                check_parameters(kept)
+                rows = [replace(known, parameters=kept).write(version)]
+                with attempt:
+                    audited = await Journal(self._node, AUDIT).writes(entry)
+                    await self._node.write_rows(SYSTEM_GROUP, rows + audited)
+            await configured.read()
+            return Result([])
         raise Conflict("the configuration keeps changing", hint="Try again.")
 
     async def _tables(self, database: str) -> dict[int, Table]:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 import trio
 
+from phantomdb.base.periodic import every
 from phantomdb.control.cluster.reports import Reports
 from phantomdb.control.sharding.load import Load
 from phantomdb.core import Node, messages
@@ -94,8 +95,8 @@ class Loads:
         node = self._node
         rates = Rates()
         senders = Senders(node.id)
-        interval_s = min(self.balance_after_s / _INTERVALS, REPORT_S) or REPORT_S
-        while True:
+
+        async def send_report() -> None:
             led = await node.leader_loads()
             counts = {
                 (it.group, it.term): (it.requests, it.keys, status.position)
@@ -114,7 +115,9 @@ class Loads:
             encoded = messages.encode(report)
             for peer in peers() if report.groups else ():
                 node.send_control(peer, encoded)
-            await trio.sleep(max(interval_s, _REPORT_S_MIN))
+
+        interval_s = min(self.balance_after_s / _INTERVALS, REPORT_S) or REPORT_S
+        await every("report the loads", max(interval_s, _REPORT_S_MIN), send_report)
 
     def heard(self, leader: int, report: LoadReport) -> None:
         """Store a leader's loads. Raises `ValueError` if they are invalid."""

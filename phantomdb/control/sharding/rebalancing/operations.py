@@ -12,6 +12,7 @@ from dataclasses import replace
 import trio
 
 from phantomdb.base.errors import Conflict, Refused, UsageError
+from phantomdb.base.retries import retrying
 from phantomdb.control.catalog.keys import DECISIONS
 from phantomdb.control.cluster.journal import Journal
 from phantomdb.control.cluster.nodes import NodeEntry, NodeState
@@ -45,10 +46,11 @@ class Operations:
 
     async def _attempt[T](self, act: Callable[[Rebalancing, ClusterState], Awaitable[T]]) -> T:
         """Run `act` on the latest state, and again whenever its write conflicts."""
-        for _ in range(_TRIES):
-            cluster = await self.survey.look()
-            with suppress(Conflict):
-                return await act(self._store.state, cluster)
+        with suppress(Conflict):
+            async for attempt in retrying(Conflict, attempts=_TRIES, pause_s=0):
+                cluster = await self.survey.look()
+                with attempt:
+                    return await act(self._store.state, cluster)
         raise Conflict("the placements keep changing", hint="Try again.")
 
     async def _begin(self, state: Rebalancing) -> Job:

@@ -5,13 +5,13 @@ tombstones of all recent transactions.
 """
 
 import zlib
-from contextlib import suppress
 from dataclasses import astuple, dataclass, replace
 
 import cbor2
 
 from phantomdb.base.errors import Conflict
 from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.base.retries import retrying
 from phantomdb.control.transactions.prepared.protocol import Stage, Swap
 from phantomdb.core import Node
 from phantomdb.core.rows import Key, RowSpan, RowWrite
@@ -73,7 +73,7 @@ class Store:
     async def swap(self, entry: Entry, swap: Swap) -> bool:
         """Change the stage of a transaction, and return whether it had the expected one."""
         expected = None if swap.old is Stage.ABSENT else (entry.transaction, swap.old)
-        while True:
+        async for attempt in retrying(Conflict, pause_s=0):
             entries, version = await self._read_row(entry.name)
             found = entries.pop(entry.name, None)
             if (found and (found.transaction, found.stage)) != expected:
@@ -83,9 +83,9 @@ class Store:
             value = cbor2.dumps([astuple(it) for it in entries.values()]) if entries else None
             write = RowWrite(RELATION, key_of(entry.name), value, version)
             # The concurrent write may be that of another name.
-            with suppress(Conflict):
+            with attempt:
                 await self._node.write_rows(SYSTEM_GROUP, [write])
-                return True
+        return True
 
     async def _read_row(self, name: str) -> tuple[dict[str, Entry], int]:
         """Return the entries that share a name's row, and the row's version."""

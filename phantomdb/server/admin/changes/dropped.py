@@ -11,6 +11,7 @@ import trio
 
 from phantomdb.base.errors import Corrupted, PhantomError
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.retries import retrying
 from phantomdb.control.catalog.descriptors import Table, decode_any
 from phantomdb.control.catalog.keys import TABLES
 from phantomdb.core import Node
@@ -73,14 +74,15 @@ _dropped_at = lru_cache(_BACKUPS_MAX)(_DroppedRelations)
 
 async def _dropped(node: Node, at: int) -> set[int]:
     """Return the relations that were dropped within the catalog's history, up to a timestamp."""
-    while True:
+
+    def may_have_risen(error: PhantomError) -> bool:
+        return error.sqlstate == _SNAPSHOT_TOO_OLD and floor != at
+
+    async for attempt in retrying(may_have_risen, pause_s=0):
         floor = await _floor(node, at)
-        try:
-            return await _named(node, floor, at) - await _named(node, None, at)
-        except PhantomError as error:
-            # The floor may have risen meanwhile.
-            if error.sqlstate != _SNAPSHOT_TOO_OLD or floor == at:
-                raise
+        with attempt:
+            dropped = await _named(node, floor, at) - await _named(node, None, at)
+    return dropped
 
 
 async def _floor(node: Node, at: int) -> int:

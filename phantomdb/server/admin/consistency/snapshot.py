@@ -7,9 +7,8 @@ from functools import partial
 
 import trio
 
-from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
-from phantomdb.base.retries import TRANSIENT_SQL
+from phantomdb.base.retries import TRANSIENT_SQL, retrying
 from phantomdb.base.troubles import Troubles
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.holds import encode_hold
@@ -36,14 +35,10 @@ _RETRY_S = 0.5
 
 async def retried[T](read: Callable[[], Awaitable[T]]) -> T:
     """Repeat a read after a lost leader or a conflict. Raises the last `PhantomError`."""
-    for _ in range(_ATTEMPTS - 1):
-        try:
-            return await read()
-        except PhantomError as error:
-            if error.sqlstate not in TRANSIENT_SQL:
-                raise
-        await trio.sleep(_RETRY_S)
-    return await read()
+    async for attempt in retrying(TRANSIENT_SQL, attempts=_ATTEMPTS, pause_s=_RETRY_S):
+        with attempt:
+            result = await read()
+    return result
 
 
 class Snapshot:

@@ -11,6 +11,7 @@ from pathlib import Path
 import trio
 
 from phantomdb.base.errors import Refused, UsageError
+from phantomdb.base.periodic import every
 from phantomdb.base.settings import NodeSettings
 from phantomdb.core import Certified, Files, Reactor, Security
 
@@ -77,7 +78,9 @@ class Certificates:
     async def watch(self, reactor: Reactor) -> None:
         """Reload changed files and log periodic warnings, until cancelled."""
         insecure_at = expiry_at = trio.current_time()
-        while True:
+
+        def look() -> None:
+            nonlocal insecure_at, expiry_at
             now = trio.current_time()
             if self._settings.is_insecure and now >= insecure_at:
                 insecure_at = now + SAY_INSECURE_S
@@ -87,7 +90,8 @@ class Certificates:
             if self.security.left_s < EXPIRY_S and now >= expiry_at:
                 expiry_at = now + SAY_EXPIRY_S
                 logger.warning("the certificate expires soon: %s", self._shown())
-            await trio.sleep(LOOK_S)
+
+        await every("check the certificates", LOOK_S, look)
 
     def _warn_unreadable(self, why: str) -> None:
         if why != self._logged_reason:

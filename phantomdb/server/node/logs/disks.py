@@ -5,9 +5,9 @@ This module makes no decisions: the core refuses writes and transfers leadership
 
 import logging
 
+from phantomdb.base.periodic import every
 from phantomdb.control.cluster.disks import Disks
 from phantomdb.core.events import DiskChanged
-from phantomdb.core.ticks import sleep_to_tick
 
 logger = logging.getLogger("phantomdb.node.logs.disks")
 
@@ -42,9 +42,7 @@ class DiskLog:
 
     async def run(self) -> None:
         """Check for stalls until cancelled."""
-        while True:
-            await sleep_to_tick(LOOK_S)
-            self.look()
+        await every("check the disk", LOOK_S, self.look, sleeps_first=True)
 
     def look(self) -> None:
         """Log if the disk has stalled or recovered since the last call."""

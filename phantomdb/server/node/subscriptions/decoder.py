@@ -6,6 +6,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.periodic import every
 from phantomdb.control.publications.rounds import Rounds, sweep
 from phantomdb.control.publications.service import SlotService
 from phantomdb.server.children.process import RestartPauses
@@ -24,7 +25,7 @@ _LAG_S_MAX = 60.0
 
 
 class DecoderSupervisor:
-    """Its two tasks are repeated by the housekeeper."""
+    """Decodes and sweeps. The node calls `decode` periodically."""
 
     def __init__(self, service: SlotService, node_name: str) -> None:
         self._service = service
@@ -82,9 +83,11 @@ class DecoderSupervisor:
             wasted_s = 0.0 if has_work else min(trio.current_time() - started_at, _WASTED_S_MAX)
             await trio.sleep(max(pause_s, wasted_s))
 
-    async def sweep(self) -> None:
-        """After a pause, remove the leftovers of messages, snapshots and a former primary."""
-        await trio.sleep(_SWEEP_S)
+    async def keep_sweeping(self) -> None:
+        """Remove the leftovers of messages, snapshots and a former primary, until cancelled."""
+        await every("remove logical messages", _SWEEP_S, self._sweep, sleeps_first=True)
+
+    async def _sweep(self) -> None:
         if self._is_primary():
             applied = self._node.group(ROWS_GROUP).applied
             if applied != self._swept_index:

@@ -12,8 +12,8 @@ import trio
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.periodic import Wakeup, every
 from phantomdb.base.retries import retrying
-from phantomdb.base.troubles import Troubles
 from phantomdb.base.world import Address
 from phantomdb.control.subscriptions.store import Report, Store, Stored
 from phantomdb.core import Node
@@ -73,16 +73,15 @@ class _Supervised:
     def __init__(self, supervisor: Supervisor, stored: Stored) -> None:
         self._supervisor = supervisor
         self._stored = stored
-        self._troubles = Troubles(logger)
         self._subscription = stored.subscription
         self._database = stored.report.database
         self._progress = Progress()
-        self._has_changed = trio.Event()
+        self._has_changed = Wakeup()
 
     async def run(self, scope: trio.CancelScope) -> None:
         with scope:
             async with trio.open_nursery() as nursery:
-                nursery.start_soon(self._report)
+                nursery.start_soon(self._keep_reporting)
                 await self._keep_running()
                 scope.cancel()
 
@@ -154,19 +153,25 @@ class _Supervised:
                 logger.info("subscription %s is %s", name, progress.state)
         self._progress = progress
 
+    async def _keep_reporting(self) -> None:
+        await every(
+            "report on subscription",
+            _REPORT_S,
+            self._report,
+            subject=self._subscription.name,
+            wake=self._has_changed.wait,
+            sleeps_first=True,
+            logger=logger,
+        )
+
     async def _report(self) -> None:
         supervisor = self._supervisor
-        while True:
-            with trio.move_on_after(_REPORT_S):
-                await self._has_changed.wait()
-            self._has_changed = trio.Event()
-            report = Report(
-                self._subscription.oid,
-                self._subscription.generation,
-                supervisor.node.now().timestamp(),
-                supervisor.name,
-                self._database,
-                self._progress,
-            )
-            with self._troubles.logged(f"report on subscription {self._subscription.name}"):
-                await supervisor.store.report(report)
+        report = Report(
+            self._subscription.oid,
+            self._subscription.generation,
+            supervisor.node.now().timestamp(),
+            supervisor.name,
+            self._database,
+            self._progress,
+        )
+        await supervisor.store.report(report)
