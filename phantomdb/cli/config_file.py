@@ -47,9 +47,12 @@ def _read(path: Path) -> dict[str, object]:
             content = file.read(_FILE_BYTES_MAX + 1)
         if len(content) > _FILE_BYTES_MAX:
             raise click.BadParameter(f"{path} has more than {_FILE_BYTES_MAX >> 20} MiB")
-        return tomllib.loads(content.decode())
+        return tomllib.loads(content.decode("utf-8-sig"))
     except OSError as error:
         raise click.BadParameter(f"{path} cannot be read: {error.strerror}") from error
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise click.BadParameter(f"line {line} of {path} is not UTF-8, which TOML needs") from error
     except (ValueError, RecursionError) as error:
         raise click.BadParameter(f"{path} is not valid TOML: {error}") from error
 

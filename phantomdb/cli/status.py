@@ -145,12 +145,7 @@ def _sql_memory(member: Member) -> str | None:
 def _usage(member: Member) -> tuple[object, ...]:
     if (usage := member.usage) is None:
         return None, None, None, None
-    return (
-        round(usage["cpu"]),
-        round(usage["disk"]),
-        usage["connections"],
-        round(usage["statements"]),
-    )
+    return round(usage.cpu), round(usage.disk), usage.connections, round(usage.statements)
 
 
 def _show_loads(cluster: ClusterView, output: TerminalOutput) -> None:

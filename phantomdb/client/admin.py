@@ -5,13 +5,14 @@
 """
 
 import base64
-import json
 import ssl
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from pathlib import Path
+
+import msgspec
 
 from phantomdb.base.errors import PhantomError, UnknownOutcome, UsageError, by_sqlstate
 from phantomdb.base.paths import exists
@@ -29,6 +30,12 @@ _LOGIN_HINT = (
 
 class Absent(PhantomError):
     """The named object does not exist."""
+
+
+class _ErrorReply(msgspec.Struct):
+    error: str
+    hint: str = ""
+    sqlstate: str = "55000"
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,18 +59,25 @@ class Admin:
             return text
         raise self.refusal(path, status, text)
 
+    def decode[T](self, path: str, body: bytes | str, into: type[T]) -> T:
+        """Return the JSON that `path` has answered as a typed value. Raises `NotANode`."""
+        try:
+            return msgspec.json.decode(body, type=into)
+        except msgspec.DecodeError as error:
+            message = f"{self.address} does not answer {path} as a node does: {error}"
+            raise NotANode(message) from error
+
     def refusal(self, path: str, status: int, text: str) -> PhantomError:
         """Return the error that a response stands for."""
         try:
-            fields = json.loads(text)
-            message, hint = str(fields["error"]), str(fields.get("hint", ""))
-        except ValueError, TypeError, KeyError:
+            reply = msgspec.json.decode(text, type=_ErrorReply)
+        except msgspec.DecodeError:
             return NotANode(f"{self.address} answers {path} with HTTP status {status}")
         if status == HTTPStatus.NOT_FOUND:
-            return Absent(message)
-        if status == HTTPStatus.UNAUTHORIZED and self.certs is None:
-            hint = _LOGIN_HINT
-        return by_sqlstate(str(fields.get("sqlstate", "55000")), message, hint=hint)
+            return Absent(reply.error)
+        needs_login = status == HTTPStatus.UNAUTHORIZED and self.certs is None
+        hint = _LOGIN_HINT if needs_login else reply.hint
+        return by_sqlstate(reply.sqlstate, reply.error, hint=hint)
 
     def exchange(
         self, method: str, path: str, body: Mapping[str, object] | None = None

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from string.templatelib import Template
 from typing import Any, Self, cast
 
 import psycopg
@@ -29,11 +30,12 @@ from phantomdb.base.retries import (
     UNKNOWN_OUTCOME,
     backoff,
 )
+from phantomdb.base.sql_templates import join
 from phantomdb.client import dsn as dsns
 from phantomdb.client.errors import DeadlineExceeded, OutcomeUnknown, describe
 from phantomdb.client.pool import Connection, Pool
 
-Query = str | bytes | SQL | Composed
+Query = str | bytes | SQL | Composed | Template
 
 #: The default limit of a call with all of its attempts, in seconds.
 DEADLINE_S = 60.0
@@ -44,7 +46,11 @@ KEY_BYTES_MAX = 64
 #: A token beyond every commit: a read after it is as fresh as one at the leader.
 TOKEN_LATEST = 2**63 - 1
 
-_ISOLATIONS = ("read committed", "repeatable read", "serializable")
+_BEGIN_BY_ISOLATION = {
+    "read committed": "BEGIN ISOLATION LEVEL READ COMMITTED",
+    "repeatable read": "BEGIN ISOLATION LEVEL REPEATABLE READ",
+    "serializable": "BEGIN ISOLATION LEVEL SERIALIZABLE",
+}
 _ALREADY_COMMITTED = "PH010"
 #: Errors after which the function is called again. Before COMMIT, an unknown outcome is a rollback.
 _RETRIED = CONFLICT | UNKNOWN_OUTCOME
@@ -157,7 +163,7 @@ class Call[T]:
         self,
         pool: Pool,
         function: Callable[[Connection], T],
-        begin: str | None,
+        begin: Query | None,
         deadline_s: float | None,
         *,
         key: str | None = None,
@@ -275,7 +281,15 @@ def execute(
     connection: psycopg.Connection[Any], sql: Query, parameters: Params | None = None
 ) -> psycopg.Cursor[TupleRow]:
     """Run a statement with a plain cursor, whatever factories the application has set."""
-    return psycopg.Cursor(connection, row_factory=tuple_row).execute(sql, parameters)
+    cursor = psycopg.Cursor(connection, row_factory=tuple_row)
+    return cursor.execute(sql, parameters)  # type: ignore[arg-type]  # A template has none.
+
+
+def cursor_for(
+    connection: psycopg.Connection[TupleRow], statement: Template | str
+) -> psycopg.Cursor[TupleRow]:
+    """Return a cursor for a template, or for a plain string whose parameters are written `$1`."""
+    return (psycopg.Cursor if isinstance(statement, Template) else psycopg.RawCursor)(connection)
 
 
 def is_transient(error: BaseException, connection: Connection) -> bool:
@@ -307,17 +321,18 @@ def check_open(connection: Connection) -> None:
 
 def _set_local(connection: Connection, settings: Mapping[str, str]) -> None:
     if settings:
-        calls = ", ".join(f"set_config('{name}', %s, true)" for name in settings)
-        execute(connection, f"SELECT {calls}", list(settings.values()))
+        calls = (t"set_config({name:l}, {value}, true)" for name, value in settings.items())
+        execute(connection, t"SELECT {join(', ', calls):q}")
 
 
 def _begin(isolation: str | None) -> str:
     if isolation is None:
         return "BEGIN"
     level = str(isolation).lower().replace("_", " ")
-    if level not in _ISOLATIONS:
-        raise ValueError(f"isolation must be one of {_ISOLATIONS}, not {isolation!r}")
-    return f"BEGIN ISOLATION LEVEL {level.upper()}"
+    if level not in _BEGIN_BY_ISOLATION:
+        levels = tuple(_BEGIN_BY_ISOLATION)
+        raise ValueError(f"isolation must be one of {levels}, not {isolation!r}")
+    return _BEGIN_BY_ISOLATION[level]
 
 
 def _check_key(key: object) -> None:

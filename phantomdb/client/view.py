@@ -9,6 +9,8 @@ import json
 from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 
+import msgspec
+
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import FIRST_SHARD_GROUP
 from phantomdb.base.world import Address
@@ -18,6 +20,17 @@ from phantomdb.client.transport import NoResponse, NotANode, Unreachable
 
 class NoSuchGroup(PhantomError):
     """The cluster reports no group with that number."""
+
+
+@dataclass(frozen=True, slots=True)
+class MemberUsage:
+    """A member's `cpu`, `disk` and `load` in percent, and its `statements` per second."""
+
+    cpu: float
+    disk: float
+    statements: float
+    connections: int
+    load: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,8 +62,7 @@ class Member:
     membership: str = "up"
     #: Whether it votes in the system group, and so can become the primary.
     is_voter: bool = True
-    #: Its `cpu` and `disk` in percent, `connections`, and `statements` per second, if reported.
-    usage: dict[str, float] | None = None
+    usage: MemberUsage | None = None
     #: Descriptions of its damaged files and replicas.
     damage: tuple[str, ...] = ()
 
@@ -149,7 +161,9 @@ class ClusterView:
             troubled.append(f"a removed node is still a voter of {count} group{'s' * (count > 1)}")
         if self.decoder_problem:
             troubled.append(self.decoder_problem)
-        return troubled + [f"group {g.id} has no leader" for g in self.groups if g.leader is None]
+        return troubled + [
+            f"group {group.id} has no leader" for group in self.groups if group.leader is None
+        ]
 
     def notices(self) -> list[str]:
         """Return sentences about maintenance mode, a scheduled switchover and holds."""
@@ -167,8 +181,13 @@ class ClusterView:
 
     def lag(self, node: str) -> int | None:
         """Return a node's largest lag in entries, or `None` if group 1 or 2 does not report it."""
-        lags = {g.id: r.lag for g in self.groups for r in g.replicas if r.node == node}
-        is_known = all(g.id in lags for g in self.groups if g.id < FIRST_SHARD_GROUP)
+        lags = {
+            group.id: replica.lag
+            for group in self.groups
+            for replica in group.replicas
+            if replica.node == node
+        }
+        is_known = all(group.id in lags for group in self.groups if group.id < FIRST_SHARD_GROUP)
         return max(lags.values(), default=0) if is_known else None
 
 
@@ -189,7 +208,11 @@ def look(address: Address, timeout_s: float) -> ClusterView:
                 theirs = ask(_address(url), timeout_s)
             except PhantomError, ValueError:
                 continue  # The member's state says that it is silent.
-            groups |= {g.id: g for g in theirs.groups if g.leader == leader and g.id in groups}
+            groups |= {
+                group.id: group
+                for group in theirs.groups
+                if group.leader == leader and group.id in groups
+            }
             view = replace(view, decoder_problem=view.decoder_problem or theirs.decoder_problem)
     return replace(view, groups=tuple(groups.values()))
 
@@ -228,73 +251,17 @@ def is_ready(address: Address, timeout_s: float) -> bool:
 
 
 def _view(body: bytes) -> ClusterView:
+    # `/cluster` has Patroni's keys, and nests some figures that `status --json` shows flat.
     answer = json.loads(body)
-    members = tuple(
-        Member(
-            name=str(m["name"]),
-            role=str(m["role"]),
-            state=str(m["state"]),
-            host=str(m["host"]),
-            port=int(m["port"]),
-            api_url=str(m["api_url"]),
-            timeline=int(m["timeline"]),
-            lag=m["lag"] if isinstance(m["lag"], int) else None,  # Patroni's other value: unknown.
-            disk_free=int(disk["free"]) if (disk := m.get("disk")) else None,
-            sql_held=int(sql["held"]) if (sql := m.get("sql_memory")) else None,
-            sql_limit=int(sql["limit"]) if sql else None,
-            lag_ms=None if m.get("lag_ms") is None else int(m["lag_ms"]),
-            position=None if m.get("position") is None else int(m["position"]),
-            read_port=int(m.get("read_port", 0)),
-            version=str(m.get("version", "")),
-            tags=dict(m.get("tags", {})),
-            labels=dict(m.get("labels", {})),
-            membership=str(m.get("membership", "up")),
-            is_voter=bool(m.get("is_voter", True)),
-            usage=_usage(m.get("usage")),
-            damage=tuple(map(str, m.get("damage", ()))),
-        )
-        for m in answer["members"]
-    )
-    groups = tuple(
-        Group(
-            id=int(g["id"]),
-            leader=None if g["leader"] is None else str(g["leader"]),
-            term=int(g["term"]),
-            replicas=tuple(
-                Replica(str(r["node"]), int(r["applied"]), int(r["lag"])) for r in g["replicas"]
-            ),
-            planned_leader=g.get("planned_leader"),
-            load=g.get("load"),
-        )
-        for g in answer["groups"]
-    )
-    survivable = answer.get("survivable_failures")
-    return ClusterView(
-        members,
-        groups,
-        str(answer.get("network", "")),
-        bool(answer.get("pause")),
-        dict(answer.get("scheduled_switchover", {})),
-        str(answer.get("answered_by", "")),
-        hold_age_s=float(answer.get("hold_age_s", 0)),
-        impaired_links=tuple(
-            Link(tuple(map(str, it["nodes"])), str(it["state"]), it["via"] and str(it["via"]))
-            for it in answer.get("impaired_links", ())
-        ),
-        survivable_failures=None if survivable is None else int(survivable),
-        groups_with_removed_voters=tuple(map(int, answer.get("groups_with_removed_voters", ()))),
-        decoder_problem=str(answer.get("decoder_problem", "")),
-    )
-
-
-def _usage(reported: dict[str, float] | None) -> dict[str, float] | None:
-    if reported is None:
-        return None
-    rates = {name: float(reported[name]) for name in ("cpu", "disk", "statements")}
-    return rates | {
-        "connections": int(reported["connections"]),
-        "load": float(reported.get("load", 0)),
-    }
+    answer["is_paused"] = answer.get("pause", False)
+    answer["scheduled"] = answer.get("scheduled_switchover", {})
+    for member in answer["members"]:
+        memory = member.get("sql_memory") or {}
+        member["sql_held"], member["sql_limit"] = memory.get("held"), memory.get("limit")
+        member["disk_free"] = (member.get("disk") or {}).get("free")
+        if member["lag"] == "unknown":
+            member["lag"] = None
+    return msgspec.convert(answer, ClusterView)
 
 
 def _address(url: str) -> Address:

@@ -4,14 +4,14 @@ Every request is idempotent, so it is repeated on the other members until one an
 are kept open and shared among threads.
 """
 
-import json
 import threading
 import time
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from http import HTTPStatus
-from typing import Any
+
+from tenacity import Retrying, retry_if_exception, stop_after_delay, wait_fixed
 
 from phantomdb.base.errors import NotSupported, PhantomError
 from phantomdb.base.retries import TRANSIENT_ADMIN
@@ -61,31 +61,40 @@ class ClusterConnection:
         for _, connection in idle:
             connection.close()
 
-    def json(self, method: str, path: str, body: Mapping[str, object] | None = None) -> Any:
-        """Like `request`, but return the parsed body."""
-        return json.loads(self.request(method, path, body).body)
+    def ask[T](
+        self, into: type[T], method: str, path: str, body: Mapping[str, object] | None = None
+    ) -> T:
+        """Like `request`, but return the decoded body."""
+        return self.admin.decode(path, self.request(method, path, body).body, into)
 
     def request(self, method: str, path: str, body: Mapping[str, object] | None = None) -> Response:
         """Return the response. Raises the node's error, a transient one after the time limit.
 
         An address that has never answered is not waited for.
         """
-        deadline = time.monotonic() + self._patience_s
-        while True:
-            admin = self.admin
-            try:
-                reply = self._exchange(admin, method, path, body)
-            except PhantomError as error:
-                if error.sqlstate not in TRANSIENT_ADMIN:
-                    raise
+        retrying = Retrying(
+            retry=retry_if_exception(self._is_worth_retrying),
+            stop=stop_after_delay(self._patience_s),
+            wait=wait_fixed(_RETRY_S),
+            reraise=True,
+        )
+        return retrying(self._attempt, method, path, body)
+
+    def _attempt(self, method: str, path: str, body: Mapping[str, object] | None) -> Response:
+        admin = self.admin
+        try:
+            reply = self._exchange(admin, method, path, body)
+        except PhantomError as error:
+            if error.sqlstate in TRANSIENT_ADMIN:
                 self._leave(admin)
-                is_unknown = not self.cluster and isinstance(error, Unreachable)
-                if is_unknown or time.monotonic() >= deadline:
-                    raise
-                time.sleep(_RETRY_S)
-            else:
-                self._discover(admin)
-                return reply
+            raise
+        self._discover(admin)
+        return reply
+
+    def _is_worth_retrying(self, error: BaseException) -> bool:
+        if isinstance(error, Unreachable) and not self.cluster:
+            return False
+        return isinstance(error, PhantomError) and error.sqlstate in TRANSIENT_ADMIN
 
     def _leave(self, failed: Admin) -> None:
         """Go on to the next member, unless another thread has done so."""

@@ -1,12 +1,14 @@
 """`Source`: a cluster whose changes are read."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Self
+from typing import Self
+
+import msgspec
 
 from phantomdb.client.admin import Absent, Admin
 from phantomdb.feed.connection import ClusterConnection, Gap
-from phantomdb.feed.windows import Window
+from phantomdb.feed.windows import ChangesReply, Window
 
 #: A timestamp is milliseconds, shifted by this many bits, plus a counter.
 COUNTER_BITS = 16
@@ -25,6 +27,19 @@ class Hold:
     kind: str
     detail: str
     at: int
+    age_s: float
+    expires_in_s: float
+
+
+class _TimestampReply(msgspec.Struct):
+    #: Timestamps travel as text, because many readers of JSON round large integers.
+    ts: str
+
+
+class _HoldReply(_TimestampReply):
+    name: str
+    kind: str
+    detail: str
     age_s: float
     expires_in_s: float
 
@@ -60,7 +75,7 @@ class Source:
 
     def now(self) -> int:
         """Return a timestamp at or above every acknowledged commit."""
-        return int(self.connection.json("GET", "/v1/now")["ts"])
+        return int(self.connection.ask(_TimestampReply, "GET", "/v1/now").ts)
 
     def cluster_id(self) -> str:
         """Return the cluster's id. A restored cluster has a new one."""
@@ -88,7 +103,7 @@ class Source:
             "detail": detail,
             "ttl_s": round(ttl_s),
         }
-        return int(self.connection.json("PUT", "/v1/holds", body)["ts"])
+        return int(self.connection.ask(_TimestampReply, "PUT", "/v1/holds", body).ts)
 
     def release(self, name: str) -> bool:
         """Release a hold, and return whether it existed."""
@@ -101,10 +116,8 @@ class Source:
     def holds(self) -> list[Hold]:
         """Return all holds, oldest first."""
         return [
-            Hold(
-                it["name"], it["kind"], it["detail"], int(it["ts"]), it["age_s"], it["expires_in_s"]
-            )
-            for it in self.connection.json("GET", "/v1/holds")
+            Hold(hold.name, hold.kind, hold.detail, int(hold.ts), hold.age_s, hold.expires_in_s)
+            for hold in self.connection.ask(list[_HoldReply], "GET", "/v1/holds")
         ]
 
     def window(
@@ -127,11 +140,11 @@ class Source:
             raise Gap(f"timestamp {after} is of cluster {cluster}, but this is {self.cluster_id()}")
         path = "/v1/changes?columns=numbered" if by_number else "/v1/changes"
         body = {"database": self._database, "tables": list(tables), "from": _text(after)}
-        first = self.connection.json("POST", path, body | {"to": _text(upto)})
+        first = self.connection.ask(ChangesReply, "POST", path, body | {"to": _text(upto)})
 
-        def read(cursor: str) -> Mapping[str, Any]:
-            position = {"to": first["to"], "cursor": cursor}
-            return dict(self.connection.json("POST", path, body | position))
+        def read(cursor: str) -> ChangesReply:
+            position = {"to": first.to, "cursor": cursor}
+            return self.connection.ask(ChangesReply, "POST", path, body | position)
 
         return Window(after, first, read, self.connection.cluster)
 

@@ -4,9 +4,10 @@ A transaction lies in a window whole or not at all. Changes of one key come olde
 come in no particular order. Values are PostgreSQL's text, with its default settings and in UTC.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any
+
+import msgspec
 
 #: A row's values by column; `None` is NULL.
 Row = dict[str, str | None]
@@ -52,22 +53,48 @@ class Change:
     ts: int
 
 
+class _TableReply(msgspec.Struct):
+    name: str
+    oid: int
+    #: The fields of each `Column`, without its number.
+    columns: list[tuple[str, int, int, bool]]
+    numbers: list[int]
+    key: tuple[str, ...]
+    reset: bool
+    altered: str
+
+
+#: A commit's timestamp, the row's ID if the table has no key, and the old and the new values.
+type _RowChange = tuple[str, str | None, list[str | None] | None, list[str | None] | None]
+
+
+class ChangesReply(msgspec.Struct):
+    """A response of `/v1/changes`."""
+
+    to: str
+    tables: list[_TableReply]
+    #: Each page has the position of its table, and changes of that table.
+    pages: list[tuple[int, list[_RowChange]]]
+    #: Where the next response begins; `None` in the last one.
+    cursor: str | None
+
+
 class Window:
     """The commits in `(after, upto]`, or the rows at `upto` if `after` is `None`."""
 
     def __init__(
         self,
         after: int | None,
-        first: Mapping[str, Any],
-        read: Callable[[str], Mapping[str, Any]],
+        first: ChangesReply,
+        read: Callable[[str], ChangesReply],
         cluster: str = "",
     ) -> None:
         """`first` is the first response, and `read` returns the one at a cursor."""
         self.after = after
-        self.upto = int(first["to"])
+        self.upto = int(first.to)
         #: The id of the cluster. Timestamps mean nothing in another, such as a restored one.
         self.cluster = cluster
-        self.tables = [_table(it) for it in first["tables"]]
+        self.tables = [_table(table) for table in first.tables]
         self._first = first
         self._read = read
 
@@ -75,21 +102,20 @@ class Window:
         """Yield all changes, fetching them page by page. Raises as `Source.window` does."""
         response = self._first
         while True:
-            for at, rows in response["pages"]:
+            for at, rows in response.pages:
                 yield from _changes(self.tables[at], rows)
-            if response["cursor"] is None:
+            if response.cursor is None:
                 return
-            response = self._read(response["cursor"])
+            response = self._read(response.cursor)
 
 
-def _table(shown: Mapping[str, Any]) -> Table:
-    numbered = zip(shown["columns"], shown["numbers"], strict=True)
-    columns = tuple(Column(it[0], it[1], it[2], it[3], number) for it, number in numbered)
-    altered = int(shown["altered"])
-    return Table(shown["name"], shown["oid"], columns, tuple(shown["key"]), shown["reset"], altered)
+def _table(reply: _TableReply) -> Table:
+    numbered = zip(reply.columns, reply.numbers, strict=True)
+    columns = tuple(Column(*fields, number) for fields, number in numbered)
+    return Table(reply.name, reply.oid, columns, reply.key, reply.reset, int(reply.altered))
 
 
-def _changes(table: Table, rows: list[Any]) -> Iterator[Change]:
+def _changes(table: Table, rows: list[_RowChange]) -> Iterator[Change]:
     names = [column.name for column in table.columns]
     for ts, row_id, old, new in rows:
         before = None if old is None else dict(zip(names, old, strict=True))

@@ -7,27 +7,16 @@ texts. `obstacles` names the others.
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from string.templatelib import Template
 
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import join
 from phantomdb.regions import datatypes
 from phantomdb.regions.datatypes import DataType
 from phantomdb.regions.session import Session
 
 #: Within each of these families, equal values have equal texts.
 _FAMILIES = (r"smallint|integer|bigint", r"text|character varying(\(\d+\))?")
-FULL_NAME = "(SELECT quote_ident(nspname) || '.' || quote_ident(relname) FROM pg_class c"
-FULL_NAME += " JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = {})"
-#: The key of a partitioned child stands for its partitions' copies of it.
-_FOREIGN_KEYS = f"""
-    SELECT conname, {FULL_NAME.format("conrelid")}, {FULL_NAME.format("confrelid")},
-        conrelid, confrelid, conkey, confkey, confdeltype::text = 'n', confdelsetcols, convalidated,
-        EXISTS (SELECT FROM pg_class c WHERE c.oid = confrelid
-            AND (relkind = 'p' OR relispartition AND conparentid <> 0))
-    FROM pg_constraint k WHERE contype = 'f' AND (conrelid = $1 OR confrelid = $1)
-        AND (conrelid = $1 OR conparentid = 0 OR EXISTS (
-            SELECT FROM pg_constraint p WHERE p.oid = k.conparentid AND p.conrelid = k.conrelid))
-    ORDER BY 2, 1
-"""
 _KEY = "SELECT conkey FROM pg_constraint WHERE contype = 'p' AND conrelid = $1"
 _COLUMNS = """
     SELECT attnum, attname, format_type(atttypid, atttypmod), atttypid, atttypmod, attnotnull,
@@ -103,37 +92,61 @@ def _key(sql: Session, oid: int) -> list[int]:
     return [number for (numbers,) in sql.run(_KEY, oid) for number in numbers]
 
 
+def full_name(oid: Template) -> Template:
+    """Return an expression for the name of the table with an OID, with its schema."""
+    return t"""(
+        SELECT quote_ident(nspname) || '.' || quote_ident(relname)
+        FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = {oid:q})"""
+
+
 def foreign_keys(sql: Session, oid: int) -> Iterator[ForeignKey]:
     """Yield the foreign keys of a table, and those that refer to it."""
-    for name, child, parent, *oids, own, referenced, sets_null, some, is_valid, is_split in sql.run(
-        _FOREIGN_KEYS, oid
-    ):
-        ours, theirs = (_attributes(sql, it) for it in oids)
-        child_key, key = (_key(sql, it) for it in oids)
-        pairs = dict(zip(referenced, own, strict=True))
-        columns = [ours[pairs[it]] for it in key if it in pairs]
-        cleared = [ours[it] for it in (some or own) if sets_null]
-        if any(it.is_required or it in map(ours.get, child_key) for it in cleared):
+    # The key of a partitioned child stands for its partitions' copies of it.
+    query = t"""
+        SELECT conname, {full_name(t"conrelid"):q}, {full_name(t"confrelid"):q}, conrelid,
+            confrelid, conkey, confkey, confdeltype::text = 'n', confdelsetcols, convalidated,
+            EXISTS (SELECT FROM pg_class c WHERE c.oid = confrelid
+                AND (relkind = 'p' OR relispartition AND conparentid <> 0))
+        FROM pg_constraint k WHERE contype = 'f' AND (conrelid = {oid} OR confrelid = {oid})
+            AND (conrelid = {oid} OR conparentid = 0 OR EXISTS (
+                SELECT FROM pg_constraint p
+                WHERE p.oid = k.conparentid AND p.conrelid = k.conrelid))
+        ORDER BY 2, 1"""
+    for name, child, parent, child_oid, parent_oid, *definition in sql.run(query):
+        referring, referenced, sets_null, nulled, is_valid, is_parent_partitioned = definition
+        child_columns, parent_columns = _attributes(sql, child_oid), _attributes(sql, parent_oid)
+        child_key, key = _key(sql, child_oid), _key(sql, parent_oid)
+        pairs = dict(zip(referenced, referring, strict=True))
+        columns = [child_columns[pairs[number]] for number in key if number in pairs]
+
+        # If SET NULL would break a NOT NULL or the child's key, an orphan is removed instead.
+        cleared = [child_columns[number] for number in (nulled or referring) if sets_null]
+        key_columns = [child_columns[number] for number in child_key]
+        if any(column.is_required or column in key_columns for column in cleared):
             cleared = []
+
         flaw = ""
         if not is_valid:
             flaw = "is NOT VALID"
-        elif is_split:
+        elif is_parent_partitioned:
             flaw = "refers to a partitioned table"
         elif sorted(referenced) != sorted(key):
             flaw = "refers to other columns than the primary key"
-        elif any(it.is_generated for it in columns):
+        elif any(column.is_generated for column in columns):
             flaw = "has a generated column"
         elif not all(
-            _is_alike(it.type.name, theirs[to].type.name)
-            for it, to in zip(columns, key, strict=True)
+            _is_alike(column.type.name, parent_columns[number].type.name)
+            for column, number in zip(columns, key, strict=True)
         ):
             flaw = "has another type than the key that it refers to"
-        elif any(it.is_always_identity for number, it in theirs.items() if number not in key):
+        elif any(
+            parent_columns[number].is_always_identity for number in parent_columns.keys() - key
+        ):
             # Such a row can only be replaced by a delete and an insert, which would cascade.
             flaw = "refers to a table with a GENERATED ALWAYS identity outside its key"
-        names = (tuple(it.name for it in of) for of in (columns, cleared))
-        yield ForeignKey(name, child, parent, next(names), next(names), flaw)
+
+        names = tuple(column.name for column in columns)
+        yield ForeignKey(name, child, parent, names, tuple(column.name for column in cleared), flaw)
 
 
 def _is_alike(one: str, other: str) -> bool:
@@ -154,7 +167,7 @@ def uniques(sql: Session, oid: int, key: Sequence[int]) -> Iterator[Unique]:
             continue
         columns = _attributes(sql, oid)
         parts = tuple(
-            _part(sql, (index, at), number, columns) for at, number in enumerate(numbers, 1)
+            _index_key(sql, index, at, number, columns) for at, number in enumerate(numbers, 1)
         )
         read = " ".join([*(text for text, _ in parts), condition or ""])
         flaw = "is NULLS NOT DISTINCT" * has_equal_nulls if is_immediate else "is deferrable"
@@ -166,18 +179,16 @@ def uniques(sql: Session, oid: int, key: Sequence[int]) -> Iterator[Unique]:
         yield Unique(name, parts, condition or "true", flaw)
 
 
-def _part(
-    sql: Session, place: tuple[int, int], number: int, columns: Mapping[int, _Attribute]
+def _index_key(
+    sql: Session, index_oid: int, position: int, number: int, columns: Mapping[int, _Attribute]
 ) -> tuple[str, DataType]:
-    """Return a key of an index, given by its OID and a position, and that key's type."""
+    """Return one key of an index as SQL, and its type. An expression has the column number 0."""
     if number:
         return quote_identifier(columns[number].name), columns[number].type
-    [(text,)] = sql.run("SELECT pg_get_indexdef($1::oid, $2::int, false)", *place)
-    row = ", ".join(
-        f"NULL::{it.type.name} AS {quote_identifier(it.name)}" for it in columns.values()
-    )
-    typed = f"SELECT pg_typeof({text})::oid AS id FROM (SELECT {row}) r"
-    [(type_name, type_oid)] = sql.run(f"SELECT format_type(id, -1), id FROM ({typed}) t")
+    [(text,)] = sql.run(t"SELECT pg_get_indexdef({index_oid}::oid, {position}::int, false)")
+    nulls = (t"NULL::{column.type.sql:q} AS {column.name:i}" for column in columns.values())
+    typed = t"SELECT pg_typeof({Template(text):q})::oid AS id FROM (SELECT {join(', ', nulls):q}) r"
+    [(type_name, type_oid)] = sql.run(t"SELECT format_type(id, -1), id FROM ({typed:q}) t")
     return text, datatypes.describe(sql, type_name, type_oid, -1)
 
 

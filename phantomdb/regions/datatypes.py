@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum
 from functools import cached_property, lru_cache
+from string.templatelib import Template
 
 from phantomdb.base.errors import Conflict
 from phantomdb.base.oids import FIRST_USER_OID
@@ -76,6 +77,11 @@ class DataType:
     rules: frozenset[str] = frozenset()
     #: For `citext`, the server's mapping to lower case. Python's has other rules and letters.
     lower_case: Mapping[int, int] = field(default_factory=dict, compare=False, repr=False)
+
+    @property
+    def sql(self) -> Template:
+        """Its name, as a fragment of a statement."""
+        return Template(self.name)
 
     def walk(self) -> Iterator[DataType]:
         """Yield the type, and all types within it."""
@@ -147,7 +153,7 @@ def describe(sql: Session, name: str, oid: int, typmod: int) -> DataType:
 @lru_cache(maxsize=2)  # A link has two sessions.
 def _lower_case(sql: Session) -> dict[int, int]:
     letters = "".join(chr(it) for codes in _CASED for it in codes)
-    [(lowered,)] = sql.run("SELECT pg_catalog.lower($1::text)", letters)
+    [(lowered,)] = sql.run(t"SELECT pg_catalog.lower({letters}::text)")
     return {ord(old): ord(new) for old, new in zip(letters, lowered, strict=True) if old != new}
 
 

@@ -12,6 +12,8 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
+from tenacity import Retrying, retry_if_exception, stop_after_delay, wait_fixed
+
 from phantomdb.base.errors import (
     Conflict,
     PhantomError,
@@ -27,7 +29,7 @@ from phantomdb.regions.reports import Reporter
 from phantomdb.regions.resolution import Resolver
 from phantomdb.regions.session import SqlError
 from phantomdb.regions.site import RECOPY, Altered, NeedsCopy, Site
-from phantomdb.regions.store import Position, Recopy
+from phantomdb.regions.store import Position
 from phantomdb.regions.tables import TABLES_MAX
 
 #: The least time between the starts of two rounds.
@@ -108,19 +110,15 @@ class Link:
 
     def _start(self, prefer: str, *, recopies: bool) -> None:
         self._sites = setup.in_order(self._sites)
-        deadline = time.monotonic() + START_S
-        while True:
-            try:
+        for attempt in Retrying(
+            retry=retry_if_exception(_is_worth_waiting_at_start),
+            stop=stop_after_delay(START_S),
+            wait=wait_fixed(ROUND_S),
+            reraise=True,
+        ):
+            with attempt:
                 self._tables = setup.inspect(self._sites, self._tables)
                 setup.begin(self._name, self._sites, self._runner, recopies=recopies, prefer=prefer)
-            except PhantomError as error:
-                # A failed connection may be a wrong address or password.
-                is_worth_waiting = _is_transient(error) and error.sqlstate not in CONNECTION_FAILED
-                if not is_worth_waiting or time.monotonic() > deadline:
-                    raise
-                time.sleep(ROUND_S)
-            else:
-                return
 
     def _report_while(self, act: Callable[[], None]) -> None:
         first, second = self._sites
@@ -259,11 +257,11 @@ class Link:
         for site, cursor in zip(self._sites, self._cursors(), strict=True):
             self._set_state("copying", f"reading the tables of {site}")
             site.read_state(cursor)
-        if (plan := self._positions[1].recopy) is None:
+        if self._positions[1].recopy is None:
             return
         self._set_state("copying", "comparing the rows of both clusters")
         try:
-            recopy.merge(self._name, self._sites, self._cursors(), Recopy.decode(plan))
+            recopy.merge(self._name, self._sites, self._cursors(), self._positions[1].recopy_plan)
         except Gap as gap:
             # Both halves of round 1 must decide alike, so the copy begins anew.
             self._set_state("copying", f"the last common state is lost: {gap.message}")
@@ -320,6 +318,13 @@ class Link:
                 self._set_state("copying", f"{done:,} of {total:,} rows from {source} to {site}")
 
         return show
+
+
+def _is_worth_waiting_at_start(error: BaseException) -> bool:
+    if not isinstance(error, PhantomError):
+        return False
+    # A failed connection may be a wrong address or password.
+    return _is_transient(error) and error.sqlstate not in CONNECTION_FAILED
 
 
 def _is_transient(error: PhantomError) -> bool:

@@ -8,36 +8,44 @@ that its names stood for, and the next round must pair them in the same way.
 import json
 from collections.abc import Sequence
 
+import msgspec
+
 from phantomdb.regions.site import NeedsCopy, Site
 from phantomdb.regions.tables import CannotConverge, Table
 
 
+class _TablePairing(msgspec.Struct):
+    """The numbers of one table's objects. Each pair has the first cluster's number first."""
+
+    oids: list[int]
+    columns: list[list[int]]
+    #: Earlier releases stored no labels.
+    labels: list[list[int]] = []
+
+
 def describe(sites: Sequence[Site]) -> str:
-    """Return the pairing of the inspected tables, as JSON. The first cluster's part comes first."""
+    """Return the pairing of the inspected tables, as JSON."""
     first, second = sites
-    pairs = ((table, second.tables[name]) for name, table in first.tables.items())
-    return json.dumps(
-        {
-            one.name: {
-                "oids": [one.oid, other.oid],
-                "columns": list(_columns(one, other).values()),
-                "labels": list(_labels(one, other).values()),
-            }
-            for one, other in pairs
-        }
-    )
+    pairings = {}
+    for name, one in first.tables.items():
+        other = second.tables[name]
+        columns, labels = _columns(one, other).values(), _labels(one, other).values()
+        pairings[name] = _TablePairing([one.oid, other.oid], list(columns), list(labels))
+    return json.dumps(msgspec.to_builtins(pairings))
 
 
 def check(stored: str, sites: Sequence[Site]) -> None:
     """Raise `NeedsCopy` for another table, and `CannotConverge` for another column or label."""
-    for name, known in json.loads(stored).items():
+    for name, known in msgspec.json.decode(stored, type=dict[str, _TablePairing]).items():
         one, other = (site.tables[name] for site in sites)
-        for site, oid in zip(sites, known["oids"], strict=True):
+        for site, oid in zip(sites, known.oids, strict=True):
             if site.tables[name].oid != oid:
                 raise NeedsCopy.after_reset(name, site)
-        for kind, pairs in ("column", _columns(one, other)), ("label", _labels(one, other)):
-            # Earlier releases stored no labels.
-            for moved in _moved_names(pairs, known.get(f"{kind}s", [])):
+        for kind, pairs, known_pairs in (
+            ("column", _columns(one, other), known.columns),
+            ("label", _labels(one, other), known.labels),
+        ):
+            for moved in _moved_names(pairs, known_pairs):
                 raise CannotConverge(
                     f"the name {moved} of {name} has passed to another {kind} in only one of "
                     f"{sites[0]} and {sites[1]}",

@@ -33,8 +33,9 @@ def oids_in(sql: Session, table: Table, keys: Iterable[Encoded]) -> Oids:
     oids: Oids = {}
     for type_id, of in types.items():
         if of.labels is None:
-            query = f"SELECT c, c::{of.name}::oid FROM unnest($1::text[]) a(c)"
-            oids[type_id] = dict(sql.run(query, sorted(texts[type_id])))
+            names = sorted(texts[type_id])
+            query = t"SELECT c, c::{of.sql:q}::oid FROM unnest({names}::text[]) a(c)"
+            oids[type_id] = dict(sql.run(query))
         else:
             oids[type_id] = {text: oid for oid, text in of.labels if text in texts[type_id]}
     return oids
@@ -47,8 +48,9 @@ def present_keys(sql: Session, table: Table, keys: list[Encoded], oids: Oids) ->
     renames: dict[tuple[str, str], str] = {}
     for type_id, of in _named_types(table).items():
         if former := oids.get(type_id):
-            query = f"SELECT c::oid, c::oid::{of.name}::text FROM unnest($1::text[]) a(c)"
-            present = dict(of.labels or sql.run(query, [*map(str, former.values())]))
+            texts = [*map(str, former.values())]
+            query = t"SELECT c::oid, c::oid::{of.sql:q}::text FROM unnest({texts}::text[]) a(c)"
+            present = dict(of.labels or sql.run(query))
             renames |= {(type_id, text): present.get(oid, text) for text, oid in former.items()}
 
     def rename(of: DataType, text: str) -> str:

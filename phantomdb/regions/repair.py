@@ -76,7 +76,7 @@ class Repairer:
         """Yield the needed parents that do not exist. The others are locked against deletion."""
         for name, keys in _by_table(it for it in self._children if it not in self.rows).items():
             for batch in batches(keys):
-                found = writes.lock(self._sql, self._tables[name], batch, mode="KEY SHARE")
+                found = writes.lock(self._sql, self._tables[name], batch, mode=t"KEY SHARE")
                 yield from ((name, key) for key in batch if key not in found)
 
     def _repair_orphans(self, gone: list[Place]) -> None:

@@ -10,6 +10,7 @@ import socket
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from string.templatelib import Template
 from typing import Any
 
 import psycopg
@@ -18,9 +19,11 @@ from psycopg.rows import TupleRow
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.own_schemas import LINK_SETTING
 from phantomdb.base.retries import NO_QUORUM, TRANSIENT_SQL
+from phantomdb.base.sql_templates import identifiers
 from phantomdb.base.world import Address
 from phantomdb.client import view
 from phantomdb.client.admin import Admin
+from phantomdb.client.transactions import cursor_for
 
 #: A node that leaves a statement unanswered for this long is given up.
 ANSWER_S = 40.0
@@ -69,24 +72,27 @@ class Session:
             self._connection.close()
         self._connection = None
 
-    def run(self, statement: str, *parameters: object) -> list[Any]:
-        """Return a statement's rows as Python values. Parameters are written `$1`."""
-        with self._cursor() as cursor:
-            cursor.execute(statement.encode(), parameters or None)
+    def run(self, statement: Template | str, *parameters: object) -> list[Any]:
+        """Return a statement's rows as Python values. A plain string's parameters are `$1`..."""
+        with self._cursor(statement) as cursor:
+            cursor.execute(statement, parameters or None)  # type: ignore[arg-type]
             return cursor.fetchall() if cursor.description else []
 
-    def texts(self, query: str, *parameters: object) -> list[Texts]:
+    def texts(self, query: Template) -> list[Texts]:
         """Return a query's rows as the server has written them."""
-        with self._cursor() as cursor:
-            result = cursor.execute(query.encode(), parameters).pgresult
+        with self._cursor(query) as cursor:
+            result = cursor.execute(query).pgresult
             assert result is not None, "a query has a result"
             columns = range(result.nfields)
             rows = ([result.get_value(at, it) for it in columns] for at in range(result.ntuples))
             return [[None if it is None else it.decode() for it in row] for row in rows]
 
-    def copy(self, target: str, rows: Iterable[Sequence[object]]) -> None:
-        """Insert rows into `target`, which is a table and its list of columns."""
-        with self._cursor() as cursor, cursor.copy(f"COPY {target} FROM STDIN".encode()) as copy:
+    def copy(
+        self, table: Template, columns: Iterable[str], rows: Iterable[Sequence[object]]
+    ) -> None:
+        """Insert rows with COPY."""
+        statement = t"COPY {table:q} ({identifiers(columns):q}) FROM STDIN"
+        with self._cursor(statement) as cursor, cursor.copy(statement) as copy:
             for row in rows:
                 copy.write_row(row)
 
@@ -113,12 +119,12 @@ class Session:
             self._depth -= 1
 
     @contextmanager
-    def _cursor(self) -> Iterator[psycopg.RawCursor[TupleRow]]:
+    def _cursor(self, statement: Template | str) -> Iterator[psycopg.Cursor[TupleRow]]:
         if self._connection is None and self._depth:
             raise SqlError(f"{self._name}: the connection was lost in a transaction", "08006")
         try:
             self._connection = self._connection or self._connect()
-            with _time_limit(self._connection), psycopg.RawCursor(self._connection) as cursor:
+            with _time_limit(self._connection), cursor_for(self._connection, statement) as cursor:
                 yield cursor
         except psycopg.Error as error:
             code = error.sqlstate or "08006"
@@ -159,7 +165,7 @@ class Session:
             # A session that applies changes keeps its foreign keys, which the repairs need.
             connection.execute("SET session_replication_role = replica")
             connection.execute("SET phantom.applies_changes = on")
-            connection.execute(f"SET {LINK_SETTING} = on")
+            connection.execute(t"SET {Template(LINK_SETTING):q} = on")
         except psycopg.Error:
             connection.close()
             raise

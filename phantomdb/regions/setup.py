@@ -8,6 +8,8 @@ carries the former position along, until both clusters have committed round 1.
 from collections.abc import Sequence
 from dataclasses import replace
 
+import msgspec
+
 from phantomdb.base.errors import Refused, UsageError
 from phantomdb.client.admin import Absent
 from phantomdb.regions import pairing, reports, store, tables
@@ -77,7 +79,11 @@ def copy(
     for site, since in zip(sites, plan.since or (None, None), strict=True):
         site.hold(name, since)
     nows = [site.feed.now() for site in sites]
-    recopy = plan.encode() if plan.tables or plan.prefer not in ("", LATER) else None
+    recopy = (
+        msgspec.json.encode(plan).decode()
+        if plan.tables or plan.prefer not in ("", LATER)
+        else None
+    )
     for own, other in ((1, 0), (0, 1)):
         position = Position(name, ids[own], ids[other], names, runner, 0, nows[own], nows[other])
         position = replace(position, pairing=pairing.describe(sites), recopy=recopy)
@@ -91,12 +97,12 @@ def _plan(positions: Sequence[Position | None], ids: Sequence[str]) -> Recopy:
         for it, clusters in zip(positions, (ids, ids[::-1]), strict=True)
     )
     if second and second.round == 0:
-        plan = Recopy.decode(second.recopy) if second.recopy else Recopy([], None, "")
+        plan = second.recopy_plan
         if not (first and first.round == 1 and _is_same_round(first, second)):
             return plan
         # The first cluster has received the second's rows, and may have changed them since.
         if plan.since:
-            return plan._replace(since=[plan.since[0], first.remote_ts])
+            return Recopy(plan.tables, [plan.since[0], first.remote_ts], plan.prefer)
         return Recopy(second.tables, [first.local_ts, first.remote_ts], plan.prefer)
     if first and second and first.round - second.round in (0, 1):
         return Recopy(second.tables, [second.remote_ts, first.remote_ts], "")

@@ -4,13 +4,16 @@ The feed also shows the rows that the link has written. Those echoes are recogni
 `phantom_region.applied` that has the same commit timestamp, and are removed from the spool.
 """
 
-import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from string.templatelib import Template
 from typing import Self
 
+import msgspec
+
 from phantomdb.base.errors import Conflict, Refused
+from phantomdb.base.sql_templates import join
 from phantomdb.base.world import Address
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Gap, Source, Window
@@ -103,7 +106,7 @@ class Site:
 
     def lock(self, names: Sequence[str]) -> None:
         """Keep schema changes of these tables waiting until the open transaction ends."""
-        self.sql.run(f"LOCK TABLE {', '.join(names)} IN ROW EXCLUSIVE MODE")
+        self.sql.run(t"LOCK TABLE {join(', ', map(Template, names)):q} IN ROW EXCLUSIVE MODE")
 
     def verify(self, names: Sequence[str]) -> None:
         """After `lock` and `read`, raise unless the tables are as they were inspected."""
@@ -192,7 +195,7 @@ class Site:
 def remove_echoes(spool: Spool, site: Site) -> None:
     """Remove the link's records from a spool, with the changes that they name."""
     while record := spool.pop(store.APPLIED):
-        applied = store.Applied(*json.loads(record.after or ""))
+        applied = msgspec.json.decode(record.after or "", type=store.Applied)
         echoes, deletions = applied.echoes, applied.deletions
         if table := site.tables.get(applied.table):
             echoes = renames.present_keys(site.sql, table, echoes, applied.oids or {})

@@ -11,10 +11,13 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import astuple, dataclass, fields
 from datetime import UTC, datetime
-from typing import Any, NamedTuple, Self
+from typing import Any, NamedTuple
+
+import msgspec
 
 from phantomdb.base.errors import Conflict, Refused
 from phantomdb.base.own_schemas import FOREIGN_OBJECTS, refuse_foreign
+from phantomdb.base.sql_templates import identifiers
 from phantomdb.feed import timestamp_ms
 from phantomdb.regions.resolution import Encoded
 from phantomdb.regions.session import Session
@@ -65,7 +68,18 @@ _NEW_COLUMNS = """
     ALTER TABLE phantom_region.links
     ADD COLUMN IF NOT EXISTS pairing text, ADD COLUMN IF NOT EXISTS recopy text
 """
-_CONFLICT_COLUMNS = "link, table_name, key, kept, local, remote, merged, local_at, remote_at, error"
+_CONFLICT_COLUMNS = (
+    "link",
+    "table_name",
+    "key",
+    "kept",
+    "local",
+    "remote",
+    "merged",
+    "local_at",
+    "remote_at",
+    "error",
+)
 
 type Row = Mapping[str, str | None]
 
@@ -91,12 +105,19 @@ class Position:
     format: int = FORMAT
     #: The result of `pairing.describe`; `None` until a release that knows it has run a round.
     pairing: str | None = None
-    #: An encoded `Recopy`, unless round 1 lets the later row win.
+    #: A `Recopy` as JSON, unless round 1 lets the later row win.
     recopy: str | None = None
 
+    @property
+    def recopy_plan(self) -> Recopy:
+        """The decoded `recopy`, or else the plan of a first copy."""
+        if not self.recopy:
+            return Recopy(tables=[], since=None, prefer="")
+        return msgspec.json.decode(self.recopy, type=Recopy)
 
-class Recopy(NamedTuple):
-    """How round 1 merges the two clusters' rows."""
+
+class Recopy(msgspec.Struct, frozen=True):
+    """How round 1 merges the two clusters' rows. A reader ignores a newer release's fields."""
 
     #: The tables that were linked before.
     tables: list[str]
@@ -104,16 +125,6 @@ class Recopy(NamedTuple):
     since: list[int] | None
     #: The id of the cluster that wins where the histories do not decide, `LATER`, or nothing.
     prefer: str
-
-    def encode(self) -> str:
-        """Return it as JSON."""
-        return json.dumps(self._asdict())
-
-    @classmethod
-    def decode(cls, text: str) -> Self:
-        """Read it, ignoring fields that a newer release has added."""
-        stored = json.loads(text)
-        return cls(*(stored[name] for name in cls._fields))
 
 
 class Applied(NamedTuple):
@@ -145,7 +156,7 @@ class ConflictRecord(NamedTuple):
     error: str | None
 
 
-_POSITION = ", ".join(it.name for it in fields(Position))
+_POSITION_COLUMNS = [field.name for field in fields(Position)]
 
 
 def _check_owners(sql: Session) -> None:
@@ -173,7 +184,8 @@ def create(sql: Session) -> None:
 
 def positions(sql: Session) -> dict[str, Position]:
     """Return the links by name. Raises `Refused` for a newer format."""
-    found = [Position(*it) for it in sql.run(f"SELECT {_POSITION} FROM phantom_region.links")]
+    rows = sql.run(t"SELECT {identifiers(_POSITION_COLUMNS):q} FROM phantom_region.links")
+    found = [Position(*row) for row in rows]
     for position in found:
         if position.format != FORMAT:
             message = f"link {position.name} has format {position.format}, not {FORMAT}"
@@ -184,54 +196,53 @@ def positions(sql: Session) -> dict[str, Position]:
 def insert(sql: Session, position: Position) -> None:
     """Add a link, or replace its row."""
     with sql.transaction():
-        sql.run("DELETE FROM phantom_region.links WHERE name = $1", position.name)
-        sql.copy(f"phantom_region.links ({_POSITION})", [astuple(position)])
+        sql.run(t"DELETE FROM phantom_region.links WHERE name = {position.name}")
+        sql.copy(t"phantom_region.links", _POSITION_COLUMNS, [astuple(position)])
 
 
 def delete(sql: Session, name: str) -> bool:
     """Remove a link, after any round that is being applied. Returns whether it existed."""
-    found = sql.run("DELETE FROM phantom_region.links WHERE name = $1 RETURNING name", name)
+    found = sql.run(t"DELETE FROM phantom_region.links WHERE name = {name} RETURNING name")
     clear_applied(sql, name)
     return bool(found)
 
 
 def take_over(sql: Session, name: str, runner: str) -> None:
     """Make `runner` the only process that can commit the link's rounds."""
-    sql.run("UPDATE phantom_region.links SET runner = $2 WHERE name = $1", name, runner)
+    sql.run(t"UPDATE phantom_region.links SET runner = {runner} WHERE name = {name}")
 
 
 def advance(sql: Session, new: Position) -> None:
     """Store the next round, and lock the link's row. Raises `Conflict` if it is not the next."""
-    found = sql.run(
-        "UPDATE phantom_region.links SET round = $3, local_ts = $4, remote_ts = $5, merges = $6,"
-        " pairing = $7 WHERE name = $1 AND runner = $2 AND round = $8 RETURNING round",
-        *(new.name, new.runner, new.round, new.local_ts, new.remote_ts, new.merges, new.pairing),
-        new.round - 1,
-    )
-    if not found:
+    update = t"""
+        UPDATE phantom_region.links SET round = {new.round}, local_ts = {new.local_ts},
+            remote_ts = {new.remote_ts}, merges = {new.merges}, pairing = {new.pairing}
+        WHERE name = {new.name} AND runner = {new.runner} AND round = {new.round - 1}
+        RETURNING round"""
+    if not sql.run(update):
         raise Conflict(f"the position of {new.name} has changed")
 
 
 def store_counts(sql: Session, position: Position) -> None:
     """Store the totals of rows and conflicts."""
     sql.run(
-        "UPDATE phantom_region.links SET row_count = $2, conflict_count = $3 WHERE name = $1",
-        *(position.name, position.row_count, position.conflict_count),
+        t"UPDATE phantom_region.links SET row_count = {position.row_count},"
+        t" conflict_count = {position.conflict_count} WHERE name = {position.name}"
     )
 
 
 def record_applied(sql: Session, name: str, part: int, applied: Applied) -> None:
     """Record one batch of the open transaction."""
+    keys = json.dumps(applied if applied.oids else applied[:-1])
     sql.run(
-        "INSERT INTO phantom_region.applied VALUES ($1, $2, $3)"
-        " ON CONFLICT (link, part) DO UPDATE SET keys = excluded.keys",
-        *(name, part, json.dumps(applied if applied.oids else applied[:-1])),
+        t"INSERT INTO phantom_region.applied VALUES ({name}, {part}, {keys})"
+        t" ON CONFLICT (link, part) DO UPDATE SET keys = excluded.keys"
     )
 
 
 def clear_applied(sql: Session, name: str) -> None:
     """Delete the records of committed rounds. The feed still has them."""
-    sql.run("DELETE FROM phantom_region.applied WHERE link = $1", name)
+    sql.run(t"DELETE FROM phantom_region.applied WHERE link = {name}")
 
 
 def record_conflicts(sql: Session, name: str, records: Sequence[ConflictRecord]) -> None:
@@ -244,20 +255,19 @@ def record_conflicts(sql: Session, name: str, records: Sequence[ConflictRecord])
         )
         for it in records
     )
-    sql.copy(f"phantom_region.conflicts ({_CONFLICT_COLUMNS})", rows)
+    sql.copy(t"phantom_region.conflicts", _CONFLICT_COLUMNS, rows)
 
 
 def list_conflicts(sql: Session, name: str | None, limit: int) -> list[dict[str, Any]]:
     """Return the latest conflicts as JSON values, the oldest of them first."""
     if not exists(sql):
         return []
-    columns = f"id, {_CONFLICT_COLUMNS}, detected_at"
+    columns = ("id", *_CONFLICT_COLUMNS, "detected_at")
     rows = sql.run(
-        f"SELECT {columns} FROM phantom_region.conflicts"
-        " WHERE $1::text IS NULL OR link = $1 ORDER BY id DESC LIMIT $2",
-        *(name, limit),
+        t"SELECT {identifiers(columns):q} FROM phantom_region.conflicts"
+        t" WHERE {name}::text IS NULL OR link = {name} ORDER BY id DESC LIMIT {limit}"
     )
-    keys = columns.replace("table_name", "table").split(", ")
+    keys = ["table" if column == "table_name" else column for column in columns]
     shown = ([it.isoformat() if isinstance(it, datetime) else it for it in row] for row in rows)
     return [dict(zip(keys, row, strict=True)) for row in shown][::-1]
 

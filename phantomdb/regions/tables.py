@@ -11,10 +11,11 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from functools import cached_property
 from math import gcd
+from string.templatelib import Template
 from typing import Any
 
 from phantomdb.base.errors import Refused
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import render_text
 from phantomdb.regions import constraints, datatypes, partitions, spellings
 from phantomdb.regions.constraints import ForeignKey, Obstacle, Unique
 from phantomdb.regions.datatypes import DataType, Spelling
@@ -105,6 +106,11 @@ class Table:
     uniques: tuple[Unique, ...] = ()
     #: Its partitions, and the tables that it is a partition of.
     relatives: frozenset[str] = field(default=frozenset(), compare=False)
+
+    @property
+    def sql(self) -> Template:
+        """Its name, as a fragment of a statement."""
+        return Template(self.name)
 
     @property
     def needs_repairs(self) -> bool:
@@ -201,7 +207,7 @@ def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Ta
         tuple(constraints.uniques(sql, oid, numbers)),
     )
     for reason, hint in (
-        *_key_obstacles(sql, name, [by_number[it] for it in numbers]),
+        *_key_obstacles(sql, Template(name), [by_number[it] for it in numbers]),
         *constraints.obstacles(*spanning, repairs=repairs),
         *(partitions.obstacles(sql, oid) if is_partitioned else ()),
     ):
@@ -209,7 +215,7 @@ def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Ta
     sequences = {}
     for column, *_, identity, default in (attributes[it] for it in numbers):
         if identity:
-            [(sequence,)] = sql.run("SELECT pg_get_serial_sequence($1, $2)", name, column)
+            [(sequence,)] = sql.run(t"SELECT pg_get_serial_sequence({name}, {column})")
             sequences[column] = _series(sql, sequence)
         elif called := _NEXTVAL.search(default or ""):
             sequences[column] = _series(sql, called[1].replace("''", "'"))
@@ -227,7 +233,7 @@ def _column(sql: Session, *row: Any) -> Column:
     return Column(name, described, is_required, is_generated, number, identity == "a")
 
 
-def _key_obstacles(sql: Session, table: str, key: Sequence[Column]) -> Iterator[Obstacle]:
+def _key_obstacles(sql: Session, table: Template, key: Sequence[Column]) -> Iterator[Obstacle]:
     """Yield the reasons why a primary key cannot be linked, each with a hint."""
     if not key:
         yield "it has no primary key, so its rows cannot be matched", "Add a primary key."
@@ -240,22 +246,20 @@ def _key_obstacles(sql: Session, table: str, key: Sequence[Column]) -> Iterator[
             yield f"the link cannot compare the values of {shown} {column.type.name}", hint
         # `a & (b & c)` and `(a & b) & c` differ, but have one text.
         if any(it.name == "tsquery" for it in column.type.scalars()):
-            own = quote_identifier(column.name)
-            reread = f"{own}::text::{column.type.name}"
-            for (text,) in sql.texts(f"SELECT {own} FROM {table} WHERE {own} <> {reread} LIMIT 1"):
-                yield (
-                    f"{shown} has a value whose text, {text}, reads as another value",
-                    f"Run `UPDATE {table} SET {own} = {reread} WHERE {own} <> {reread}`.",
-                )
+            reread = t"{column.name:i}::text::{column.type.sql:q}"
+            where = t"WHERE {column.name:i} <> {reread:q}"
+            fix = t"UPDATE {table:q} SET {column.name:i} = {reread:q} {where:q}"
+            for (text,) in sql.texts(t"SELECT {column.name:i} FROM {table:q} {where:q} LIMIT 1"):
+                reason = f"{shown} has a value whose text, {text}, reads as another value"
+                yield reason, f"Run `{render_text(fix)}`."
 
 
 def _series(sql: Session, sequence: str) -> Series:
     [(name, *limits)] = sql.run(
-        "SELECT seqrelid::regclass::text, seqincrement, seqmin, seqmax, seqcycle"
-        " FROM pg_sequence WHERE seqrelid = to_regclass($1)",
-        sequence,
+        t"SELECT seqrelid::regclass::text, seqincrement, seqmin, seqmax, seqcycle"
+        t" FROM pg_sequence WHERE seqrelid = to_regclass({sequence})"
     )
-    [(position,)] = sql.run(f"SELECT last_value FROM {name}")
+    [(position,)] = sql.run(t"SELECT last_value FROM {Template(name):q}")
     return Series(name, position, *limits)
 
 
@@ -304,8 +308,3 @@ def _definition(table: Table) -> set[str]:
     rules = table.rules | {*map(str, table.foreign_keys), *map(str, table.uniques)}
     rules = rules.union(*(it.rules for column in table.columns for it in column.type.walk()))
     return {f"the name {table.name}", f"the key ({', '.join(table.key)})", *columns, *rules}
-
-
-def column_list(names: Sequence[str]) -> str:
-    """Return a list of column names for SQL."""
-    return ", ".join(map(quote_identifier, names))

@@ -3,15 +3,16 @@
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from string.templatelib import Template
 from typing import Any
 
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import identifiers, join
 from phantomdb.regions import spellings
 from phantomdb.regions.constraints import Unique
 from phantomdb.regions.datatypes import DataType
 from phantomdb.regions.resolution import Encoded
 from phantomdb.regions.session import Session, Texts
-from phantomdb.regions.tables import Table, column_list
+from phantomdb.regions.tables import Table
 
 #: A batch ends at this many rows or characters.
 BATCH_ROWS = 2_000
@@ -44,58 +45,58 @@ def batches[T](items: Iterable[T], size: Callable[[Any], int] = len) -> Iterator
         yield batch
 
 
-class _Arrays:
-    """The parameters of one statement: an array of texts for each column of some rows."""
-
-    def __init__(self) -> None:
-        self.values: list[list[str | None]] = []
-
-    def add(self, rows: Iterable[Encoded]) -> list[str]:
-        """Add the columns of rows or keys, and return their parameters as SQL."""
-        first = len(self.values) + 1
-        self.values += map(list, zip(*map(json.loads, rows), strict=True))
-        return [f"${at}::text[]" for at in range(first, len(self.values) + 1)]
-
-    def relation(self, rows: Iterable[Encoded], columns: Sequence[tuple[str, str]]) -> str:
-        """Return a query for rows that have these names and types."""
-        casts = (f"c{at}::{of} AS {quote_identifier(it)}" for at, (it, of) in enumerate(columns))
-        aliases = ", ".join(f"c{at}" for at in range(len(columns)))
-        return f"SELECT {', '.join(casts)} FROM unnest({', '.join(self.add(rows))}) a({aliases})"
-
-    def rows(self, table: Table, rows: Iterable[Encoded]) -> str:
-        """Return a query for whole rows of a table."""
-        # A key is compared with its column, and arrays compare only within one type.
-        types = [it.type.name if it.name in table.key else it.unbounded_type for it in table.stored]
-        return self.relation(rows, list(zip(table.names, types, strict=True)))
-
-    def matching(
-        self, names: Sequence[str], types: Sequence[DataType], keys: Sequence[Encoded]
-    ) -> str:
-        """Return a condition for the rows of `t` that have one of `keys` in these columns."""
-        columns = ", ".join(f"t.{quote_identifier(name)}" for name in names)
-        if len(names) == 1:
-            return _any_of(columns, types[0], self.add(keys)[0])
-        typed = [(name, it.name) for name, it in zip(names, types, strict=True)]
-        return f"({columns}) IN ({self.relation(keys, typed)})"
-
-    def keys(self, table: Table, keys: Sequence[Encoded]) -> str:
-        """Return a condition for the rows of `t` with these keys."""
-        return self.matching(table.key, table.key_types, keys)
+def _arrays(rows: Iterable[Encoded]) -> list[Template]:
+    """Return a parameter for each column of some rows or keys: the array of its texts."""
+    columns = zip(*map(json.loads, rows), strict=True)
+    return [t"{list(texts)}::text[]" for texts in columns]
 
 
-def _any_of(expression: str, of: DataType, texts: str) -> str:
+def _relation(rows: Iterable[Encoded], columns: Sequence[tuple[str, str]]) -> Template:
+    """Return a query for rows whose columns have these names and types."""
+    casts = (
+        t"c{at:l}::{Template(type_name):q} AS {name:i}"
+        for at, (name, type_name) in enumerate(columns)
+    )
+    aliases = join(", ", (t"c{at:l}" for at in range(len(columns))))
+    return t"SELECT {join(', ', casts):q} FROM unnest({join(', ', _arrays(rows)):q}) a({aliases:q})"
+
+
+def _whole_rows(table: Table, rows: Iterable[Encoded]) -> Template:
+    """Return a query for whole rows of a table."""
+    # A key is compared with its column, and arrays compare only within one type.
+    columns = [
+        (column.name, column.type.name if column.name in table.key else column.unbounded_type)
+        for column in table.stored
+    ]
+    return _relation(rows, columns)
+
+
+def _matching(names: Sequence[str], types: Sequence[DataType], keys: Sequence[Encoded]) -> Template:
+    """Return a condition for the rows of `t` that have one of `keys` in these columns."""
+    columns = join(", ", (t"t.{name:i}" for name in names))
+    if len(names) == 1:
+        return _any_of(columns, types[0], _arrays(keys)[0])
+    typed = [(name, datatype.name) for name, datatype in zip(names, types, strict=True)]
+    return t"({columns:q}) IN ({_relation(keys, typed):q})"
+
+
+def _has_key(table: Table, keys: Sequence[Encoded]) -> Template:
+    """Return a condition for the rows of `t` with these keys."""
+    return _matching(table.key, table.key_types, keys)
+
+
+def _any_of(expression: Template, datatype: DataType, texts: Template) -> Template:
     """Return the condition that an expression has one of the values in an array of texts."""
-    if of.is_scalar:
-        return f"({expression}) = ANY({texts}::{of.name}[])"
-    return f"({expression}) IN (SELECT c::{of.name} FROM unnest({texts}) a(c))"
+    if datatype.is_scalar:
+        return t"({expression:q}) = ANY({texts:q}::{datatype.sql:q}[])"
+    return t"({expression:q}) IN (SELECT c::{datatype.sql:q} FROM unnest({texts:q}) a(c))"
 
 
 def lock(
-    sql: Session, table: Table, keys: Sequence[Encoded], *, mode: str = "UPDATE"
+    sql: Session, table: Table, keys: Sequence[Encoded], *, mode: Template = t"UPDATE"
 ) -> dict[Encoded, Encoded]:
     """Lock the rows that exist, and return them by key."""
-    arrays = _Arrays()
-    return _locked(sql, table, f"{arrays.keys(table, keys)} FOR {mode}", arrays) if keys else {}
+    return _locked(sql, table, t"{_has_key(table, keys):q} FOR {mode:q}") if keys else {}
 
 
 def lock_referring(
@@ -106,13 +107,12 @@ def lock_referring(
     keys: Sequence[Encoded],
 ) -> dict[Encoded, Encoded]:
     """Lock the rows that have one of another table's keys in these columns, and return them."""
-    arrays = _Arrays()
-    return _locked(sql, table, f"{arrays.matching(names, types, keys)} FOR UPDATE", arrays)
+    return _locked(sql, table, t"{_matching(names, types, keys):q} FOR UPDATE")
 
 
-def _locked(sql: Session, table: Table, clauses: str, arrays: _Arrays) -> dict[Encoded, Encoded]:
-    query = f"SELECT {column_list(table.names)} FROM {table.name} t WHERE {clauses}"
-    return {_key_of(table, row): json.dumps(row) for row in sql.texts(query, *arrays.values)}
+def _locked(sql: Session, table: Table, clauses: Template) -> dict[Encoded, Encoded]:
+    query = t"SELECT {identifiers(table.names):q} FROM {table.sql:q} t WHERE {clauses:q}"
+    return {_key_of(table, row): json.dumps(row) for row in sql.texts(query)}
 
 
 def _key_of(table: Table, row: Texts) -> Encoded:
@@ -123,10 +123,10 @@ def index_values(
     sql: Session, table: Table, index: Unique, rows: Sequence[Encoded]
 ) -> Iterator[tuple[Encoded, Encoded]]:
     """Yield the key and the value of each row that would have an entry without NULLs."""
-    arrays, count = _Arrays(), len(table.key)
-    source = arrays.relation(rows, [(it.name, it.type.name) for it in table.stored])
-    query = f"SELECT {column_list(table.key)}, {_as_texts(index)} FROM ({source}) t"
-    for row in sql.texts(f"{query} WHERE {index.condition}", *arrays.values):
+    count = len(table.key)
+    source = _relation(rows, [(column.name, column.type.name) for column in table.stored])
+    query = t"SELECT {identifiers(table.key):q}, {_as_texts(index):q} FROM ({source:q}) t"
+    for row in sql.texts(t"{query:q} WHERE {Template(index.condition):q}"):
         if None not in row:
             yield spellings.encode(table.key_types, row[:count]), _value_of(index, row[count:])
 
@@ -135,11 +135,12 @@ def index_holders(
     sql: Session, table: Table, index: Unique, values: Sequence[Encoded]
 ) -> Iterator[tuple[Encoded, Encoded, Encoded]]:
     """Yield the key, the row and the value of each stored row that has one of these values."""
-    arrays, count, wanted = _Arrays(), len(table.names), set(values)
-    parts = zip(index.expressions, arrays.add(values), strict=True)
-    conditions = [index.condition, *(_any_of(it, of, array) for (it, of), array in parts)]
-    query = f"SELECT {column_list(table.names)}, {_as_texts(index)} FROM {table.name}"
-    for row in sql.texts(f"{query} WHERE ({') AND ('.join(conditions)})", *arrays.values):
+    count, wanted = len(table.names), set(values)
+    conditions = [Template(index.condition)]
+    for (expression, datatype), texts in zip(index.expressions, _arrays(values), strict=True):
+        conditions.append(_any_of(Template(expression), datatype, texts))
+    query = t"SELECT {identifiers(table.names):q}, {_as_texts(index):q} FROM {table.sql:q}"
+    for row in sql.texts(t"{query:q} WHERE ({join(') AND (', conditions):q})"):
         if (value := _value_of(index, row[count:])) in wanted:
             yield _key_of(table, row), json.dumps(row[:count]), value
 
@@ -148,29 +149,27 @@ def _value_of(index: Unique, texts: Texts) -> Encoded:
     return spellings.encode((of for _, of in index.expressions), texts)
 
 
-def _as_texts(index: Unique) -> str:
-    return ", ".join(f"({text})::text" for text, _ in index.expressions)
+def _as_texts(index: Unique) -> Template:
+    return join(", ", (t"({Template(text):q})::text" for text, _ in index.expressions))
 
 
 def insert(sql: Session, table: Table, rows: Sequence[Encoded]) -> None:
     """Insert rows. COPY may set an identity column."""
     if rows:
-        sql.copy(f"{table.name} ({column_list(table.names)})", map(json.loads, rows))
+        sql.copy(table.sql, table.names, map(json.loads, rows))
 
 
 def delete(sql: Session, table: Table, keys: Sequence[Encoded]) -> None:
     """Delete the rows with these keys."""
     if keys:
-        arrays = _Arrays()
-        sql.run(_delete(table, keys, arrays), *arrays.values)
+        sql.run(_delete(table, keys))
 
 
 def write(sql: Session, table: Table, rows: Sequence[Write]) -> None:
     """Give the rows their results, with a statement for each kind of write."""
     updated, deleted, inserted = _by_kind(table, rows)
     if updated:
-        arrays = _Arrays()
-        sql.run(_update(table, updated, arrays), *arrays.values)
+        sql.run(_update(table, updated))
     delete(sql, table, deleted)
     insert(sql, table, inserted)
 
@@ -181,18 +180,18 @@ def write_at_once(sql: Session, tables: Sequence[tuple[Table, Sequence[Write]]])
     Foreign keys are checked at its end, but unique indexes after each part. So a table's deletes
     run first, and its inserts last.
     """
-    arrays, statements = _Arrays(), list[str]()
+    statements: list[Template] = []
     for table, rows in tables:
         updated, deleted, inserted = _by_kind(table, rows)
-        statements += [_delete(table, deleted, arrays)] if deleted else []
-        statements += [_update(table, updated, arrays)] if updated else []
+        statements += [_delete(table, deleted)] if deleted else []
+        statements += [_update(table, updated)] if updated else []
         if inserted:
-            target = f"{table.name} ({column_list(table.names)}) OVERRIDING SYSTEM VALUE"
-            statements.append(f"INSERT INTO {target} {arrays.rows(table, inserted)}")
+            target = t"{table.sql:q} ({identifiers(table.names):q}) OVERRIDING SYSTEM VALUE"
+            statements.append(t"INSERT INTO {target:q} {_whole_rows(table, inserted):q}")
     if statements:
         # As in PostgreSQL, the parts that nothing reads run from the last to the first.
-        parts = ", ".join(f"w{at} AS ({it})" for at, it in enumerate(reversed(statements)))
-        sql.run(f"WITH {parts} SELECT 1", *arrays.values)
+        parts = (t"w{at:l} AS ({part:q})" for at, part in enumerate(reversed(statements)))
+        sql.run(t"WITH {join(', ', parts):q} SELECT 1")
 
 
 def _by_kind(
@@ -218,15 +217,15 @@ def _can_update(table: Table, old: Encoded, new: Encoded) -> bool:
     return not fixed or all(json.loads(old)[at] == json.loads(new)[at] for at in fixed)
 
 
-def _update(table: Table, rows: dict[Encoded, Encoded], arrays: _Arrays) -> str:
-    assignments = ", ".join(f"{it} = u.{it}" for it in map(quote_identifier, table.assignable))
-    join = " AND ".join(f"t.{it} = u.{it}" for it in map(quote_identifier, table.key))
+def _update(table: Table, rows: dict[Encoded, Encoded]) -> Template:
+    assignments = join(", ", (t"{name:i} = u.{name:i}" for name in table.assignable))
+    same_key = join(" AND ", (t"t.{name:i} = u.{name:i}" for name in table.key))
     # The join alone would not tell the planner which shards and rows to read.
     return (
-        f"UPDATE {table.name} t SET {assignments} FROM ({arrays.rows(table, rows.values())}) u"
-        f" WHERE {join} AND {arrays.keys(table, list(rows))}"
+        t"UPDATE {table.sql:q} t SET {assignments:q} FROM ({_whole_rows(table, rows.values()):q}) u"
+        t" WHERE {same_key:q} AND {_has_key(table, list(rows)):q}"
     )
 
 
-def _delete(table: Table, keys: Sequence[Encoded], arrays: _Arrays) -> str:
-    return f"DELETE FROM {table.name} t WHERE {arrays.keys(table, keys)}"
+def _delete(table: Table, keys: Sequence[Encoded]) -> Template:
+    return t"DELETE FROM {table.sql:q} t WHERE {_has_key(table, keys):q}"

@@ -8,6 +8,7 @@ import uuid
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from functools import partial
+from string.templatelib import Template
 from typing import Any
 
 import psycopg
@@ -110,12 +111,12 @@ class SagaHandle:
 
     def state(self) -> State:
         """Return `running`, `compensating`, `done`, `compensated` or `stuck`."""
-        state: State = self._row("state")[0]
+        state: State = self._row(t"state")[0]
         return state
 
     def error(self) -> str | None:
         """Return why the saga is retrying, compensating, compensated or stuck."""
-        error: str | None = self._row("error")[0]
+        error: str | None = self._row(t"error")[0]
         return error
 
     def results(self) -> dict[str, Any]:
@@ -133,7 +134,7 @@ class SagaHandle:
         while True:
             # Even the last look gets time for a round trip.
             deadline_s = max(end - time.monotonic(), 1.0)
-            row: tuple[State, int, str, int] = self._row("state, epoch, name, version", deadline_s)
+            row: tuple[State, int, str, int] = self._row(t"state, epoch, name, version", deadline_s)
             state, epoch, name, version = row
             now = time.monotonic()
             if state not in OPEN:
@@ -143,10 +144,10 @@ class SagaHandle:
                 raise TimeoutError(f"saga {self.id} is still {state} after {timeout_s:g} s{why}")
             time.sleep(min(max((now - start) / 2, POLL_MIN_S), POLL_MAX_S, end - now))
 
-    def _row(self, columns: str, deadline_s: float = DEADLINE_S) -> TupleRow:
-        sql = f"SELECT {columns} FROM phantom_saga.saga WHERE id = %s"
+    def _row(self, columns: Template, deadline_s: float = DEADLINE_S) -> TupleRow:
+        sql = t"SELECT {columns:q} FROM phantom_saga.saga WHERE id = {self._id}"
         row: TupleRow | None = self._call(
-            lambda connection: execute(connection, sql, [self._id]).fetchone(), deadline_s
+            lambda connection: execute(connection, sql).fetchone(), deadline_s
         )
         if row is None:
             raise NoSuchSaga(

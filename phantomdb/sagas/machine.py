@@ -9,14 +9,15 @@ nor the code of steps.
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Literal, NamedTuple
+from typing import Literal
 
 State = Literal["running", "compensating", "done", "compensated", "stuck"]
 #: The states in which a worker has something to do.
 OPEN: tuple[State, ...] = ("running", "compensating")
 
 
-class Shape(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Shape:
     """What the transitions need to know about a step."""
 
     name: str

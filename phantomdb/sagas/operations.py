@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
+from string.templatelib import Template
 from typing import Any
 
 import psycopg
@@ -24,7 +25,7 @@ Decision = Callable[[Record], tuple[Progress, Event]]
 #: A saga that has been due for this long is shown as waiting for a worker.
 OVERDUE = timedelta(seconds=2)
 
-_COLUMNS = """
+_COLUMNS = t"""
     id::text, name, version, key, state, stuck_in, steps, position, failures, error, worker,
     started_at, updated_at, deadline_at, wake_at, now() - wake_at AS overdue
 """
@@ -34,12 +35,12 @@ def list_sagas(
     client: Client, *, state: str | None = None, name: str | None = None, limit: int | None = None
 ) -> list[Row]:
     """Return sagas without their inputs, newest first."""
-    sql = f"""
-        SELECT {_COLUMNS} FROM phantom_saga.saga
-        WHERE state = coalesce(%s, state) AND name = coalesce(%s, name)
-        ORDER BY started_at DESC, id LIMIT %s
+    sql = t"""
+        SELECT {_COLUMNS:q} FROM phantom_saga.saga
+        WHERE state = coalesce({state}, state) AND name = coalesce({name}, name)
+        ORDER BY started_at DESC, id LIMIT {limit}
     """
-    rows = client.run(lambda connection: _rows(connection, sql, state, name, limit)).value
+    rows = client.run(lambda connection: _rows(connection, sql)).value
     return [_summary(row) for row in rows or ()]
 
 
@@ -48,13 +49,13 @@ def show(client: Client, id_or_key: str) -> Row:
 
     def fetch(connection: Connection) -> Row:
         saga_id = _find(connection, id_or_key)
-        sql = f"SELECT {_COLUMNS}, input FROM phantom_saga.saga WHERE id = %s"
-        [saga] = _rows(connection, sql, saga_id)
-        sql = """
+        sql = t"SELECT {_COLUMNS:q}, input FROM phantom_saga.saga WHERE id = {saga_id}"
+        [saga] = _rows(connection, sql)
+        sql = t"""
             SELECT at, name AS step, event, result, error, actor FROM phantom_saga.step
-            WHERE saga_id = %s ORDER BY revision
+            WHERE saga_id = {saga_id} ORDER BY revision
         """
-        history = _rows(connection, sql, saga_id)
+        history = _rows(connection, sql)
         for event in history:
             event["result"] = json.loads(event["result"] or "null")
         return _summary(saga) | {"input": json.loads(saga["input"]), "history": history}
@@ -133,12 +134,12 @@ def _resume(record: Record, action: str) -> Progress:
 
 
 def _find(connection: Connection, id_or_key: str) -> uuid.UUID:
-    select = "SELECT id, name FROM phantom_saga.saga WHERE"
+    select = t"SELECT id, name FROM phantom_saga.saga WHERE"
     try:
-        found = execute(connection, f"{select} id = %s", [uuid.UUID(id_or_key)]).fetchall()
+        found = execute(connection, t"{select:q} id = {uuid.UUID(id_or_key)}").fetchall()
     except ValueError:
         found = []
-    found = found or execute(connection, f"{select} key = %s", [id_or_key]).fetchall()
+    found = found or execute(connection, t"{select:q} key = {id_or_key}").fetchall()
     if not found:
         raise NoSuchSaga(
             f"no saga has the id or key {id_or_key!r}", hint="See `phantomdb saga list`."
@@ -150,8 +151,8 @@ def _find(connection: Connection, id_or_key: str) -> uuid.UUID:
     return saga_id
 
 
-def _rows(connection: Connection, sql: str, *parameters: object) -> list[Row]:
-    return psycopg.Cursor(connection, row_factory=dict_row).execute(sql, parameters).fetchall()
+def _rows(connection: Connection, sql: Template) -> list[Row]:
+    return psycopg.Cursor(connection, row_factory=dict_row).execute(sql).fetchall()
 
 
 def _summary(row: Row) -> Row:

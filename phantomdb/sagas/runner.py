@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
+from string.templatelib import Template
 from typing import NamedTuple
 
 import psycopg
@@ -210,7 +211,7 @@ class Runner:
                 connection = stack.enter_context(self._context.pool.borrow(math.inf))
                 lent.append(connection)
                 # The step may open a transaction of its own. The pool is the worker's alone.
-                execute(connection, f"SET {store.idle_timeout(self._context.lease_s)}")
+                execute(connection, t"SET {store.idle_timeout(self._context.lease_s):q}")
                 stack.enter_context(self._pinged(connection))
                 return connection
 
@@ -352,7 +353,7 @@ class Runner:
             for entry in self._call(lambda connection: store.history(connection, saga_id)):
                 self._note(*entry)
 
-    def _call[T](self, function: Callable[[Connection], T], begin: str | None = None) -> T:
+    def _call[T](self, function: Callable[[Connection], T], begin: Template | None = None) -> T:
         return Call(self._context.pool, function, begin, None, is_idempotent=True).result()
 
     @contextmanager

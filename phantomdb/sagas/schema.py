@@ -15,10 +15,10 @@ _LOCK = 0x50_68_53_61_67_61_73
 
 # JSON is stored as text: jsonb would reorder keys and reject "\u0000". The id is derived from the
 # name and the key, so the primary key keeps keys unique, and writes by id stay point plans.
-_TABLES = f"""
+_TABLES = t"""
     CREATE SCHEMA IF NOT EXISTS phantom_saga;
     CREATE TABLE phantom_saga.format (version int PRIMARY KEY);
-    INSERT INTO phantom_saga.format VALUES ({FORMAT});
+    INSERT INTO phantom_saga.format VALUES ({FORMAT:l});
     CREATE TABLE phantom_saga.saga (
         id uuid PRIMARY KEY,
         name text NOT NULL,
@@ -73,7 +73,7 @@ def _find_or_create(connection: Connection) -> int | None:
     try:
         return _format(connection)
     except psycopg.errors.UndefinedTable, psycopg.errors.InvalidSchemaName:
-        execute(connection, "SELECT pg_advisory_xact_lock(%s)", [_LOCK])
+        execute(connection, t"SELECT pg_advisory_xact_lock({_LOCK})")
     try:
         return _format(connection)
     except psycopg.errors.UndefinedTable, psycopg.errors.InvalidSchemaName:

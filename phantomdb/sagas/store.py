@@ -11,9 +11,11 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from string.templatelib import Template
 from typing import Any, Literal, NamedTuple
 from uuid import UUID
 
+import msgspec
 import psycopg
 from psycopg.rows import TupleRow
 
@@ -22,11 +24,10 @@ from phantomdb.client.transactions import execute
 from phantomdb.sagas.definition import Saga
 from phantomdb.sagas.machine import OPEN, Progress, Shape
 
-_COLUMNS = """
+_COLUMNS = t"""
     id, name, version, steps, input, epoch, revision, worker, deadline_at - now(),
     state, position, failures, begun, stuck_in, error
 """
-_IS_KNOWN = "name || '/' || version::text = ANY(%(known)s::text[])"
 #: Sagas that one transaction of `prune` examines.
 PRUNE_ROWS = 500
 
@@ -73,32 +74,33 @@ class Fenced(Exception):
     """The saga's epoch or revision has changed since it was read."""
 
 
-def idle_timeout(idle_s: float) -> str:
+def idle_timeout(idle_s: float) -> Template:
     """Return the setting that ends the transaction of a frozen client.
 
     Without it, a frozen process would keep its row locks and block its successor.
     """
-    return f"idle_in_transaction_session_timeout = {math.ceil(idle_s * 1_000)}"
+    return t"idle_in_transaction_session_timeout = {math.ceil(idle_s * 1_000):l}"
 
 
-def begin(idle_s: float) -> str:
+def begin(idle_s: float) -> Template:
     """Return the statement that begins a transaction under `idle_timeout`."""
-    return f"BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL {idle_timeout(idle_s)}"
+    return t"BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL {idle_timeout(idle_s):q}"
 
 
 def insert(
     connection: psycopg.Connection[Any], saga: Saga, saga_id: UUID, key: str | None, input_json: str
 ) -> None:
     """Add a saga, unless its id exists."""
-    steps = json.dumps([shape._asdict() for shape in saga.shapes], separators=(",", ":"))
+    steps = json.dumps(msgspec.to_builtins(saga.shapes), separators=(",", ":"))
     deadline = None if saga.deadline_s is None else timedelta(seconds=saga.deadline_s)
-    sql = """
+    sql = t"""
         INSERT INTO phantom_saga.saga
             (id, name, version, key, steps, input, deadline_at, wake_at, started_at, updated_at)
-        VALUES (%s, %s, %s, %s, %s, %s, now() + %s::interval, now(), now(), now())
+        VALUES ({saga_id}, {saga.name}, {saga.version}, {key}, {steps}, {input_json},
+            now() + {deadline}::interval, now(), now(), now())
         ON CONFLICT (id) DO NOTHING
     """
-    execute(connection, sql, [saga_id, saga.name, saga.version, key, steps, input_json, deadline])
+    execute(connection, sql)
 
 
 def claim(
@@ -112,72 +114,75 @@ def claim(
 ) -> list[Record]:
     """In a transaction, take up to `count` due sagas, oldest first, other than those `running`."""
     # Two statements, because `UPDATE .. WHERE id IN (SELECT ..)` would scan the whole table.
-    sql = f"""
+    sql = t"""
         SELECT id, worker FROM phantom_saga.saga
-        WHERE wake_at <= now() AND {_IS_KNOWN} AND id <> ALL(%(running)s::uuid[])
-        ORDER BY wake_at LIMIT %(count)s FOR UPDATE SKIP LOCKED
+        WHERE wake_at <= now() AND {_is_one_of(sagas):q} AND id <> ALL({list(running)}::uuid[])
+        ORDER BY wake_at LIMIT {count} FOR UPDATE SKIP LOCKED
     """
-    parameters = {"known": _labels(sagas), "running": list(running), "count": count}
-    due: dict[UUID, str | None] = dict(execute(connection, sql, parameters).fetchall())
+    due: dict[UUID, str | None] = dict(execute(connection, sql).fetchall())
     if not due:
         return []
-    sql = f"""
-        UPDATE phantom_saga.saga SET epoch = epoch + 1, worker = %s, wake_at = now() + %s
-        WHERE id = ANY(%s) RETURNING {_COLUMNS}
+    sql = t"""
+        UPDATE phantom_saga.saga
+        SET epoch = epoch + 1, worker = {worker}, wake_at = now() + {timedelta(seconds=lease_s)}
+        WHERE id = ANY({list(due)}) RETURNING {_COLUMNS:q}
     """
-    rows = execute(connection, sql, [worker, timedelta(seconds=lease_s), list(due)])
+    rows = execute(connection, sql)
     return [replace(record, lost_worker=due[record.saga_id]) for record in map(_record, rows)]
 
 
 def unknown_versions(connection: Connection, sagas: Sequence[Saga]) -> list[TupleRow]:
     """Return name, version and count of the due sagas whose name is known but not their version."""
-    sql = f"""
+    sql = t"""
         SELECT name, version, count(*) FROM phantom_saga.saga
-        WHERE wake_at <= now() AND name = ANY(%(names)s::text[]) AND NOT {_IS_KNOWN}
+        WHERE wake_at <= now() AND name = ANY({[saga.name for saga in sagas]}::text[])
+            AND NOT {_is_one_of(sagas):q}
         GROUP BY name, version
     """
-    parameters = {"names": [saga.name for saga in sagas], "known": _labels(sagas)}
-    return execute(connection, sql, parameters).fetchall()
+    return execute(connection, sql).fetchall()
 
 
 def renew(connection: Connection, record: Record, lease_s: float) -> None:
     """Extend the lease, if the claim still holds."""
-    sql = """
-        UPDATE phantom_saga.saga SET wake_at = now() + %s
-        WHERE id = %s AND epoch = %s AND worker IS NOT NULL
+    sql = t"""
+        UPDATE phantom_saga.saga SET wake_at = now() + {timedelta(seconds=lease_s)}
+        WHERE id = {record.saga_id} AND epoch = {record.epoch} AND worker IS NOT NULL
     """
-    execute(connection, sql, [timedelta(seconds=lease_s), record.saga_id, record.epoch])
+    execute(connection, sql)
 
 
 def release(connection: Connection, record: Record, pause_s: float = 0) -> None:
     """Give up a claim, so that any worker can take the saga after `pause_s`."""
-    sql = """
-        UPDATE phantom_saga.saga SET worker = NULL, wake_at = now() + %s
-        WHERE id = %s AND epoch = %s AND worker IS NOT NULL
+    sql = t"""
+        UPDATE phantom_saga.saga SET worker = NULL, wake_at = now() + {timedelta(seconds=pause_s)}
+        WHERE id = {record.saga_id} AND epoch = {record.epoch} AND worker IS NOT NULL
     """
-    execute(connection, sql, [timedelta(seconds=pause_s), record.saga_id, record.epoch])
+    execute(connection, sql)
 
 
 def lock(connection: Connection, saga_id: UUID) -> Record | None:
     """Read a saga, after waiting for any transition that is still committing."""
-    sql = f"SELECT {_COLUMNS} FROM phantom_saga.saga WHERE id = %s FOR UPDATE"
-    row = execute(connection, sql, [saga_id]).fetchone()
+    sql = t"SELECT {_COLUMNS:q} FROM phantom_saga.saga WHERE id = {saga_id} FOR UPDATE"
+    row = execute(connection, sql).fetchone()
     return None if row is None else _record(row)
 
 
 def results(connection: Connection, saga_id: UUID) -> dict[str, str]:
     """Return the results of a saga's finished steps as JSON, by name."""
-    sql = """
+    sql = t"""
         SELECT name, result FROM phantom_saga.step
-        WHERE saga_id = %s AND result IS NOT NULL ORDER BY revision
+        WHERE saga_id = {saga_id} AND result IS NOT NULL ORDER BY revision
     """
-    return dict(execute(connection, sql, [saga_id]).fetchall())
+    return dict(execute(connection, sql).fetchall())
 
 
 def history(connection: Connection, saga_id: UUID) -> list[TupleRow]:
     """Return the step, the event and the result of each entry of a saga's history, oldest first."""
-    sql = "SELECT name, event, result FROM phantom_saga.step WHERE saga_id = %s ORDER BY revision"
-    return execute(connection, sql, [saga_id]).fetchall()
+    sql = t"""
+        SELECT name, event, result FROM phantom_saga.step
+        WHERE saga_id = {saga_id} ORDER BY revision
+    """
+    return execute(connection, sql).fetchall()
 
 
 def prune(
@@ -187,21 +192,20 @@ def prune(
 
     Returns their number, and the id after which to continue. The first call passes the nil UUID.
     """
-    is_old = """
-        state IN ('done', 'compensated') AND updated_at <= now() - %(age)s
-        AND name = coalesce(%(name)s, name) AND version = coalesce(%(version)s, version)
+    is_old = t"""
+        state IN ('done', 'compensated') AND updated_at <= now() - {timedelta(seconds=age_s)}
+        AND name = coalesce({name}, name) AND version = coalesce({version}, version)
     """
-    parameters = {"age": timedelta(seconds=age_s), "name": name, "version": version}
-    sql = f"""
-        SELECT id, {is_old} FROM phantom_saga.saga
-        WHERE id > %(after)s ORDER BY id LIMIT {PRUNE_ROWS}
+    sql = t"""
+        SELECT id, {is_old:q} FROM phantom_saga.saga
+        WHERE id > {after} ORDER BY id LIMIT {PRUNE_ROWS:l}
     """
-    rows = execute(connection, sql, parameters | {"after": after}).fetchall()
+    rows = execute(connection, sql).fetchall()
     if ids := [saga_id for saga_id, is_due in rows if is_due]:
         # The condition is repeated, because a key may have been freed and used again meanwhile.
-        sql = f"DELETE FROM phantom_saga.saga WHERE id = ANY(%(ids)s) AND {is_old} RETURNING id"
-        ids = [saga_id for (saga_id,) in execute(connection, sql, parameters | {"ids": ids})]
-        execute(connection, "DELETE FROM phantom_saga.step WHERE saga_id = ANY(%s::uuid[])", [ids])
+        sql = t"DELETE FROM phantom_saga.saga WHERE id = ANY({ids}) AND {is_old:q} RETURNING id"
+        ids = [saga_id for (saga_id,) in execute(connection, sql)]
+        execute(connection, t"DELETE FROM phantom_saga.step WHERE saga_id = ANY({ids}::uuid[])")
     return len(ids), rows[-1][0] if len(rows) == PRUNE_ROWS else None
 
 
@@ -218,36 +222,38 @@ def transition(
 
     With `pause_s` the claim is given up, and the saga is due again after that time.
     """
-    parameters: list[object] = [after.state, after.position, after.failures, after.begun]
-    parameters += [after.stuck_in, after.error]
-    schedule = ""
+    schedule = t""
     if after.state not in OPEN:
-        schedule = ", worker = NULL, wake_at = NULL"
+        schedule = t", worker = NULL, wake_at = NULL"
     elif pause_s is not None:
-        schedule = ", worker = NULL, wake_at = now() + %s"
-        parameters.append(timedelta(seconds=pause_s))
-    sql = f"""
+        schedule = t", worker = NULL, wake_at = now() + {timedelta(seconds=pause_s)}"
+    sql = t"""
         UPDATE phantom_saga.saga
-        SET state = %s, position = %s, failures = %s, begun = %s, stuck_in = %s, error = %s,
-            revision = revision + 1, updated_at = now() {schedule}
-        WHERE id = %s AND epoch = %s AND revision = %s
+        SET state = {after.state}, position = {after.position}, failures = {after.failures},
+            begun = {after.begun}, stuck_in = {after.stuck_in}, error = {after.error},
+            revision = revision + 1, updated_at = now() {schedule:q}
+        WHERE id = {record.saga_id} AND epoch = {record.epoch} AND revision = {record.revision}
     """
-    parameters += [record.saga_id, record.epoch, record.revision]
-    if not execute(connection, sql, parameters).rowcount:
+    if not execute(connection, sql).rowcount:
         raise Fenced
     if event is not None:
         name = record.steps[record.progress.position].name
-        sql = "INSERT INTO phantom_saga.step VALUES (%s, %s, %s, %s, %s, %s, %s, now())"
-        execute(connection, sql, [record.saga_id, record.revision + 1, name, *event, actor])
+        sql = t"""
+            INSERT INTO phantom_saga.step VALUES ({record.saga_id}, {record.revision + 1}, {name},
+                {event.kind}, {event.result_json}, {event.error}, {actor}, now())
+        """
+        execute(connection, sql)
 
 
 def decode_steps(text: str) -> tuple[Shape, ...]:
     """Return the steps that the column `steps` describes."""
-    return tuple(Shape(**fields) for fields in json.loads(text))
+    return msgspec.json.decode(text, type=tuple[Shape, ...])
 
 
-def _labels(sagas: Sequence[Saga]) -> list[str]:
-    return [f"{saga.name}/{saga.version}" for saga in sagas]
+def _is_one_of(sagas: Sequence[Saga]) -> Template:
+    """Return the condition that a row has the name and the version of one of `sagas`."""
+    labels = [f"{saga.name}/{saga.version}" for saga in sagas]
+    return t"name || '/' || version::text = ANY({labels}::text[])"
 
 
 def _record(row: TupleRow) -> Record:

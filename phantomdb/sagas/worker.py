@@ -10,6 +10,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
+from string.templatelib import Template
 from uuid import UUID
 
 import psycopg
@@ -158,7 +159,7 @@ class Worker:
             await trio.sleep(max(keep_s / PRUNINGS, PRUNE_MIN_S))
 
     async def _try[T](
-        self, what: str, statement: Callable[[Connection], T], begin: str | None = None
+        self, what: str, statement: Callable[[Connection], T], begin: Template | None = None
     ) -> T | None:
         """Run repeatable statements. A worker outlives outages, so errors are only logged."""
         call = Call(self._context.pool, statement, begin, STATEMENT_S, is_idempotent=True)

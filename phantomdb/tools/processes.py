@@ -9,7 +9,6 @@ Nodes are started as a user would, with the `phantomdb` command of the running i
 - A node keeps its ports, so it can be killed and restarted at the same addresses.
 """
 
-import json
 import os
 import select
 import signal
@@ -21,6 +20,8 @@ from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import Self
+
+import msgspec
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.world import Address, Clock, Random
@@ -48,6 +49,12 @@ _READY_BYTES_MAX = 4_096
 
 class NodeFailed(PhantomError):
     """A node exited unexpectedly, or did not become ready."""
+
+
+class _ReadyLine(msgspec.Struct):
+    """What a node prints once it serves."""
+
+    pg: str
 
 
 class Deadline:
@@ -204,9 +211,8 @@ class NodeProcess:
             if not data:
                 raise self._failed(f"ended with exit code {process.wait()} before it was ready")
         try:
-            ready = json.loads(line)
-            reported = Address.parse(ready["pg"])
-        except (ValueError, TypeError, KeyError) as error:
+            reported = Address.parse(msgspec.json.decode(line, type=_ReadyLine).pg)
+        except ValueError as error:
             raise self._failed(f"printed {line[:200]!r} instead of the ready line") from error
         if reported != self.pg:
             raise self._failed(f"listens on {reported}, not on {self.pg}")

@@ -258,7 +258,7 @@ def test_a_reader_gets_one_audit_row_however_often_it_polls(sharding_node, db, s
     assert audited() == wanted
 
     # A reader that begins at a cursor is audited too, with the tables that it really reads.
-    page = source.connection.json("POST", "/v1/changes", {"tables": ["fed.t", "fed.secret"]})
+    page = source.connection.ask(dict, "POST", "/v1/changes", {"tables": ["fed.t", "fed.secret"]})
     db.execute("CREATE ROLE keeper SUPERUSER LOGIN PASSWORD 'secret'")
     try:
         body = {"tables": ["a", "b"], "to": page["to"], "cursor": page["cursor"]}
@@ -277,7 +277,7 @@ def test_the_pages_of_a_backup_are_audited_once_even_without_a_plan(quiet_node):
 
     # A shared node would remember an earlier reader of changes, and not audit this one.
     with Source(Admin(quiet_node.admin)) as source:
-        plan, later = source.connection.json("POST", "/v1/backup/plan"), str(source.now())
+        plan, later = source.connection.ask(dict, "POST", "/v1/backup/plan"), str(source.now())
         for upto in (plan["to"], later):
             for part in plan["parts"][:2]:
                 source.connection.request("POST", "/v1/backup/page", {"part": part, "to": upto})

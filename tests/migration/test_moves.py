@@ -2,6 +2,7 @@
 
 import re
 from pathlib import Path
+from string.templatelib import Template
 
 import pytest
 from kit.clients.pg_tools import dump
@@ -10,6 +11,7 @@ from kit.redis.resp import client
 from kit.sql.databases import Database
 from kit.sql.postgres import POSTGRES_BIN, postgres_programs, postgres_server
 from kit.streams.migrating import contents, objects, pair_of, run
+from psycopg.sql import as_string
 
 from phantomdb.base.errors import Refused
 from phantomdb.tools.migration import endpoints, record, stream
@@ -124,8 +126,9 @@ def test_a_move_survives_a_crash_after_each_of_its_commits(pair, monkeypatch):
             seen.update(pending)
             pending.clear()
             raise Crash
-        if changes.search(statement) and (statement, str(parameters)) not in seen:
-            pending.add((statement, str(parameters)))
+        text = as_string(statement) if isinstance(statement, Template) else statement
+        if changes.search(text) and (text, str(parameters)) not in seen:
+            pending.add((text, str(parameters)))
         return original(self, statement, *parameters)
 
     def crashes_of(command):

@@ -303,9 +303,9 @@ def test_steps_that_changed_within_a_version_are_not_run(db, command):
 def test_polling_and_claiming_scan_no_table(db, monkeypatch):
     plans = []
 
-    def explain_too(connection, sql, parameters):
-        plans.extend(line for (line,) in execute(connection, f"EXPLAIN {sql}", parameters))
-        return execute(connection, sql, parameters)
+    def explain_too(connection, sql):
+        plans.extend(line for (line,) in execute(connection, t"EXPLAIN {sql:q}"))
+        return execute(connection, sql)
 
     monkeypatch.setattr(store, "execute", explain_too)
     assert finish(db, make("a bx", {"b": [BOOM]})).state() == "done"

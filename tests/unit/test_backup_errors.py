@@ -1,5 +1,6 @@
 """The errors of a backup's files and requests."""
 
+import msgspec
 import errno
 from pathlib import Path
 from unittest.mock import Mock
@@ -31,7 +32,8 @@ def test_an_exceeded_quota_counts_as_a_full_disk(number):
 def test_a_failure_after_a_whole_backup_is_a_warning(tmp_path, failing, answers, hold_s, words):
     plan = {"to": "2", "time_us": 2, "skipped": [], "parts": [], "bytes": 0}
     source = Mock(cluster_id=lambda: "1", holds=Mock(return_value=[]))
-    source.connection.json = lambda _, path, __: source.done() if "done" in path else plan
+    source.connection.ask = lambda into, *_: msgspec.convert(plan, into)
+    source.connection.request = source.done
     getattr(source, failing).side_effect = answers
     folder, warnings = Folder.prepare(tmp_path / "backups", "1"), []
     piece = Copier(source, folder, warn=warnings.append).create(Mock(), hold_s)

@@ -67,3 +67,11 @@ def test_a_mistyped_source_is_not_printed(arguments, monkeypatch):
     result = CliRunner().invoke(main, ["migrate", *arguments])
     assert result.exit_code == 2
     assert "hunter2" not in result.output
+
+
+def test_a_script_in_another_encoding_is_refused_with_its_line(tmp_path):
+    file = tmp_path / "schema.sql"
+    file.write_text("SELECT 1;\nCOMMENT ON TABLE t IS 'café';", encoding="cp1252")
+    with pytest.raises(UsageError, match=r"line 2 of .* is not UTF-8") as refusal:
+        script.read(file)
+    assert "--encoding=UTF8" in refusal.value.hint

@@ -12,7 +12,7 @@ from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.backup.storage import file_errors
 from phantomdb.tools.extraction.databases import DatabaseRestore
 from phantomdb.tools.extraction.scratch import serving
-from phantomdb.tools.extraction.tables import Name, TableRestore
+from phantomdb.tools.extraction.tables import RelationName, TableRestore
 from phantomdb.tools.extraction.transfer import Server, Transfer, require_programs
 
 
@@ -55,7 +55,7 @@ class Extraction:
             # The DSN may name the very database that was dropped.
             first = target.database("postgres")
             return DatabaseRestore(first, self.database, new, staging)
-        old = Name.parse(self.table, "public")
-        name = old if self.new_name is None else Name.parse(self.new_name, old.schema)
+        old = RelationName.parse(self.table, "public")
+        name = old if self.new_name is None else RelationName.parse(self.new_name, old.schema)
         target = target.database(self.database) if self.database else target
         return TableRestore(target, old, name, staging)

@@ -1,11 +1,13 @@
 """`phantomdb rebalance`: plans, starts, shows and stops moves of shards."""
 
 import json
+from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 import click
+from tenacity import RetryError, Retrying, retry_if_exception, stop_after_delay, wait_fixed
 
 from phantomdb.base.errors import PhantomError, Refused, UnknownOutcome
 from phantomdb.base.retries import UNAVAILABLE
@@ -120,30 +122,36 @@ def follow(api: Remote, admins: Sequence[Admin], is_done: Callable[[Json], bool]
 
     If a node fails, the next one is asked. Raises `UnknownOutcome` if none answers for the timeout.
     """
-    clock, at = RealWorld.make().clock, 0
-    answered_ns = clock.monotonic_ns()
+    clock, in_turn = RealWorld.make().clock, deque(admins)
     with api.output.gauge("moves") as show:
-        while True:
-            try:
-                reply: Json = json.loads(admins[at].ask("GET", "/v1/rebalance"))
-            except PhantomError as error:
-                is_transient = error.sqlstate in UNAVAILABLE
-                if not is_transient and admins[at] is api.admin:
-                    raise
-                if clock.monotonic_ns() - answered_ns > api.admin.timeout_s * 1e9:
-                    hint = "The moves go on. See `phantomdb rebalance status`."
-                    raise UnknownOutcome(f"no node answers: {error.message}", hint=hint) from error
-                at = (at + 1) % len(admins)
-            else:
-                if is_done(reply):
-                    return reply
-                answered_ns = clock.monotonic_ns()
-                if (job := reply["job"]) and job["state"] == "running":
-                    note = "; ".join(filter(None, [_copied(job), reply["waiting"]]))
-                    show(job["moves_done"], job["moves_total"], note)
-                elif reply["waiting"]:
-                    show(0, 0, f"waiting: {reply['waiting']}")
+        while not is_done(reply := _ask_for_status(api, in_turn)):
+            if (job := reply["job"]) and job["state"] == "running":
+                note = "; ".join(filter(None, [_copied(job), reply["waiting"]]))
+                show(job["moves_done"], job["moves_total"], note)
+            elif reply["waiting"]:
+                show(0, 0, f"waiting: {reply['waiting']}")
             clock.sleep(POLL_S)
+    return reply
+
+
+def _ask_for_status(api: Remote, admins: deque[Admin]) -> Json:
+    """Ask the first of `admins`, and rotate them after each failure."""
+
+    def may_pass(error: BaseException) -> bool:
+        is_given = admins[0] is api.admin
+        return isinstance(error, PhantomError) and (error.sqlstate in UNAVAILABLE or not is_given)
+
+    retrying = Retrying(
+        retry=retry_if_exception(may_pass),
+        stop=stop_after_delay(api.admin.timeout_s),
+        wait=wait_fixed(POLL_S),
+        before_sleep=lambda _: admins.rotate(-1),
+    )
+    try:
+        return dict(json.loads(retrying(lambda: admins[0].ask("GET", "/v1/rebalance"))))
+    except RetryError as failure:
+        hint = "The moves go on. See `phantomdb rebalance status`."
+        raise UnknownOutcome(f"no node answers: {failure.__cause__}", hint=hint) from failure
 
 
 def _show_status(api: Remote, reply: Json) -> None:

@@ -12,11 +12,13 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 from functools import cache
 
+import msgspec
+
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.retries import TRANSIENT_ADMIN
 from phantomdb.feed import Gap, Source
 from phantomdb.tools.backup.files import DataFile, DataWriter
-from phantomdb.tools.backup.folder import Folder, Kind, Moment, Piece, no_backup
+from phantomdb.tools.backup.folder import Folder, Moment, Piece, PieceKind, no_backup
 
 #: How many parts are copied at once.
 JOBS = 4
@@ -73,6 +75,20 @@ class _Copy:
                 on_tick()
             written = [writers[0].finish()] if self.piece.start else [it.result() for it in copies]
         return tuple(file for files in written for file in files)
+
+
+class _BackupPlan(msgspec.Struct):
+    """The response of `/v1/backup/plan`."""
+
+    #: The timestamp of the piece's end, and the node's wall clock then.
+    to: str
+    time_us: int
+    #: The cursor at which each key range begins.
+    parts: list[str]
+    #: An estimate, for the progress bar.
+    size_bytes: int = msgspec.field(name="bytes")
+    skipped: tuple[int, ...]
+    warnings: tuple[str, ...] = ()
 
 
 class Copier:
@@ -183,29 +199,29 @@ class Copier:
         return self._source.hold(name, at, kind="backup", detail=detail, ttl_s=ttl_s)
 
     def _take(
-        self, kind: Kind, last: Piece | None, renew: Callable[[], object], progress: Progress
+        self, kind: PieceKind, last: Piece | None, renew: Callable[[], object], progress: Progress
     ) -> Piece:
         """Copy and commit the next piece: the changes since `last`, or else all rows."""
         folder, start = self._folder, last.end if last else None
         number = folder.discard_unfinished(kind)
         since = {"from": str(last.end.ts), "skipped": last.skipped} if last else {}
-        plan = self._source.connection.json("POST", "/v1/backup/plan", since)
-        for warning in plan.get("warnings", ()):
+        plan = self._source.connection.ask(_BackupPlan, "POST", "/v1/backup/plan", since)
+        for warning in plan.warnings:
             self._warn_once(warning)
         # Another node's wall clock may be behind.
-        end = Moment(int(plan["to"]), max(plan["time_us"], start.time_us + 1 if start else 0))
-        piece = Piece(kind, number, start, end, skipped=tuple(plan["skipped"]))
+        end = Moment(int(plan.to), max(plan.time_us, start.time_us + 1 if start else 0))
+        piece = Piece(kind, number, start, end, skipped=plan.skipped)
         copy, renewed = _Copy(self._source, folder, piece), time.monotonic()
 
         def on_tick() -> None:
             nonlocal renewed
-            progress(sum(copy.sizes), plan["bytes"])
+            progress(sum(copy.sizes), plan.size_bytes)
             if time.monotonic() >= renewed + _RENEW_S:
                 renewed = time.monotonic()
                 renew()
 
         try:
-            piece = replace(piece, files=copy.run(plan["parts"], self._jobs, on_tick))
+            piece = replace(piece, files=copy.run(plan.parts, self._jobs, on_tick))
             folder.commit(piece)
         except BaseException:
             with suppress(PhantomError):  # The next attempt tries again.
@@ -213,7 +229,7 @@ class Copier:
             raise
         try:
             report = {"kind": kind, "time_us": end.time_us}
-            self._source.connection.json("PUT", "/v1/backup/done", report)
+            self._source.connection.request("PUT", "/v1/backup/done", report)
         except PhantomError as error:
             self._warn_once(
                 f"the backup is complete, but the cluster has not recorded it: {error.message}"

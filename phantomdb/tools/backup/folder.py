@@ -20,6 +20,8 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Literal, Self
 
+import msgspec
+
 from phantomdb.base.errors import Corrupted, InUse, PhantomError, Refused, UsageError
 from phantomdb.tools.backup import files
 from phantomdb.tools.backup.encryption import Key
@@ -27,7 +29,7 @@ from phantomdb.tools.backup.files import DataFile, DataWriter, damaged
 from phantomdb.tools.backup.storage import Directory, Locked, Missing, Storage
 lazy from phantomdb.tools.backup.s3 import Bucket
 
-type Kind = Literal["full", "changes"]
+type PieceKind = Literal["full", "changes"]
 INDEX, MANIFEST = "backup.json", "manifest.json"
 _PIECE = re.compile(r"(full|changes)-([0-9]{8,})")
 #: What a folder without backups may contain.
@@ -46,7 +48,7 @@ class Moment:
 class Piece:
     """The rows at `end`, or the commits after `start` up to `end`."""
 
-    kind: Kind
+    kind: PieceKind
     number: int
     start: Moment | None
     end: Moment
@@ -65,7 +67,7 @@ class Piece:
         return sum(file.bytes for file in self.files)
 
 
-def piece_name(kind: Kind, number: int) -> str:
+def piece_name(kind: PieceKind, number: int) -> str:
     """Return the name of a piece's directory."""
     return f"{kind}-{number:08}"
 
@@ -86,13 +88,22 @@ class Index:
         """The fields that each manifest repeats, so that the index can be rebuilt."""
         return {"id": self.id, "cluster": self.cluster} | ({"key": self.key} if self.key else {})
 
-    def numbers(self, kind: Kind) -> tuple[int, ...] | range:
+    def numbers(self, kind: PieceKind) -> tuple[int, ...] | range:
         """Return the numbers of the pieces of a kind, oldest first."""
         return self.full if kind == "full" else self.changes
 
-    def next_number(self, kind: Kind) -> int:
+    def next_number(self, kind: PieceKind) -> int:
         """Return the number that the next piece of a kind gets."""
         return max(self.full, default=0) + 1 if kind == "full" else self.changes.stop
+
+
+class _StoredIndex(msgspec.Struct):
+    id: str
+    cluster: str
+    full: tuple[int, ...]
+    #: The first number, and the one after the last.
+    changes: tuple[int, int]
+    key: str | None = None
 
 
 class Folder:
@@ -160,11 +171,11 @@ class Folder:
     def _read_index(self) -> Index:
         fields = files.read_document(self.storage, INDEX)
         try:
-            numbers = tuple(fields["full"]), range(*fields["changes"])
-            return Index(fields["id"], fields["cluster"], *numbers, fields.get("key"))
-        except (KeyError, TypeError) as error:
+            stored = msgspec.convert(fields, _StoredIndex)
+        except msgspec.ValidationError as error:
             path = self.storage.path(INDEX)
             raise damaged(path, "is not the index of a backup folder") from error
+        return Index(stored.id, stored.cluster, stored.full, range(*stored.changes), stored.key)
 
     def _write_index(self, index: Index) -> None:
         numbers = {"full": index.full, "changes": [index.changes.start, index.changes.stop]}
@@ -211,7 +222,7 @@ class Folder:
         own = [it for it in whole if it["id"] == folder_id]
         return Index(folder_id, max(it.get("cluster", "") for it in own), key=own[0].get("key"))
 
-    def piece(self, index: Index, kind: Kind, number: int) -> Piece:
+    def piece(self, index: Index, kind: PieceKind, number: int) -> Piece:
         """Read a piece's manifest."""
         name = f"{piece_name(kind, number)}/{MANIFEST}"
         fields = files.read_document(self.storage, name)
@@ -222,11 +233,12 @@ class Folder:
             signature, self._key.sign(files.encode(fields)).encode()
         ):
             raise damaged(self.storage.path(name), "is changed: it is not signed with the key")
-        start = fields["start"] and Moment(**fields["start"])
-        listed = tuple(DataFile(**file) for file in fields["files"])
-        return Piece(kind, number, start, Moment(**fields["end"]), listed, tuple(fields["skipped"]))
+        try:
+            return msgspec.convert(fields, Piece)
+        except msgspec.ValidationError as error:
+            raise damaged(self.storage.path(name), f"is not a manifest: {error}") from error
 
-    def pieces(self, index: Index, kind: Kind) -> dict[int, Piece | Corrupted]:
+    def pieces(self, index: Index, kind: PieceKind) -> dict[int, Piece | Corrupted]:
         """Read the manifests of all pieces of a kind, oldest first."""
         numbers = index.numbers(kind)
         found = self._read_all(lambda number: self.piece(index, kind, number), numbers)
@@ -243,7 +255,7 @@ class Folder:
             return list(pool.map(attempt, items))
 
     def newest(
-        self, index: Index, kind: Kind, warn: Callable[[str], None] = lambda _: None
+        self, index: Index, kind: PieceKind, warn: Callable[[str], None] = lambda _: None
     ) -> Piece | None:
         """Return the newest piece of a kind whose manifest is whole."""
         for number in reversed(index.numbers(kind)):
@@ -262,7 +274,7 @@ class Folder:
         return files.read_pages(self.storage, f"{piece.name}/{file.name}", file, self._key)
 
     @contextmanager
-    def locked(self, what: Kind | Literal["index"]) -> Iterator[None]:
+    def locked(self, what: PieceKind | Literal["index"]) -> Iterator[None]:
         """Hold the index's lock, or be the only writer of a kind of pieces, else raise `InUse`."""
         with ExitStack() as stack:
             try:
@@ -295,7 +307,7 @@ class Folder:
             fields["hmac"] = self._key.sign(files.encode(fields))
         files.write_document(self.storage, f"{piece.name}/{MANIFEST}", fields)
 
-    def discard_unfinished(self, kind: Kind) -> int:
+    def discard_unfinished(self, kind: PieceKind) -> int:
         """Delete what a failed attempt at the next piece has left, and return that piece's number.
 
         The caller holds the lock of `kind`.
@@ -333,7 +345,7 @@ def _has_backups(names: set[str]) -> bool:
     return any(name == INDEX or _PIECE.fullmatch(name) for name in names)
 
 
-def _parse(name: str) -> tuple[Kind, int]:
+def _parse(name: str) -> tuple[PieceKind, int]:
     kind, _, number = name.partition("-")
     return "full" if kind == "full" else "changes", int(number)
 

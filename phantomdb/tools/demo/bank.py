@@ -10,6 +10,7 @@ from functools import partial
 from itertools import pairwise
 
 import psycopg
+from tenacity import Retrying, retry_if_exception_type, wait_fixed
 
 from phantomdb.base.world import Address, Clock, Random
 from phantomdb.client import view
@@ -46,15 +47,11 @@ class Teller:
         """Book transfers for `seconds`, finishing the last one. Raises `NoRecovery`."""
         end = Deadline(self._clock, seconds)
         while end.left_s:
-            patience = Deadline(self._clock, RECOVER_S)
-            while trouble := self._try(len(self.booked_ns)):
-                if not patience.left_s:
-                    raise NoRecovery(f"no transfer for {RECOVER_S:g} s", hint=trouble)
-                self._cluster.watch(AGAIN_S)
+            _retrying(self._cluster, self._clock)(self._book, len(self.booked_ns))
             self.booked_ns.append(self._clock.monotonic_ns())
 
-    def _try(self, number: int) -> str:
-        """Attempt a transfer. Return the error that needs a retry, or "" once it is booked."""
+    def _book(self, number: int) -> None:
+        """Attempt a transfer. Raises `NoRecovery` if it needs another attempt."""
         move = "UPDATE accounts SET balance = balance + $1 WHERE id = $2"
         amount = 1 + number % 9
         try:
@@ -66,13 +63,12 @@ class Teller:
                 db.execute("INSERT INTO transfers VALUES ($1, $2)", [number, amount])
         except psycopg.Error as error:
             if error.sqlstate == _COMMITTED_BEFORE:
-                return ""
+                return
             if outcome(error, self._connection) is Outcome.REFUSED:
                 raise
             self.close()
             self._addresses.append(self._addresses.pop(0))
-            return explain(error)
-        return ""
+            raise NoRecovery(f"no transfer for {RECOVER_S:g} s", hint=explain(error)) from error
 
     def close(self) -> None:
         """Close the connection."""
@@ -173,10 +169,22 @@ def _settled_primary(cluster: Cluster) -> str | None:
 
 
 def _wait(cluster: Cluster, clock: Clock, primary: Callable[[], str | None]) -> str:
-    deadline = Deadline(clock, RECOVER_S)
-    while deadline.left_s:
+    def find_primary() -> str:
         with suppress(Unreachable):
             if found := primary():
                 return found
-        cluster.watch(AGAIN_S)
-    raise NoRecovery(f"the cluster has not settled on a primary after {RECOVER_S:g} s")
+        raise NoRecovery(f"the cluster has not settled on a primary after {RECOVER_S:g} s")
+
+    return _retrying(cluster, clock)(find_primary)
+
+
+def _retrying(cluster: Cluster, clock: Clock) -> Retrying:
+    """Repeat a call that raises `NoRecovery` for `RECOVER_S`, and watch the nodes meanwhile."""
+    deadline = Deadline(clock, RECOVER_S)
+    return Retrying(
+        retry=retry_if_exception_type(NoRecovery),
+        stop=lambda _: not deadline.left_s,
+        wait=wait_fixed(AGAIN_S),
+        sleep=cluster.watch,
+        reraise=True,
+    )

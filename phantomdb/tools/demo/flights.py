@@ -15,8 +15,10 @@ from dataclasses import dataclass
 from importlib.metadata import PackageNotFoundError, distribution
 from itertools import islice
 from pathlib import Path
+from string.templatelib import Template
 
 from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.base.sql_templates import identifiers, join, render, render_text
 
 #: One row, in PostgreSQL's text format: the server reads numbers and times.
 type Row = tuple[str | None, ...]
@@ -49,25 +51,22 @@ class Table:
 
     def create(self) -> str:
         """Return the CREATE TABLE statement."""
-        key = set(self.primary_key)
-        columns = [
-            f"{name} {type_}{' NOT NULL' if name in key else ''}" for name, type_ in self.columns
-        ]
-        return f"CREATE TABLE {self.name} ({', '.join(columns)}, {self.key_clause()})"
+        columns = join(", ", (t"{name:i} {Template(type_):q}" for name, type_ in self.columns))
+        return render_text(t"CREATE TABLE {self.name:i} ({columns:q}, {self.key_clause():q})")
 
     def distribute(self) -> str:
         """Return the call that makes it a distributed or a reference table."""
-        if self.distribution_column is None:
-            return f"SELECT create_reference_table('{self.name}')"
-        return f"SELECT create_distributed_table('{self.name}', '{self.distribution_column}')"
+        if (column := self.distribution_column) is None:
+            return render_text(t"SELECT create_reference_table({self.name:l})")
+        return render_text(t"SELECT create_distributed_table({self.name:l}, {column:l})")
 
-    def key_clause(self) -> str:
+    def key_clause(self) -> Template:
         """Return the primary key as a clause."""
-        return f"PRIMARY KEY ({', '.join(self.primary_key)})"
+        return t"PRIMARY KEY ({identifiers(self.primary_key):q})"
 
     def count(self) -> str:
         """Return the query that counts the rows."""
-        return f"SELECT count(*) FROM {self.name}"  # noqa: S608 - no input
+        return render_text(t"SELECT count(*) FROM {self.name:i}")
 
     def batch_rows(self, wanted: int) -> int:
         """Return how many rows of at most `wanted` one statement can carry."""
@@ -75,12 +74,9 @@ class Table:
 
     def insert(self, rows: int) -> str:
         """Return an INSERT of `rows` rows with a parameter for each value."""
-        width = len(self.columns)
-        tuples = (
-            f"({', '.join(f'${row * width + at}' for at in range(1, width + 1))})"
-            for row in range(rows)
-        )
-        return f"INSERT INTO {self.name} VALUES {', '.join(tuples)}"  # noqa: S608 - no input
+        row = t"({join(', ', [t'{None}'] * len(self.columns)):q})"
+        text, _ = render(t"INSERT INTO {self.name:i} VALUES {join(', ', [row] * rows):q}")
+        return text
 
 
 def _columns(text: str) -> tuple[tuple[str, str], ...]:

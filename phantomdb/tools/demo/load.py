@@ -6,10 +6,12 @@ that the first attempt committed.
 """
 
 from collections.abc import Callable, Sequence
+from functools import cache
 from itertools import cycle
 from pathlib import Path
 
 import psycopg
+from tenacity import Retrying, retry_if_exception_type, wait_fixed
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.world import Clock
@@ -34,6 +36,10 @@ type Watch = Callable[[float], None]
 
 class LoadFailed(PhantomError):
     """A table or its rows could not be written."""
+
+
+class _Interrupted(LoadFailed):
+    """An INSERT has failed, but another attempt may succeed."""
 
 
 class Loader:
@@ -93,35 +99,40 @@ class BatchWriter:
         self._watch = watch
         self._clock = clock
         self._connection: Connection | None = None
-        self._insert = (0, "")
+        #: The INSERT for each size of a batch.
+        self._insert = cache(table.insert)
+        #: Whether an earlier attempt at the current batch has an unknown outcome.
+        self._may_have_committed = False
 
     def write(self, batch: Sequence[Row]) -> None:
         """Insert a batch, exactly once; raises `LoadFailed`, `NodeFailed`."""
-        if self._insert[0] != len(batch):
-            self._insert = (len(batch), self._table.insert(len(batch)))
-        values = [value for row in batch for value in row]
         deadline = Deadline(self._clock, BATCH_S)
-        maybe_done = False
-        while True:
-            try:
-                if self._connection is None:
-                    self._connection = connect(self._node.pg)
-                # Prepared: the text of 1,000 rows is parsed once a connection.
-                self._connection.execute(self._insert[1], values, prepare=True)
-            except psycopg.errors.UniqueViolation as error:
-                if not maybe_done:
-                    raise self._failed(error) from error
-                return
-            except psycopg.Error as error:
-                result = outcome(error, self._connection)
-                if result is Outcome.REFUSED or not deadline.left_s:
-                    raise self._failed(error) from error
-                maybe_done |= result is Outcome.UNKNOWN
-                if self._connection is not None and self._connection.closed:
-                    self.close()
-                self._watch(AGAIN_S)
-            else:
-                return
+        self._may_have_committed = False
+        retrying = Retrying(
+            retry=retry_if_exception_type(_Interrupted),
+            stop=lambda _: not deadline.left_s,
+            wait=wait_fixed(AGAIN_S),
+            sleep=self._watch,
+            reraise=True,
+        )
+        retrying(self._attempt, batch)
+
+    def _attempt(self, batch: Sequence[Row]) -> None:
+        values = [value for row in batch for value in row]
+        try:
+            self._connection = self._connection or connect(self._node.pg)
+            # Prepared: the text of 1,000 rows is parsed once a connection.
+            self._connection.execute(self._insert(len(batch)), values, prepare=True)
+        except psycopg.errors.UniqueViolation as error:
+            if not self._may_have_committed:
+                raise LoadFailed(self._describe(error)) from error
+        except psycopg.Error as error:
+            result = outcome(error, self._connection)
+            self._may_have_committed |= result is Outcome.UNKNOWN
+            if self._connection is not None and self._connection.closed:
+                self.close()
+            failure = LoadFailed if result is Outcome.REFUSED else _Interrupted
+            raise failure(self._describe(error)) from error
 
     def close(self) -> None:
         """Close the connection."""
@@ -129,8 +140,8 @@ class BatchWriter:
             self._connection.close()
         self._connection = None
 
-    def _failed(self, error: psycopg.Error) -> LoadFailed:
-        return LoadFailed(f"INSERT INTO {self._table.name} on {self._node.name}: {explain(error)}")
+    def _describe(self, error: psycopg.Error) -> str:
+        return f"INSERT INTO {self._table.name} on {self._node.name}: {explain(error)}"
 
 
 def compare_counts(

@@ -13,7 +13,9 @@ import sqlite3
 from collections.abc import Sequence
 from datetime import UTC, date, datetime
 from decimal import Decimal
+from string.templatelib import Template
 
+from phantomdb.base.sql_templates import join, render_text
 from phantomdb.tools.demo.flights import DataDamaged, Row, Table
 
 #: The tolerance for doubles that were summed in a different order.
@@ -39,15 +41,18 @@ class Oracle:
 
     def create(self, table: Table) -> None:
         """Create a table, with the SQLite affinity that matches each column's type."""
-        columns = [f"{name} {_class(type_)}" for name, type_ in table.columns]
-        self._db.execute(f"CREATE TABLE {table.name} ({', '.join(columns)}, {table.key_clause()})")
+        columns = (t"{name:i} {Template(_affinity(type_)):q}" for name, type_ in table.columns)
+        definition = join(", ", [*columns, table.key_clause()])
+        self._db.execute(render_text(t"CREATE TABLE {table.name:i} ({definition:q})"))
 
     def insert(self, table: Table, rows: Sequence[Row]) -> None:
         """Add rows; raises `DataDamaged` for a primary key that comes twice or is missing."""
-        marks = ", ".join("?" * len(table.columns))
+        marks = join(", ", [t"?"] * len(table.columns))
         self._db.execute("BEGIN")
         try:
-            self._db.executemany(f"INSERT INTO {table.name} VALUES ({marks})", rows)  # noqa: S608
+            self._db.executemany(
+                render_text(t"INSERT INTO {table.name:i} VALUES ({marks:q})"), rows
+            )
         except sqlite3.IntegrityError as error:
             raise DataDamaged(f"{table.file}: {error}") from error
         self._db.execute("COMMIT")
@@ -104,7 +109,7 @@ def _plain(value: Value) -> int | float | str | None:
             raise TypeError(f"unexpected result type {type(value).__name__}")
 
 
-def _class(type_: str) -> str:
+def _affinity(type_: str) -> str:
     if type_.startswith("int"):
         return "INTEGER"
     return {"numeric": "NUMERIC", "float8": "REAL"}.get(type_, "TEXT")

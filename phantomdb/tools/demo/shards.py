@@ -24,7 +24,10 @@ _ROWS = """
 SELECT get_shard_id_for_distribution_column('flights', flight), sum(flights)::bigint
   FROM (SELECT flight, count(*) AS flights FROM flights GROUP BY flight) AS numbers
  GROUP BY 1"""
-_PLANNED = "SELECT name, avg(dep_delay) FROM flights JOIN airlines USING (carrier) GROUP BY name"
+_EXPLAIN = (
+    "EXPLAIN (ANALYZE, COSTS OFF)"
+    " SELECT name, avg(dep_delay) FROM flights JOIN airlines USING (carrier) GROUP BY name"
+)
 
 
 def show(cluster: Cluster, checks: Checks, clock: Clock) -> None:
@@ -58,9 +61,8 @@ def show(cluster: Cluster, checks: Checks, clock: Clock) -> None:
 
 def show_plan(cluster: Cluster, output: Output) -> None:
     """Print how the nodes share one query."""
-    explain = f"EXPLAIN (ANALYZE, COSTS OFF) {_PLANNED}"
-    output.say(explain)
+    output.say(_EXPLAIN)
     output.say("")
     with connect(cluster.nodes[0].pg) as db:
-        for (line,) in db.execute(explain):
+        for (line,) in db.execute(_EXPLAIN):
             output.say(line)

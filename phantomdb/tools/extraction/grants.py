@@ -2,16 +2,12 @@
 
 import re
 from collections.abc import Iterable
+from string.templatelib import Template
+from typing import NamedTuple
 
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.tools.extraction.transfer import Connection
 
-#: Each is a grantee, a privilege, and whether it stands for that privilege's grant option.
-type Grants = set[tuple[str, str, bool]]
-
-_ITEMS = """
-    SELECT item::text, pg_get_userbyid(relowner)::text
-    FROM pg_class, unnest(relacl) item WHERE oid = to_regclass($1)"""
 _ITEM = re.compile(r'(?:"((?:[^"]|"")*)"|([^=]*))=([^/]*)/')
 _PRIVILEGES = {
     "r": "SELECT",
@@ -28,6 +24,18 @@ _PRIVILEGES = {
 }
 
 
+class Grant(NamedTuple):
+    """One privilege of one role, or that privilege's grant option."""
+
+    #: As SQL: a quoted name, or PUBLIC.
+    grantee: str
+    privilege: str
+    is_option: bool
+
+
+type Grants = set[Grant]
+
+
 def parse(items: Iterable[str]) -> Grants:
     """Return the rights in the texts of `aclitem` values."""
     grants = set()
@@ -37,33 +45,43 @@ def parse(items: Iterable[str]) -> Grants:
         role = found[1].replace('""', '"') if found[1] else found[2]
         grantee = quote_identifier(role) if role else "PUBLIC"
         for letter, star in re.findall(r"(\w)(\*?)", found[3]):
-            grants.add((grantee, _PRIVILEGES[letter], False))
+            grants.add(Grant(grantee, _PRIVILEGES[letter], is_option=False))
             if star:
-                grants.add((grantee, _PRIVILEGES[letter], True))
+                grants.add(Grant(grantee, _PRIVILEGES[letter], is_option=True))
     return grants
 
 
 def of_others(rows: Iterable[tuple[str, ...]]) -> Grants:
     """Return the rights in rows of an `aclitem` and the object's owner, except for the owner's."""
-    return {it for item, owner in rows for it in parse([item]) if it[0] != quote_identifier(owner)}
+    return {
+        grant
+        for item, owner in rows
+        for grant in parse([item])
+        if grant.grantee != quote_identifier(owner)
+    }
 
 
 def read(db: Connection, relation: str) -> Grants:
     """Return the rights on a table or sequence, except for those of its owner."""
-    return of_others(db.execute(_ITEMS, [relation]))
+    query = t"""
+        SELECT item::text, pg_get_userbyid(relowner)::text
+        FROM pg_class, unnest(relacl) item WHERE oid = to_regclass({relation})"""
+    return of_others(db.execute(query))
 
 
-def granting(grants: Grants, on: str) -> list[str]:
+def granting(grants: Grants, on: Template) -> list[Template]:
     """Return the statements that grant rights. `on` is an object's kind and name."""
     return [
-        f"GRANT {privilege} ON {on} TO {grantee}{' WITH GRANT OPTION' if is_option else ''}"
+        t"GRANT {Template(privilege):q} ON {on:q} TO {Template(grantee):q}"
+        + (t" WITH GRANT OPTION" if is_option else t"")
         for grantee, privilege, is_option in sorted(grants)
     ]
 
 
-def revoking(grants: Grants, on: str) -> list[str]:
+def revoking(grants: Grants, on: Template) -> list[Template]:
     """Return the statements that revoke rights. `on` is an object's kind and name."""
     return [
-        f"REVOKE {'GRANT OPTION FOR ' if is_option else ''}{privilege} ON {on} FROM {grantee}"
+        (t"REVOKE GRANT OPTION FOR " if is_option else t"REVOKE ")
+        + t"{Template(privilege):q} ON {on:q} FROM {Template(grantee):q}"
         for grantee, privilege, is_option in sorted(grants)
     ]

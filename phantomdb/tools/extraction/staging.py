@@ -7,19 +7,17 @@ rights, and moves the tables to their places.
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from string.templatelib import Template
 from typing import NamedTuple
 
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import identifiers, join
 from phantomdb.tools.extraction import grants
 from phantomdb.tools.extraction.transfer import Connection, Server, Transfer, discarded_on_failure
 
 _DEFAULTS = """
     SELECT 1 FROM pg_default_acl
     WHERE pg_get_userbyid(defaclrole) = current_user AND defaclobjtype IN ('r', 'S')"""
-_SCHEMA_ITEMS = """
-    SELECT item::text, pg_get_userbyid(nspowner)::text
-    FROM pg_namespace, unnest(nspacl) item WHERE nspname = $1"""
-_OWNER = "SELECT pg_get_userbyid(relowner)::text FROM pg_class WHERE oid = to_regclass($1)"
 
 
 class Relation(NamedTuple):
@@ -42,7 +40,7 @@ class Staging:
     """The private schemas of one restore. Methods raise `PhantomError`."""
 
     target: Server
-    #: A random name that needs no quotes.
+    #: The random start of the private schemas' names.
     prefix: str
     #: The private schema that stands in for each real one.
     _schemas: dict[str, str] = field(default_factory=dict)
@@ -54,25 +52,28 @@ class Staging:
         """Move the tables of the temporary node into the private schemas, before their dump."""
         for number, schema in enumerate(sorted({it.schema for it in relations})):
             self._schemas[schema] = f"{self.prefix}_{number}"
-            source.execute(f"CREATE SCHEMA {self._schemas[schema]}")
+            source.execute(t"CREATE SCHEMA {self._schemas[schema]:i}")
         for table in (it for it in relations if it.kind == "TABLE"):
-            name = quote_identifier(table.schema, table.name)
-            self._owners.update(owner for (owner,) in source.execute(_OWNER, [name]))
-            source.execute(f"ALTER TABLE {name} SET SCHEMA {self._schemas[table.schema]}")
+            [(owner,)] = source.execute(
+                t"SELECT pg_get_userbyid(relowner)::text FROM pg_class WHERE oid = {table.oid}::oid"
+            )
+            self._owners.add(owner)
+            staged = self._schemas[table.schema]
+            source.execute(t"ALTER TABLE {table.schema:i}.{table.name:i} SET SCHEMA {staged:i}")
         for relation in (it for it in relations if it.kind != "INDEX"):
             self._granted[relation] = grants.read(source, self._staged_name(relation))
 
-    def load(self, transfer: Transfer, moves: Sequence[str]) -> None:
+    def load(self, transfer: Transfer, moves: Sequence[Template]) -> None:
         """Load the dump, and publish its tables with the rights of the backup.
 
         The statements `moves` run in the same transaction, once the tables have their names.
         """
-        drop = f"DROP SCHEMA IF EXISTS {', '.join(self._schemas.values())} CASCADE"
+        drop = t"DROP SCHEMA IF EXISTS {identifiers(self._schemas.values()):q} CASCADE"
         with discarded_on_failure(self.target, drop):
             self._create_schemas()
             transfer.load(self.target, "--single-transaction")
             with self.target.session() as db:
-                db.execute("; ".join([*self._publishing(db), *moves, drop]))
+                db.execute(join("; ", [*self._publishing(db), *moves, drop]))
 
     def _staged_name(self, relation: Relation) -> str:
         return quote_identifier(self._schemas[relation.schema], relation.name)
@@ -81,20 +82,22 @@ class Staging:
         with self.target.session() as db, db.transaction():
             db.execute("SET LOCAL citus.enable_schema_based_sharding = off")
             for schema in self._schemas.values():
-                db.execute(f"CREATE SCHEMA {schema}")
-                added = grants.of_others(db.execute(_SCHEMA_ITEMS, [schema]))
-                for revoke in grants.revoking(added, f"SCHEMA {schema}"):
+                db.execute(t"CREATE SCHEMA {schema:i}")
+                items = db.execute(t"""
+                    SELECT item::text, pg_get_userbyid(nspowner)::text
+                    FROM pg_namespace, unnest(nspacl) item WHERE nspname = {schema}""")
+                for revoke in grants.revoking(grants.of_others(items), t"SCHEMA {schema:i}"):
                     db.execute(revoke)
                 # Only a superuser can give a table to a role that lacks this right.
-                owners = ", ".join(map(quote_identifier, self._owners))
-                db.execute(f"GRANT CREATE ON SCHEMA {schema} TO {owners}")
+                db.execute(t"GRANT CREATE ON SCHEMA {schema:i} TO {identifiers(self._owners):q}")
 
-    def _publishing(self, db: Connection) -> list[str]:
+    def _publishing(self, db: Connection) -> list[Template]:
         revokes = []
         moves = []
-        for relation, kept in self._granted.items():
+        for relation, granted in self._granted.items():
             name = self._staged_name(relation)
-            revokes += grants.revoking(grants.read(db, name) - kept, f"{relation.kind} {name}")
+            subject = t"{Template(relation.kind):q} {Template(name):q}"
+            revokes += grants.revoking(grants.read(db, name) - granted, subject)
             if relation.kind == "TABLE":  # Its indexes and sequences move with it.
-                moves.append(f"ALTER TABLE {name} SET SCHEMA {quote_identifier(relation.schema)}")
+                moves.append(t"ALTER {subject:q} SET SCHEMA {relation.schema:i}")
         return revokes + moves

@@ -7,12 +7,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from string.templatelib import Template
 from typing import Self
 
 import psycopg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from psycopg.rows import TupleRow
-from psycopg.sql import quote
+from psycopg.sql import as_string
 
 from phantomdb.base.errors import PhantomError, Refused, UsageError, by_sqlstate
 from phantomdb.client.dsn import conninfo, parse
@@ -65,7 +66,7 @@ class Server:
         """Connect in autocommit mode. Errors of psycopg leave the block as `PhantomError`."""
         dsn = self.conninfo()
         try:
-            with psycopg.connect(dsn, autocommit=True, cursor_factory=psycopg.RawCursor) as db:
+            with psycopg.connect(dsn, autocommit=True) as db:
                 yield db
         except psycopg.errors.UndefinedObject as error:
             raise Refused(str(error).strip(), hint=_MISSING) from None
@@ -75,8 +76,8 @@ class Server:
     def has_database(self, name: str) -> bool:
         """Whether the cluster has a database."""
         with self.session() as db:
-            query = "SELECT 1 FROM pg_database WHERE datname::text = $1"
-            return bool(db.execute(query, [name]).fetchall())
+            query = t"SELECT 1 FROM pg_database WHERE datname::text = {name}"
+            return bool(db.execute(query).fetchall())
 
     def run(self, program: str, *arguments: str) -> None:
         """Run a program of PostgreSQL on this database. Raises `Refused`."""
@@ -124,7 +125,7 @@ class Transfer:
 
 
 @contextmanager
-def discarded_on_failure(target: Server, drop: str) -> Iterator[None]:
+def discarded_on_failure(target: Server, drop: Template) -> Iterator[None]:
     """Run the statement `drop` if the block fails or is interrupted."""
     try:
         yield
@@ -134,13 +135,8 @@ def discarded_on_failure(target: Server, drop: str) -> Iterator[None]:
                 db.execute(drop)
         except PhantomError as error:
             message = f"the restore failed, and its partial copy was not removed: {error.message}"
-            raise PhantomError(message, hint=f"Run: {drop}") from error
+            raise PhantomError(message, hint=f"Run: {as_string(drop)}") from error
         raise
-
-
-def literal(text: str) -> str:
-    """Quote a value for a statement that takes no parameters."""
-    return quote(text)
 
 
 def remove_prefixes(db: Connection, oids: Sequence[int] | None = None) -> list[str]:
@@ -148,10 +144,12 @@ def remove_prefixes(db: Connection, oids: Sequence[int] | None = None) -> list[s
 
     A prefix belongs to one table of the first database, so a copy could not have it.
     """
-    found = [it for it in db.execute(_PREFIXES) if oids is None or it[0] in oids]
-    for _, reset, _ in found:
-        db.execute(reset)
-    return [statement for _, _, statement in found]
+    binds = []
+    for oid, unbind, bind in db.execute(_PREFIXES).fetchall():
+        if oids is None or oid in oids:
+            db.execute(unbind)
+            binds.append(bind)
+    return binds
 
 
 def require_programs() -> None:

@@ -11,6 +11,7 @@ from itertools import islice
 import psycopg
 from psycopg import sql
 
+from phantomdb.base.sql_templates import identifiers, join
 from phantomdb.tools.importing.layout import Column
 from phantomdb.tools.importing.options import BadFile
 from phantomdb.tools.importing.plan import Plan
@@ -37,7 +38,7 @@ def find_target(connection: psycopg.Connection, name: str) -> Target:
     parts = [quoted.replace('""', '"') or bare.lower() for quoted, bare in _NAME.findall(name)]
     identifier = sql.Identifier(*parts or [name])
     text = identifier.as_string(connection)
-    [(oid,)] = connection.execute("SELECT to_regclass(%s)::oid", [text]).fetchall()
+    [(oid,)] = connection.execute(t"SELECT to_regclass({text})::oid").fetchall()
     if oid is None:
         return Target(identifier, None)
     return Target(identifier, [Column(*row) for row in connection.execute(_COLUMNS, [oid])])
@@ -50,12 +51,11 @@ def load(
 
     Raises `BadFile`, with the lines of the file, for rows that the server refuses.
     """
-    names = [sql.Identifier(column.name) for column in plan.columns]
     if target.columns is None:
-        types = (sql.Identifier(column.type_name) for column in plan.columns)
-        columns = sql.SQL(", ").join(sql.SQL(" ").join(it) for it in zip(names, types, strict=True))
-        connection.execute(sql.SQL("CREATE TABLE {} ({})").format(target.name, columns))
-    statement = sql.SQL("COPY {} ({}) FROM STDIN").format(target.name, sql.SQL(", ").join(names))
+        columns = join(", ", (t"{column.name:i} {column.type_name:i}" for column in plan.columns))
+        connection.execute(t"CREATE TABLE {target.name:i} ({columns:q})")
+    names = identifiers(column.name for column in plan.columns)
+    statement = t"COPY {target.name:i} ({names:q}) FROM STDIN"
     try:
         with connection.cursor().copy(statement) as copy:
             for row in plan.rows():

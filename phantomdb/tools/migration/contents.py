@@ -9,13 +9,16 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
+from string.templatelib import Template
 
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import join
 from phantomdb.tools.migration.endpoints import FORMATS, Endpoint
 from phantomdb.tools.migration.findings import Finding, Progress, differs, refused
 from phantomdb.tools.migration.inventory import KIND, NAME, RELATIONS, Sequences, Table
 
-_POPULATED = f"SELECT {NAME} FROM {RELATIONS} AND relkind = 'm' AND relispopulated ORDER BY c.oid"
+_POPULATED = t"""SELECT {NAME:q} FROM {RELATIONS:q}
+    AND relkind = 'm' AND relispopulated ORDER BY c.oid"""
 _PARENTS = """
     SELECT n.nspname::text, c.relname::text, pn.nspname::text, p.relname::text FROM pg_inherits
     JOIN pg_class c ON c.oid = inhrelid JOIN pg_namespace n ON n.oid = c.relnamespace
@@ -30,8 +33,8 @@ _OWN_PATH_AND_ZONE = "SET LOCAL search_path TO DEFAULT; SET LOCAL TimeZone TO DE
 _WITHOUT_FOREIGN_KEYS = """
     SELECT set_config('phantom.applied_foreign_keys', 'off', true)
     WHERE current_setting('phantom.applied_foreign_keys', true) IS NOT NULL"""
-_OWN_SETTINGS = "; ".join(
-    f"SET LOCAL {name} TO DEFAULT" for name in (*FORMATS, "search_path", "row_security")
+_OWN_SETTINGS = join(
+    "; ", (t"SET LOCAL {name:i} TO DEFAULT" for name in (*FORMATS, "search_path", "row_security"))
 )
 
 
@@ -45,9 +48,9 @@ class Digest:
 
 def digest(endpoint: Endpoint, table: Table) -> Digest:
     """Hash the text of all rows."""
-    text = f"convert_to(ROW({', '.join(table.columns) or 0})::text, 'UTF8')"
-    hashed = f"('x' || left(md5({text}), 16))::bit(64)::int8"
-    [(rows, total)] = endpoint.run(f"SELECT count(*), sum({hashed}) FROM ONLY {table.name}")
+    columns = join(", ", map(Template, table.columns or ["0"]))
+    hashed = t"('x' || left(md5(convert_to(ROW({columns:q})::text, 'UTF8')), 16))::bit(64)::int8"
+    [(rows, total)] = endpoint.run(t"SELECT count(*), sum({hashed:q}) FROM ONLY {table.sql:q}")
     return Digest(rows, int(total or 0))
 
 
@@ -90,7 +93,8 @@ def compare_parents(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
         child = quote_identifier(*link[:2])
         parent = quote_identifier(*link[2:])
         is_shared = source.run(KIND, parent) and target.read(KIND, parent)
-        if is_shared and target.read(KIND, child) and target.read(f"SELECT 1 FROM {child} LIMIT 1"):
+        any_row = t"SELECT 1 FROM {Template(child):q} LIMIT 1"
+        if is_shared and target.read(KIND, child) and target.read(any_row):
             place = "at the source" if link in theirs else "in the cluster"
             message = f"its rows belong to {'.'.join(link[2:])} only {place}"
             yield refused(f"table {'.'.join(link[:2])}", message)
@@ -98,21 +102,22 @@ def compare_parents(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
 
 def copy_table(source: Endpoint, target: Endpoint, table: Table) -> None:
     """Replace a table's rows by the source's, without triggers and foreign keys."""
-    columns = f"({', '.join(table.written_columns)})" if table.written_columns else ""
-    copy = f"COPY {table.name} {columns}"
-    with target.transaction(), closing(source.copy_out(f"{copy} TO STDOUT")) as data:
-        target.run(f"{_OWN_PATH_AND_ZONE}; SET LOCAL session_replication_role = replica")
+    columns = join(", ", map(Template, table.written_columns))
+    copy = t"COPY {table.sql:q}" + (t" ({columns:q})" if table.written_columns else t"")
+    with target.transaction(), closing(source.copy_out(t"{copy:q} TO STDOUT")) as data:
+        target.run(_OWN_PATH_AND_ZONE)
+        target.run("SET LOCAL session_replication_role = replica")
         target.run("SET LOCAL phantom.applies_changes = on")
         target.run(_WITHOUT_FOREIGN_KEYS)
-        target.run(f"DELETE FROM ONLY {table.name}")
-        target.copy_in(f"{copy} FROM STDIN", data)
+        target.run(t"DELETE FROM ONLY {table.sql:q}")
+        target.copy_in(t"{copy:q} FROM STDIN", data)
 
 
 def copy_sequences(target: Endpoint, sequences: Sequences) -> Iterator[Finding]:
     """Set the target's sequences."""
     for name, (value, is_called) in sequences.items():
         if target.read(KIND, name):
-            target.read("SELECT setval($1::regclass, $2::int8, $3)", name, value, is_called)
+            target.read(t"SELECT setval({name}::regclass, {value}::int8, {is_called})")
         else:
             yield differs(f"sequence {name}", f"the {target.label} lacks it")
 
@@ -125,7 +130,7 @@ def refresh_views(source: Endpoint, target: Endpoint, progress: Progress) -> Ite
     """
     views = [name for (name,) in source.run(_POPULATED) if target.read(KIND, name) == [("m",)]]
     for view in views:
-        target.read(f"REFRESH MATERIALIZED VIEW {view} WITH NO DATA")
+        target.read(t"REFRESH MATERIALIZED VIEW {Template(view):q} WITH NO DATA")
 
     total = len(views)
     done = 0
@@ -134,7 +139,7 @@ def refresh_views(source: Endpoint, target: Endpoint, progress: Progress) -> Ite
             failed = {}
             for view in views:
                 show(done, total, f"refreshing {view}")
-                refresh = f"{_OWN_SETTINGS}; REFRESH MATERIALIZED VIEW {view}"
+                refresh = t"{_OWN_SETTINGS:q}; REFRESH MATERIALIZED VIEW {Template(view):q}"
                 if error := target.retried(partial(target.attempt, refresh)):
                     failed[view] = refused(f"materialised view {view}", error.message)
                 else:
@@ -151,6 +156,6 @@ def check_foreign_keys(target: Endpoint, progress: Progress) -> Iterator[Finding
     with progress.gauge("foreign keys") as show:
         for done, (table, name, definition) in enumerate(keys):
             show(done, len(keys), f"checking {name}")
-            add = f"ALTER TABLE {table} ADD {definition}"
+            add = t"ALTER TABLE {Template(table):q} ADD {Template(definition):q}"
             if error := target.retried(partial(target.attempt, add, keep=False)):
                 yield refused(f"foreign key {name} of {table}", error.detail or error.message)

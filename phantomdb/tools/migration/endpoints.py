@@ -7,11 +7,13 @@ import time
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from string.templatelib import Template
 
 import psycopg
 from psycopg.abc import Buffer
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from psycopg.rows import TupleRow
+from tenacity import RetryCallState, Retrying, retry_if_exception, stop_after_attempt, wait_fixed
 
 from phantomdb.base.errors import PhantomError, UsageError, by_sqlstate
 from phantomdb.base.retries import (
@@ -22,6 +24,7 @@ from phantomdb.base.retries import (
     SESSION_ENDED,
     UNKNOWN_OUTCOME,
 )
+from phantomdb.client.transactions import cursor_for
 from phantomdb.tools.extraction.transfer import Connection, Server
 
 #: The errors that a change of leaders or a busy table causes.
@@ -52,9 +55,6 @@ _SETTINGS = FORMATS | {
     "idle_session_timeout": "0",
     "idle_in_transaction_session_timeout": "0",
 }
-_CONFIGURE = """
-    SELECT pg_catalog.set_config($1, $2, false)
-    WHERE pg_catalog.current_setting($1, true) IS NOT NULL"""
 #: libpq has no environment variables for these, so pg_dump could get them only as arguments.
 _OTHER_SECRETS = ("sslpassword", "oauth_client_secret", "scram_client_key", "scram_server_key")
 _SECURITY_PREFIXES = ("ssl", "gss", "channel_binding", "require")
@@ -142,17 +142,18 @@ class Endpoint:
         """Return another database of the same server."""
         return Endpoint(self.label, self.server.database(database))
 
-    def run(self, statement: str, *parameters: object) -> list[TupleRow]:
-        """Run a statement, and return its rows."""
+    def run(self, statement: Template | str, *parameters: object) -> list[TupleRow]:
+        """Run a statement, and return its rows. A plain string's parameters are `$1`..."""
         with self._errors():
-            cursor = self._session().execute(statement, parameters or None)
+            cursor = cursor_for(self._session(), statement)
+            cursor.execute(statement, parameters or None)  # type: ignore[arg-type]
             return [] if cursor.description is None else cursor.fetchall()
 
-    def holds(self, query: str, *parameters: object) -> bool:
+    def holds(self, query: Template | str, *parameters: object) -> bool:
         """Whether a query returns a row that begins with true."""
         return any(row[0] for row in self.run(query, *parameters))
 
-    def attempt(self, statement: str, *, keep: bool = True) -> PhantomError | None:
+    def attempt(self, statement: Template | str, *, keep: bool = True) -> PhantomError | None:
         """Run a statement in a transaction or savepoint. Returns its error, unless transient."""
         try:
             with self.transaction(keep=keep):
@@ -170,12 +171,12 @@ class Endpoint:
         with self._errors(), self._session().transaction(force_rollback=not keep):
             yield
 
-    def copy_out(self, statement: str) -> Generator[Buffer]:
+    def copy_out(self, statement: Template) -> Generator[Buffer]:
         """Yield the data of a COPY TO."""
         with self._errors(), self._session().cursor().copy(statement) as copy:
             yield from copy
 
-    def copy_in(self, statement: str, data: Iterator[Buffer]) -> None:
+    def copy_in(self, statement: Template, data: Iterator[Buffer]) -> None:
         """Run a COPY FROM, with bounded memory."""
         with self._errors(), self._session().cursor().copy(statement) as copy:
             connection = self._session().pgconn
@@ -188,19 +189,26 @@ class Endpoint:
 
     def retried[T](self, step: Callable[[], T]) -> T:
         """Run an idempotent step, and repeat it after this server's transient errors."""
-        for _ in range(ATTEMPTS_MAX - 1):
-            try:
-                return step()
-            except PhantomError as error:
-                is_own = error.context == self.label
-                if not (is_own and self._has_connected and error.sqlstate in TRANSIENT):
-                    raise
-                if error.sqlstate not in LOCK_TIMEOUT | CONFLICT:
-                    self.close()
-            time.sleep(PAUSE_S)
-        return step()
+        retrying = Retrying(
+            retry=retry_if_exception(self._is_transient),
+            stop=stop_after_attempt(ATTEMPTS_MAX),
+            wait=wait_fixed(PAUSE_S),
+            before_sleep=self._close_if_broken,
+            reraise=True,
+        )
+        return retrying(step)
 
-    def read(self, query: str, *parameters: object) -> list[TupleRow]:
+    def _is_transient(self, error: BaseException) -> bool:
+        if not (isinstance(error, PhantomError) and error.context == self.label):
+            return False
+        return self._has_connected and error.sqlstate in TRANSIENT
+
+    def _close_if_broken(self, attempt: RetryCallState) -> None:
+        error = attempt.outcome and attempt.outcome.exception()
+        if isinstance(error, PhantomError) and error.sqlstate not in LOCK_TIMEOUT | CONFLICT:
+            self.close()
+
+    def read(self, query: Template | str, *parameters: object) -> list[TupleRow]:
         """Run an idempotent statement outside a transaction, with retries."""
         return self.retried(lambda: self.run(query, *parameters))
 
@@ -243,12 +251,14 @@ class Endpoint:
                     fallback_application_name="phantomdb migrate",
                     autocommit=True,
                     prepare_threshold=None,
-                    cursor_factory=psycopg.RawCursor,
                 )
                 self._has_connected = True
                 self._db.add_notice_handler(self._on_notice)
-                for setting in _SETTINGS.items():
-                    self._db.execute(_CONFIGURE, setting)
+                for name, value in _SETTINGS.items():
+                    self._db.execute(
+                        t"SELECT pg_catalog.set_config({name}, {value}, false)"
+                        t" WHERE pg_catalog.current_setting({name}, true) IS NOT NULL"
+                    )
                 if self._is_read_only:
                     self._db.execute("SET default_transaction_read_only = on")
         return self._db

@@ -2,36 +2,24 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from string.templatelib import Template
 
 from phantomdb.base.errors import UsageError
 from phantomdb.tools.migration.endpoints import Endpoint
 
 #: The relations that pg_dump writes, as `c`.
-RELATIONS = """
+RELATIONS = t"""
     pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
     WHERE n.nspname !~ '^pg_' AND n.nspname <> 'information_schema' AND NOT EXISTS (
         SELECT FROM pg_depend
         WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')"""
-NAME = "format('%I.%I', n.nspname, c.relname)"
+NAME = t"format('%I.%I', n.nspname, c.relname)"
 KIND = "SELECT relkind::text FROM pg_class WHERE oid = to_regclass($1)"
-_COLUMNS = "FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped"
-_IDENTITY_INDEX = """
+_COLUMNS = t"FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped"
+_IDENTITY_INDEX = t"""
     FROM pg_index WHERE indrelid = c.oid AND indisvalid AND indimmediate
         AND CASE c.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END"""
-_TABLES = f"""
-    SELECT c.oid, {NAME},
-        ARRAY(SELECT quote_ident(attname) {_COLUMNS} ORDER BY attnum),
-        ARRAY(SELECT quote_ident(attname) {_COLUMNS} AND attgenerated = '' ORDER BY attnum),
-        greatest(c.reltuples, 0)::int8,
-        c.relpersistence = 'u',
-        c.relreplident = 'f' OR EXISTS (SELECT {_IDENTITY_INDEX}),
-        CASE c.relreplident WHEN 'n' THEN 'NOTHING' ELSE 'DEFAULT' END,
-        EXISTS (SELECT {_COLUMNS} AND attgenerated <> ''
-            AND coalesce((SELECT attnum = ANY (indkey) {_IDENTITY_INDEX}), true))
-    FROM {RELATIONS} AND c.relkind = 'r' AND c.oid <> ALL ($1::oid[])
-        AND NOT EXISTS (SELECT FROM pg_partition_ancestors(c.oid) WHERE relid = ANY ($1::oid[]))
-    ORDER BY 2"""
-_SEQUENCES = f"SELECT {NAME} FROM {RELATIONS} AND c.relkind = 'S' ORDER BY 1"
+_SEQUENCES = t"SELECT {NAME:q} FROM {RELATIONS:q} AND c.relkind = 'S' ORDER BY 1"
 _TABLE_OID = "SELECT oid FROM pg_class WHERE oid = to_regclass($1) AND relkind IN ('r', 'p')"
 
 #: The last value of each sequence, and whether that value was used.
@@ -56,6 +44,11 @@ class Table:
     has_generated_identity: bool
 
     @property
+    def sql(self) -> Template:
+        """Its name, as a fragment of a statement."""
+        return Template(self.name)
+
+    @property
     def obstacle(self) -> str:
         """Why the table cannot be streamed, if so."""
         if self.is_unlogged:
@@ -73,7 +66,21 @@ class Table:
 
 def tables(source: Endpoint, skipped: Sequence[int]) -> list[Table]:
     """Return the tables, without those in `skipped` and their partitions."""
-    found = [Table(*row) for row in source.run(_TABLES, list(skipped))]
+    oids = t"{list(skipped)}::oid[]"
+    query = t"""
+        SELECT c.oid, {NAME:q},
+            ARRAY(SELECT quote_ident(attname) {_COLUMNS:q} ORDER BY attnum),
+            ARRAY(SELECT quote_ident(attname) {_COLUMNS:q} AND attgenerated = '' ORDER BY attnum),
+            greatest(c.reltuples, 0)::int8,
+            c.relpersistence = 'u',
+            c.relreplident = 'f' OR EXISTS (SELECT {_IDENTITY_INDEX:q}),
+            CASE c.relreplident WHEN 'n' THEN 'NOTHING' ELSE 'DEFAULT' END,
+            EXISTS (SELECT {_COLUMNS:q} AND attgenerated <> ''
+                AND coalesce((SELECT attnum = ANY (indkey) {_IDENTITY_INDEX:q}), true))
+        FROM {RELATIONS:q} AND c.relkind = 'r' AND c.oid <> ALL ({oids:q})
+            AND NOT EXISTS (SELECT FROM pg_partition_ancestors(c.oid) WHERE relid = ANY ({oids:q}))
+        ORDER BY 2"""
+    found = [Table(*row) for row in source.run(query)]
     if source.is_phantomdb:  # A cluster logs every table, and can publish it by name.
         return [replace(it, is_unlogged=False) for it in found]
     return found
@@ -95,7 +102,7 @@ def table_oids(source: Endpoint, names: Sequence[str]) -> list[int]:
 def sequences(source: Endpoint) -> Sequences:
     """Read all sequences."""
     return {
-        name: source.run(f"SELECT last_value, is_called FROM {name}")[0]
+        name: source.run(t"SELECT last_value, is_called FROM {Template(name):q}")[0]
         for (name,) in source.run(_SEQUENCES)
     }
 

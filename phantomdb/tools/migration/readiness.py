@@ -1,16 +1,18 @@
 """Finds the refusals and differences that trying the schema would not show. Only reads."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from string.templatelib import Template
+
+from psycopg.sql import as_string
 
 from phantomdb.base.errors import NotSupported, PhantomError
-from phantomdb.base.quoting import quote_identifier
 from phantomdb.tools.migration.endpoints import Endpoint
 from phantomdb.tools.migration.findings import Finding, differs, refused
 from phantomdb.tools.migration.inventory import NAME, RELATIONS, Table
 
 VERSIONS = range(15, 19)
 #: Each query returns the objects to which its finding applies.
-_SERVER = {
+_SERVER: dict[Template | str, tuple[Callable[[str, str, str], Finding], str, str]] = {
     "SELECT 'wal_level' WHERE current_setting('wal_level') <> 'logical'": (
         refused,
         "it is not 'logical'",
@@ -35,7 +37,7 @@ _SERVER = {
         "it needs CREATE on the database, to create a publication",
         "",
     ),
-    f"""SELECT 'sequence ' || {NAME} FROM {RELATIONS}
+    t"""SELECT 'sequence ' || {NAME:q} FROM {RELATIONS:q}
     AND CASE c.relkind WHEN 'S' THEN NOT has_sequence_privilege(c.oid, 'SELECT') END""": (
         refused,
         "the source's role needs SELECT on it",
@@ -61,17 +63,13 @@ _SERVER = {
     ),
     """SELECT 'slot ' || slot_name FROM pg_replication_slots
     WHERE database = current_database()""": (differs, "it is not copied", ""),
-    f"""SELECT 'tablespace ' || spcname FROM pg_tablespace
-    WHERE oid IN (SELECT reltablespace FROM {RELATIONS})""": (
+    t"""SELECT 'tablespace ' || spcname FROM pg_tablespace
+    WHERE oid IN (SELECT reltablespace FROM {RELATIONS:q})""": (
         differs,
         "its tables and indexes are stored like all others",
         "",
     ),
 }
-_RIGHTS = f"""
-    SELECT {NAME}, pg_has_role(relowner, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'),
-        row_security_active(c.oid)
-    FROM {RELATIONS} AND c.oid = ANY ($1::oid[]) ORDER BY 1"""
 _SKIPPED_PARENTS = """
     SELECT conname, conrelid::regclass::text, confrelid::regclass::text FROM pg_constraint
     WHERE contype = 'f' AND convalidated AND confrelid <> ALL ($1::oid[])
@@ -127,19 +125,19 @@ def of_server(source: Endpoint) -> Iterator[Finding]:
         yield differs(f"character type {character_type}", message)
 
 
-def locale_options(source: Endpoint) -> str:
+def locale_options(source: Endpoint) -> Template:
     """Return the options of CREATE DATABASE that give a database the source's collation."""
     [(_, collation, _, is_icu)] = source.run(_LOCALE)
     if is_icu:
-        return f"LOCALE_PROVIDER icu ICU_LOCALE {quote_identifier(collation or 'und')}"
-    return "" if collation in _BYTE_ORDERS else f"LOCALE {quote_identifier(collation)}"
+        return t"LOCALE_PROVIDER icu ICU_LOCALE {collation or 'und':i}"
+    return t"" if collation in _BYTE_ORDERS else t"LOCALE {collation:i}"
 
 
 def of_collation(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
     """Compare the default collations of the two databases."""
     [(_, collation, _, _)] = source.run(_LOCALE)
     hint = "Review ORDER BY and comparisons of text."
-    if locale_options(source) != locale_options(target):
+    if as_string(locale_options(source)) != as_string(locale_options(target)):
         yield differs(f"collation {collation}", "the target database has another collation", hint)
     elif collation not in _BYTE_ORDERS:
         message = "another library sorts the text, and may order punctuation otherwise"
@@ -159,13 +157,18 @@ def of_tables(
     source: Endpoint, tables: Sequence[Table], *, sets_identity: bool
 ) -> Iterator[Finding]:
     """Check that each table can be read and published."""
-    for name, is_owner, is_filtered in source.run(_RIGHTS, [it.oid for it in tables]):
+    oids = [table.oid for table in tables]
+    rights = t"""
+        SELECT {NAME:q}, pg_has_role(relowner, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'),
+            row_security_active(c.oid)
+        FROM {RELATIONS:q} AND c.oid = ANY ({oids}::oid[]) ORDER BY 1"""
+    for name, is_owner, is_filtered in source.run(rights):
         if not is_owner:
             yield refused(f"table {name}", "the source's role must own it, and have SELECT on it")
         elif is_filtered:
             yield refused(f"table {name}", "row security hides rows", "The role needs BYPASSRLS.")
 
-    for key, child, parent in source.run(_SKIPPED_PARENTS, [it.oid for it in tables]):
+    for key, child, parent in source.run(_SKIPPED_PARENTS, oids):
         message = f"{parent} is skipped, so finish refuses any rows that reference it"
         yield differs(f"foreign key {key} of {child}", message, "Drop the key in the cluster.")
 

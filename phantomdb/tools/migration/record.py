@@ -4,15 +4,14 @@ import json
 from dataclasses import asdict, dataclass, field
 from typing import Literal
 
+import msgspec
+
 from phantomdb.base.errors import NotSupported, PhantomError, Refused, UsageError
 from phantomdb.base.retries import LOCK_TIMEOUT
 from phantomdb.tools.migration import inventory
 from phantomdb.tools.migration.endpoints import Endpoint
 
-_SCHEMA = "phantom_migration"
-_TABLE = f"{_SCHEMA}.move"
 _FORMAT = 1
-_LOCK = "SELECT pg_advisory_lock(hashtext('phantomdb migrate'), hashtext($1))"
 
 
 @dataclass(slots=True)
@@ -55,23 +54,27 @@ class Move:
 
     def create(self, target: Endpoint) -> None:
         """Store a new move, in the open transaction."""
-        target.run(f"CREATE SCHEMA {_SCHEMA}")
-        target.run(f"CREATE TABLE {_TABLE} (format int PRIMARY KEY, state text NOT NULL)")
-        target.run(f"INSERT INTO {_TABLE} VALUES ($1, $2)", _FORMAT, json.dumps(asdict(self)))
+        target.run("CREATE SCHEMA phantom_migration")
+        target.run(
+            "CREATE TABLE phantom_migration.move (format int PRIMARY KEY, state text NOT NULL)"
+        )
+        target.run(
+            t"INSERT INTO phantom_migration.move VALUES ({_FORMAT}, {json.dumps(asdict(self))})"
+        )
 
     def save(self, target: Endpoint) -> None:
         """Store the fields."""
-        target.run(f"UPDATE {_TABLE} SET state = $1", json.dumps(asdict(self)))
+        target.run(t"UPDATE phantom_migration.move SET state = {json.dumps(asdict(self))}")
 
 
 def find(target: Endpoint, source: Endpoint | None = None) -> Move | None:
     """Return the move into a database. Raises `UsageError` if it has another source."""
-    if not target.holds("SELECT to_regclass($1) IS NOT NULL", _TABLE):
+    if not target.holds("SELECT to_regclass('phantom_migration.move') IS NOT NULL"):
         return None
-    [(version, state)] = target.run(f"SELECT format, state FROM {_TABLE}")
+    [(version, state)] = target.run("SELECT format, state FROM phantom_migration.move")
     if version != _FORMAT:
         raise NotSupported("a newer release of phantomdb started this move")
-    move = Move(**json.loads(state))
+    move = msgspec.json.decode(state, type=Move)
     if source and move.source != inventory.identity(source):
         raise UsageError(f'the move into database "{target.database}" has another source')
     return move
@@ -90,7 +93,7 @@ def require(target: Endpoint, source: Endpoint | None) -> Move:
 
 def remove(target: Endpoint) -> None:
     """Delete the record."""
-    target.run(f"DROP SCHEMA {_SCHEMA} CASCADE")
+    target.run("DROP SCHEMA phantom_migration CASCADE")
 
 
 def lock(source: Endpoint, target: Endpoint) -> None:
@@ -99,7 +102,10 @@ def lock(source: Endpoint, target: Endpoint) -> None:
         with source.transaction():
             # The session of an earlier command may still be ending.
             source.run("SET LOCAL lock_timeout = '3s'")
-            source.run(_LOCK, target.database)
+            database = target.database
+            source.run(
+                t"SELECT pg_advisory_lock(hashtext('phantomdb migrate'), hashtext({database}))"
+            )
     except PhantomError as error:
         if error.sqlstate not in LOCK_TIMEOUT:
             raise

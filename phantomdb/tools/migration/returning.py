@@ -6,9 +6,9 @@ Both databases are equal at the cut-over, so the subscription copies nothing.
 import time
 from collections.abc import Sequence
 from functools import partial
+from string.templatelib import Template
 
 from phantomdb.base.errors import PhantomError, Refused
-from phantomdb.tools.extraction.transfer import literal
 from phantomdb.tools.migration import contents, inventory, schema, stream
 from phantomdb.tools.migration.endpoints import PAUSE_S, Endpoint
 from phantomdb.tools.migration.findings import Blocked, Finding, Progress, differs, has_refusal
@@ -37,11 +37,11 @@ _STAY = "The source keeps following. Keep the application on the cluster."
 _STOP_WRITES = "Stop the application's writes, and run back again."
 
 
-def _subscribe(source: Endpoint, name: str, conninfo: str, option: str) -> None:
+def _subscribe(source: Endpoint, name: str, conninfo: str, option: Template) -> None:
     source.run(_NO_LOGGING)
     source.run(
-        f"CREATE SUBSCRIPTION {name} CONNECTION {literal(conninfo)} PUBLICATION {name}"
-        f" WITH (copy_data = false, create_slot = false, {option})"
+        t"CREATE SUBSCRIPTION {name:i} CONNECTION {conninfo:l} PUBLICATION {name:i}"
+        t" WITH (copy_data = false, create_slot = false, {option:q})"
     )
 
 
@@ -49,7 +49,7 @@ def check_route(source: Endpoint, move: Move, conninfo: str) -> None:
     """Raise `Refused` unless the source can subscribe to the cluster. This changes nothing."""
     try:
         with source.transaction(keep=False):
-            _subscribe(source, f"{move.name}_trial", conninfo, "enabled = false")
+            _subscribe(source, f"{move.name}_trial", conninfo, t"enabled = false")
     except PhantomError as error:
         hint = "It needs a superuser of the source. --cluster-for-source gives another address."
         raise Refused(f"there can be no way back: {error.message}", hint=hint) from None
@@ -83,7 +83,7 @@ def _obstacle(source: Endpoint, table: Table) -> str:
         return "the source lacks it"
     # PostgreSQL finds a row without a key by comparing all columns.
     has_key = source.run(_KEY, table.name)
-    if not has_key and source.attempt(f"SELECT DISTINCT * FROM {table.name} LIMIT 0"):
+    if not has_key and source.attempt(t"SELECT DISTINCT * FROM {table.sql:q} LIMIT 0"):
         return "it has no key, and PostgreSQL cannot compare its rows"
     return table.obstacle
 
@@ -114,12 +114,12 @@ def turn_around(source: Endpoint, target: Endpoint, move: Move, conninfo: str) -
     def publish() -> None:
         stream.drop_slot(target, name)
         stream.publish(target, name, streamed)
-        target.run("SELECT pg_create_logical_replication_slot($1, 'pgoutput')", name)
+        target.run(t"SELECT pg_create_logical_replication_slot({name}, 'pgoutput')")
 
     target.retried(publish)
     restricted = source.run(_RESTRICTED_OWNERS, [it.name for it in streamed])
     findings += (differs(f"table {it}", _AS_SUPERUSER) for (it,) in restricted)
-    _subscribe(source, name, conninfo, "run_as_owner = true" if restricted else "enabled = true")
+    _subscribe(source, name, conninfo, t"run_as_owner = true" if restricted else t"enabled = true")
     move.phase = "reversed"
     target.retried(lambda: move.save(target))
     return findings

@@ -4,11 +4,13 @@ pg_dumpall would need a superuser, and would overwrite the roles that the target
 """
 
 from collections.abc import Iterator, Mapping
+from string.templatelib import Template
 
-from phantomdb.base.quoting import quote_identifier
+from psycopg.sql import as_string
+
+from phantomdb.base.sql_templates import join
 from phantomdb.tools.extraction import grants
 from phantomdb.tools.extraction.databases import setting_statement
-from phantomdb.tools.extraction.transfer import literal
 from phantomdb.tools.migration.endpoints import Endpoint
 from phantomdb.tools.migration.findings import Finding, differs
 from phantomdb.tools.migration.script import Statement
@@ -50,23 +52,28 @@ def definitions(
     yield from _database(source, database)
 
     for role, is_in_database, setting in source.run(_SETTINGS):
-        subject = f"DATABASE {quote_identifier(database)}"
+        subject = t"DATABASE {database:i}"
         owner = "the database"
         if role and is_in_database:
-            subject = f"ROLE {quote_identifier(role)} IN {subject}"
+            subject = t"ROLE {role:i} IN {subject:q}"
             owner = f"role {role} in the database"
         elif role in existing:
             continue
         elif role:
-            subject = f"ROLE {quote_identifier(role)}"
+            subject = t"ROLE {role:i}"
             owner = f"role {role}"
         name = setting.partition("=")[0]
-        yield Statement(f"setting {name} of {owner}", setting_statement(subject, setting))
+        yield _statement(f"setting {name} of {owner}", setting_statement(subject, setting))
 
 
 def statements(source: Endpoint, database: str) -> list[Statement]:
     """Return all statements, as for a target without roles."""
     return [it for it in definitions(source, database, {}) if isinstance(it, Statement)]
+
+
+def _statement(subject: str, template: Template) -> Statement:
+    # A move stores hashes of these texts, so another release must spell them the same way.
+    return Statement(subject, as_string(template))
 
 
 def _roles(source: Endpoint, existing: Mapping[str, bool]) -> Iterator[Statement | Finding]:
@@ -86,20 +93,23 @@ def _roles(source: Endpoint, existing: Mapping[str, bool]) -> Iterator[Statement
             yield differs(subject, message)
             continue
 
-        options = [it if is_set else f"NO{it}" for it, is_set in zip(_FLAGS, flags, strict=True)]
-        options.append(f"CONNECTION LIMIT {limit}")
+        options = [
+            t"{Template(flag):q}" if is_set else t"NO{Template(flag):q}"
+            for flag, is_set in zip(_FLAGS, flags, strict=True)
+        ]
+        # As a literal, a negative number would get another space, and the text another hash.
+        options.append(t"CONNECTION LIMIT {Template(str(limit)):q}")
         if until:
-            options.append(f"VALID UNTIL {literal(until)}")
+            options.append(t"VALID UNTIL {until:l}")
         verifier = verifiers.get(name) or ""
         if verifier.startswith("SCRAM-SHA-256$"):
-            options.append(f"PASSWORD {literal(verifier)}")
+            options.append(t"PASSWORD {verifier:l}")
         elif verifier:
             yield differs(subject, "its password is hashed with MD5, and is not copied", hint)
 
-        role = f"ROLE {quote_identifier(name)}"
-        yield Statement(subject, f"CREATE {role} {' '.join(options)}")
+        yield _statement(subject, t"CREATE ROLE {name:i} {join(' ', options):q}")
         if comment is not None:
-            yield Statement(f"comment on {subject}", f"COMMENT ON {role} IS {literal(comment)}")
+            yield _statement(f"comment on {subject}", t"COMMENT ON ROLE {name:i} IS {comment:l}")
 
 
 def _memberships(source: Endpoint, existing: Mapping[str, bool]) -> Iterator[Statement | Finding]:
@@ -108,8 +118,8 @@ def _memberships(source: Endpoint, existing: Mapping[str, bool]) -> Iterator[Sta
         if role in existing and member in existing:
             continue
         if is_plain:
-            grant = f"GRANT {quote_identifier(role)} TO {quote_identifier(member)}"
-            yield Statement(subject, f"{grant} WITH ADMIN OPTION" if is_admin else grant)
+            grant = t"GRANT {role:i} TO {member:i}"
+            yield _statement(subject, t"{grant:q} WITH ADMIN OPTION" if is_admin else grant)
         else:
             yield differs(subject, "it is not copied: its INHERIT or SET option is not supported")
 
@@ -120,14 +130,14 @@ def _database(source: Endpoint, name: str) -> Iterator[Statement | Finding]:
         yield differs(subject, "its owner, grants and comment are not copied")
         return
 
-    database = f"DATABASE {quote_identifier(name)}"
+    database = t"DATABASE {name:i}"
     [(owner, items, comment, limit)] = source.run(_DATABASE)
-    texts = [f"ALTER {database} OWNER TO {quote_identifier(owner)}"]
+    templates = [t"ALTER {database:q} OWNER TO {owner:i}"]
     if items is not None:
-        texts.append(f"REVOKE ALL ON {database} FROM PUBLIC, {quote_identifier(owner)}")
-        texts += grants.granting(grants.parse(items), database)
+        templates.append(t"REVOKE ALL ON {database:q} FROM PUBLIC, {owner:i}")
+        templates += grants.granting(grants.parse(items), database)
     if comment is not None:
-        texts.append(f"COMMENT ON {database} IS {literal(comment)}")
-    yield from (Statement(subject, it) for it in texts)
+        templates.append(t"COMMENT ON {database:q} IS {comment:l}")
+    yield from (_statement(subject, template) for template in templates)
     if limit >= 0:
         yield differs(subject, "its connection limit is not copied")

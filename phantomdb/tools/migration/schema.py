@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from string.templatelib import Template
 
 from phantomdb.tools.migration import roles, script
 from phantomdb.tools.migration.endpoints import Endpoint
@@ -73,11 +74,11 @@ def create_objects(
 
 def _check_bodies(target: Endpoint, statements: Sequence[Statement]) -> Iterator[Finding]:
     """A dump turns this check off, since a body may name objects that come later."""
-    prelude = "SET LOCAL check_function_bodies = on; SET LOCAL search_path = public; "
+    prelude = t"SET LOCAL check_function_bodies = on; SET LOCAL search_path = public"
     for statement in statements:
         if found := _ROUTINE.match(statement.outline):
             text = statement.spliced(*found.span(), "CREATE OR REPLACE ").text
-            if error := target.attempt(prelude + text, keep=False):
+            if error := target.attempt(t"{prelude:q}; {Template(text):q}", keep=False):
                 yield differs(statement.object, f"calls may fail: {error.message}")
 
 

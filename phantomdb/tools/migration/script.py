@@ -10,9 +10,11 @@ import shutil
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from string.templatelib import Template
 from tempfile import TemporaryDirectory
 
 from phantomdb.base.errors import Refused, UsageError
+from phantomdb.base.sql_templates import render_text
 from phantomdb.tools.migration.endpoints import FORMATS, Endpoint
 
 _DUMP_OPTIONS = (
@@ -76,7 +78,11 @@ def read(file: Path) -> list[Statement]:
     """Return the statements of a file. Raises `UsageError`."""
     try:
         return list(split(file.read_bytes().decode("utf-8-sig")))
-    except (OSError, UnicodeError) as error:
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+        hint = "Save it as UTF-8. pg_dump writes that with --encoding=UTF8."
+        raise UsageError(f"line {line} of {file} is not UTF-8 text", hint=hint) from None
+    except OSError as error:
         raise UsageError(f"cannot read {file}: {error}") from None
 
 
@@ -167,10 +173,10 @@ def adapted(statement: Statement) -> list[Statement]:
     # NOT NULL on an inherited column is written as a constraint of the table.
     later = []
     if table := _CREATE_TABLE.match(statement.outline):
-        name = statement.text[slice(*table.span(1))]
+        name = Template(statement.text[slice(*table.span(1))])
         while found := _NOT_NULL.search(statement.outline):
-            column = statement.text[slice(*found.span(2))]
-            text = f"ALTER TABLE ONLY {name} ALTER COLUMN {column} SET NOT NULL"
+            column = Template(statement.text[slice(*found.span(2))])
+            text = render_text(t"ALTER TABLE ONLY {name:q} ALTER COLUMN {column:q} SET NOT NULL")
             later.append(Statement(statement.object, text))
             statement = statement.spliced(*found.span(), found[1] and found[3])
     return [statement, *later]

@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from phantomdb.base.errors import NotSupported, PhantomError, Refused, UsageError
-from phantomdb.base.quoting import quote_identifier
 from phantomdb.tools.extraction.transfer import Server
 from phantomdb.tools.migration import inventory, readiness, record, roles, schema, script, stream
 from phantomdb.tools.migration.endpoints import Endpoint
@@ -22,8 +21,8 @@ from phantomdb.tools.migration.suspended import suspend
 
 _POLL_S = 1.0
 #: The schemas of Redis keys and search indexes belong to the cluster.
-_ANY_RELATION = f"""
-    SELECT {inventory.NAME} FROM {inventory.RELATIONS} AND relkind IN ('r', 'p', 'v', 'm', 'S')
+_ANY_RELATION = t"""
+    SELECT {inventory.NAME:q} FROM {inventory.RELATIONS:q} AND relkind IN ('r', 'p', 'v', 'm', 'S')
         AND NOT (current_database() = 'postgres' AND nspname IN ('kv', 'es', 'es_meta'))
     LIMIT 1"""
 
@@ -82,10 +81,10 @@ def _create_database(source: Endpoint, target: Endpoint) -> None:
                 raise UsageError("the server at --dsn is not PhantomDB")
             if not first.holds("SELECT rolsuper FROM pg_roles WHERE rolname = current_user"):
                 raise Refused("a move needs a superuser of the cluster")
-            if not first.run("SELECT 1 FROM pg_database WHERE datname::text = $1", target.database):
-                create = f"CREATE DATABASE {quote_identifier(target.database)}"
+            if not first.run(t"SELECT 1 FROM pg_database WHERE datname::text = {target.database}"):
+                create = t"CREATE DATABASE {target.database:i}"
                 try:
-                    first.run(f"{create} {locale}")
+                    first.run(t"{create:q} {locale:q}")
                 except PhantomError as error:
                     if error.sqlstate not in {NotSupported.sqlstate, UsageError.sqlstate}:
                         raise
@@ -162,7 +161,7 @@ def _publish(source: Endpoint, target: Endpoint, move: Move) -> None:
     tables = inventory.tables(source, move.skipped_tables)
     findings = target.retried(lambda: list(schema.check_columns(target, tables)))
     if not findings:
-        filled = (it for it in tables if target.read(f"SELECT 1 FROM ONLY {it.name} LIMIT 1"))
+        filled = (it for it in tables if target.read(t"SELECT 1 FROM ONLY {it.sql:q} LIMIT 1"))
         findings += (refused(f"table {it.name}", "it has rows in the cluster") for it in filled)
     findings += readiness.of_tables(source, tables, sets_identity=move.sets_identity)
     if has_refusal(findings):

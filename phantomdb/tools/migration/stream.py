@@ -9,17 +9,19 @@ A publication lists its tables. FOR ALL TABLES would fail the updates of a later
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
+from string.templatelib import Template
+
+from tenacity import retry, retry_if_exception, stop_after_attempt
 
 from phantomdb.base.errors import PhantomError, Refused
-from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.retries import CONNECTION_FAILED, LOCK_TIMEOUT
-from phantomdb.tools.extraction.transfer import literal
+from phantomdb.base.sql_templates import join, render_text
 from phantomdb.tools.migration import inventory
 from phantomdb.tools.migration.endpoints import Endpoint
 from phantomdb.tools.migration.inventory import Table
 
 #: The application's statements queue behind a waiting ALTER TABLE, for this long at most.
-_SHORT_WAIT = "SET LOCAL lock_timeout = '200ms'"
+_SHORT_WAIT = t"SET LOCAL lock_timeout = '200ms'"
 _PUBLISHED = """
     SELECT prrelid FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid
     WHERE pubname = $1"""
@@ -33,11 +35,11 @@ _UNPUBLISHED_NAME = """
 _SUBSCRIPTION = """
     SELECT state, error, tables, tables_ready, rows_copied FROM phantom_subscription_status
     WHERE subname::text = $1"""
-_SLOT = "FROM pg_replication_slots WHERE slot_name = $1"
-_LAG = f"""
+_LAG = """
     SELECT greatest(pg_current_wal_lsn() - confirmed_flush_lsn, 0)::int8,
         (pg_current_wal_lsn() - restart_lsn)::int8
-    {_SLOT} AND wal_status IS DISTINCT FROM 'lost'"""
+    FROM pg_replication_slots WHERE slot_name = $1 AND wal_status IS DISTINCT FROM 'lost'"""
+_OBJECT_IN_USE = "55006"
 START_OVER = "Run phantomdb migrate abandon, drop the cluster's copy, and start again."
 
 
@@ -94,7 +96,7 @@ def status_back(cluster: Endpoint, name: str) -> Status:
     if not (slot := cluster.read(_LAG, name)):
         return Status(name, "broken", "the cluster has dropped or invalidated its slot")
     [(lag, retained)] = slot
-    if cluster.read(f"SELECT 1 {_SLOT} AND active", name):
+    if cluster.read(t"SELECT 1 {_from_slot(name):q} AND active"):
         return Status(name, "reversed", lag_bytes=lag, retained_bytes=retained)
     error = "the source is not reading the cluster's changes; its log has the reason"
     return Status(name, "stalled", error, lag_bytes=lag, retained_bytes=retained)
@@ -102,7 +104,11 @@ def status_back(cluster: Endpoint, name: str) -> Status:
 
 def has_confirmed(publisher: Endpoint, name: str, position: str) -> bool:
     """Whether the subscriber has committed all transactions before a position."""
-    return publisher.holds(f"SELECT confirmed_flush_lsn >= $2::pg_lsn {_SLOT}", name, position)
+    return publisher.holds(t"SELECT confirmed_flush_lsn >= {position}::pg_lsn {_from_slot(name):q}")
+
+
+def _from_slot(name: str) -> Template:
+    return t"FROM pg_replication_slots WHERE slot_name = {name}"
 
 
 def published(publisher: Endpoint, name: str) -> set[int]:
@@ -112,24 +118,25 @@ def published(publisher: Endpoint, name: str) -> set[int]:
 
 def set_identity(publisher: Endpoint, table: str, clause: str) -> None:
     """Change a table's replica identity, in a moment at which no transaction uses the table."""
-    statement = f"ALTER TABLE ONLY {table} REPLICA IDENTITY {clause}"
+    statement = t"ALTER TABLE ONLY {Template(table):q} REPLICA IDENTITY {Template(clause):q}"
     try:
-        publisher.retried(partial(publisher.run, f"{_SHORT_WAIT}; {statement}"))
+        publisher.retried(partial(publisher.run, t"{_SHORT_WAIT:q}; {statement:q}"))
     except PhantomError as error:
         if error.sqlstate not in LOCK_TIMEOUT:
             raise
-        message = f"a long transaction or a vacuum at the {publisher.label} blocks {statement}"
+        blocked = render_text(statement)
+        message = f"a long transaction or a vacuum at the {publisher.label} blocks {blocked}"
         raise Refused(message, hint="Run this command again when that has ended.") from None
 
 
 def publish(publisher: Endpoint, name: str, tables: Sequence[Table]) -> None:
     """Create the publication, in place of an earlier attempt's."""
-    listed = ", ".join(f"TABLE ONLY {it.name}" for it in tables)
+    listed = join(", ", (t"TABLE ONLY {table.sql:q}" for table in tables))
     with publisher.transaction():
         # These locks block no writes. The wait is long enough to cancel an autovacuum.
         publisher.run("SET LOCAL lock_timeout = '30s'")
-        publisher.run(f"DROP PUBLICATION IF EXISTS {quote_identifier(name)}")
-        publisher.run(f"CREATE PUBLICATION {quote_identifier(name)} {listed and 'FOR'} {listed}")
+        publisher.run(t"DROP PUBLICATION IF EXISTS {name:i}")
+        publisher.run(t"CREATE PUBLICATION {name:i}" + (t" FOR {listed:q}" if tables else t""))
 
         # A table may have lost its key before it was locked.
         oids = published(publisher, name)
@@ -141,33 +148,29 @@ def publish(publisher: Endpoint, name: str, tables: Sequence[Table]) -> None:
 def unpublish(publisher: Endpoint, name: str, identities: Mapping[str, str]) -> None:
     """Drop the slot and the publication. Only then is it safe to restore the identities."""
     drop_slot(publisher, name)
-    publisher.read(f"DROP PUBLICATION IF EXISTS {quote_identifier(name)}")
+    publisher.read(t"DROP PUBLICATION IF EXISTS {name:i}")
     for oid, clause in identities.items():
         for (table,) in publisher.run(_UNPUBLISHED_NAME, oid):
             set_identity(publisher, table, clause)
 
 
+def _is_in_use(error: BaseException) -> bool:
+    return isinstance(error, PhantomError) and error.sqlstate == _OBJECT_IN_USE
+
+
+# A worker may connect again until it learns that its subscription is gone.
+@retry(retry=retry_if_exception(_is_in_use), stop=stop_after_attempt(5), reraise=True)
 def drop_slot(publisher: Endpoint, name: str) -> None:
     """Drop the slot, if it exists. The sender of a dead node may still hold it."""
-    # A cluster itself waits for the sender's end.
-    wait = "" if publisher.is_phantomdb else ", 10000"
-    end_sender = f"SELECT pg_terminate_backend(active_pid{wait}) {_SLOT}"
-    # A worker may connect again until it learns that its subscription is gone.
-    for attempts_left in reversed(range(5)):
-        if not publisher.run(end_sender, name):
-            return
-        try:
-            publisher.run("SELECT pg_drop_replication_slot($1)", name)
-        except PhantomError as error:
-            if error.sqlstate != "55006" or not attempts_left:
-                raise
-        else:
-            return
+    # PostgreSQL waits for the sender's end only if it gets a timeout. A cluster always waits.
+    timeout_ms = t"" if publisher.is_phantomdb else t", 10000"
+    if publisher.run(t"SELECT pg_terminate_backend(active_pid{timeout_ms:q}) {_from_slot(name):q}"):
+        publisher.run(t"SELECT pg_drop_replication_slot({name})")
 
 
 def is_subscribed(subscriber: Endpoint, name: str) -> bool:
     """Whether the subscription exists."""
-    return subscriber.holds("SELECT true FROM pg_subscription WHERE subname::text = $1", name)
+    return subscriber.holds(t"SELECT true FROM pg_subscription WHERE subname::text = {name}")
 
 
 def subscribe(publisher: Endpoint, subscriber: Endpoint, name: str, conninfo: str) -> None:
@@ -175,10 +178,8 @@ def subscribe(publisher: Endpoint, subscriber: Endpoint, name: str, conninfo: st
     if is_subscribed(subscriber, name):
         return
     drop_slot(publisher, name)
-    quoted = quote_identifier(name)
-    create = f"CREATE SUBSCRIPTION {quoted} CONNECTION {literal(conninfo)} PUBLICATION {quoted}"
     try:
-        subscriber.run(create)
+        subscriber.run(t"CREATE SUBSCRIPTION {name:i} CONNECTION {conninfo:l} PUBLICATION {name:i}")
     except PhantomError as error:
         # The failed connection is the subscriber's own, so another node would not help.
         if error.sqlstate in CONNECTION_FAILED and subscriber.is_connected:
@@ -190,7 +191,6 @@ def subscribe(publisher: Endpoint, subscriber: Endpoint, name: str, conninfo: st
 def unsubscribe(subscriber: Endpoint, name: str) -> None:
     """Drop the subscription but not its slot, since the publisher may be out of its reach."""
     if is_subscribed(subscriber, name):
-        subscription = f"SUBSCRIPTION {quote_identifier(name)}"
-        subscriber.run(f"ALTER {subscription} DISABLE")
-        subscriber.run(f"ALTER {subscription} SET (slot_name = NONE)")
-        subscriber.run(f"DROP {subscription}")
+        subscriber.run(t"ALTER SUBSCRIPTION {name:i} DISABLE")
+        subscriber.run(t"ALTER SUBSCRIPTION {name:i} SET (slot_name = NONE)")
+        subscriber.run(t"DROP SUBSCRIPTION {name:i}")

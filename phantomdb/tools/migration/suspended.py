@@ -5,9 +5,10 @@ old rows, which is why pg_dump adds it after them.
 """
 
 from collections.abc import Sequence
+from string.templatelib import Template
 
-from phantomdb.base.quoting import quote_identifier
-from phantomdb.tools.extraction.transfer import literal
+from psycopg.sql import as_string
+
 from phantomdb.tools.migration.endpoints import Endpoint
 from phantomdb.tools.migration.findings import Finding, differs
 
@@ -25,20 +26,18 @@ def suspend(target: Endpoint) -> list[str]:
     """Suspend them in the open transaction, and return the statements that restore them."""
     restoring = []
     for table, name, is_always in target.run(_TRIGGERS):
-        trigger = f"TRIGGER {quote_identifier(name)}"
-        alter = f"ALTER TABLE ONLY {table} ENABLE"
-        target.run(f"{alter} {trigger}")
-        restoring.append(f"{alter} {'ALWAYS' if is_always else 'REPLICA'} {trigger}")
+        enable = t"ALTER TABLE ONLY {Template(table):q} ENABLE"
+        target.run(t"{enable:q} TRIGGER {name:i}")
+        restoring.append(t"{enable:q} {t'ALWAYS' if is_always else t'REPLICA':q} TRIGGER {name:i}")
 
     for is_table, owner, name, definition, comment in target.run(_CHECKS):
-        constraint = f"CONSTRAINT {quote_identifier(name)}"
-        alter = f"ALTER {'TABLE' if is_table else 'DOMAIN'} {owner}"
-        target.run(f"{alter} DROP {constraint}")
-        restoring.append(f"{alter} ADD {constraint} {definition}")
+        subject = Template(owner) if is_table else t"DOMAIN {Template(owner):q}"
+        alter = t"ALTER TABLE {subject:q}" if is_table else t"ALTER {subject:q}"
+        target.run(t"{alter:q} DROP CONSTRAINT {name:i}")
+        restoring.append(t"{alter:q} ADD CONSTRAINT {name:i} {Template(definition):q}")
         if comment is not None:
-            on = owner if is_table else f"DOMAIN {owner}"
-            restoring.append(f"COMMENT ON {constraint} ON {on} IS {literal(comment)}")
-    return restoring
+            restoring.append(t"COMMENT ON CONSTRAINT {name:i} ON {subject:q} IS {comment:l}")
+    return [as_string(statement) for statement in restoring]
 
 
 def resume(target: Endpoint, restoring: Sequence[str]) -> list[Finding]:

@@ -10,9 +10,10 @@ import shutil
 import signal
 import subprocess
 from collections.abc import Sequence
-from contextlib import suppress
 from tempfile import TemporaryFile
-from typing import IO, Any
+from typing import IO
+
+import msgspec
 
 from phantomdb.base.errors import UsageError
 from phantomdb.tools.scaler.provider import Members, ProviderFailed
@@ -20,6 +21,14 @@ from phantomdb.tools.scaler.provider import Members, ProviderFailed
 _REPLY_BYTES_MAX = 1 << 20
 #: How much of the end of stderr explains a failure.
 _ERROR_BYTES = 300
+
+
+class _NodesReply(msgspec.Struct):
+    nodes: list[str]
+
+
+class _VictimReply(msgspec.Struct):
+    name: str | None
 
 
 class CommandProvider:
@@ -40,10 +49,8 @@ class CommandProvider:
 
     def nodes(self, members: Members) -> Sequence[str]:
         """Return the names that the program lists."""
-        names = self._ask("nodes", members).get("nodes")
-        if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
-            raise ProviderFailed(f'{self._call("nodes")} must print {{"nodes": [NAME, ..]}}')
-        return names
+        printed = self._run("nodes", members)
+        return self._decode("nodes", printed, _NodesReply, '{"nodes": [NAME, ..]}').nodes
 
     def grow(self, count: int, members: Members) -> None:
         """Ask the program to have `count` machines."""
@@ -51,10 +58,8 @@ class CommandProvider:
 
     def victim(self, candidates: Sequence[str], members: Members) -> str | None:
         """Return the program's choice."""
-        reply = self._ask("victim", members, candidates=list(candidates))
-        if "name" not in reply or not isinstance(reply["name"], str | None):
-            raise ProviderFailed(f'{self._call("victim")} must print {{"name": NAME or null}}')
-        return reply["name"]
+        printed = self._run("victim", members, candidates=list(candidates))
+        return self._decode("victim", printed, _VictimReply, '{"name": NAME or null}').name
 
     def release(self, name: str, members: Members) -> None:
         """Ask the program to release a machine."""
@@ -63,13 +68,13 @@ class CommandProvider:
     def _call(self, action: str) -> str:
         return f"`{self._words[0]} {action}`"
 
-    def _ask(self, action: str, members: Members, **fields: object) -> dict[str, Any]:
-        printed = self._run(action, members, **fields)
-        with suppress(ValueError, RecursionError):
-            if isinstance(reply := json.loads(printed), dict):
-                return reply
-        text = printed[:100].decode(errors="replace")
-        raise ProviderFailed(f"{self._call(action)} printed {text!r} instead of a JSON object")
+    def _decode[T](self, action: str, printed: bytes, into: type[T], form: str) -> T:
+        try:
+            return msgspec.json.decode(printed, type=into)
+        except (ValueError, RecursionError) as error:
+            text = printed[:100].decode(errors="replace")
+            message = f"{self._call(action)} printed {text!r} instead of a JSON object like {form}"
+            raise ProviderFailed(message) from error
 
     def _run(self, action: str, members: Members, **fields: object) -> bytes:
         """Run the program, and return its output."""

@@ -22,6 +22,8 @@ from itertools import count as numbers
 from pathlib import Path
 from typing import IO
 
+import msgspec
+
 from phantomdb.base.errors import InUse, UsageError
 from phantomdb.base.world import Address, Clock, Random
 from phantomdb.client import view
@@ -148,8 +150,8 @@ class LocalProvider:
         records = []
         for path in self._directory.glob(f"{_PREFIX}[0-9]*.json"):
             try:
-                record = _Record(**json.loads(path.read_text()))
-            except (ValueError, TypeError) as error:
+                record = msgspec.json.decode(path.read_bytes(), type=_Record)
+            except ValueError as error:
                 raise ProviderFailed(f"{path} is damaged") from error
             if record.cluster == members.cluster and record.name == path.stem:
                 records.append(record)

@@ -5,11 +5,12 @@ program keeps no state that matters, and may be killed at any point. A machine i
 once the cluster reports that its node has been drained and removed.
 """
 
-import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any, NoReturn
+from typing import NoReturn
+
+import msgspec
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.base.retries import UNAVAILABLE
@@ -20,14 +21,48 @@ from phantomdb.client.transport import NotANode
 from phantomdb.tools.processes import Deadline
 from phantomdb.tools.scaler.provider import Members, Provider, ProviderFailed
 
-type Json = Mapping[str, Any]
 #: The interval between requests for the plan.
 POLL_S = 1.0
 #: How long new machines may take to join by default.
 JOIN_S = 600.0
 #: The interval between attempts at a shrink that has no victim, or whose victim cannot leave.
 RETRY_S = 10.0
-_ACTION = "/v1/scale/action"
+_PLAN, _ACTION = "/v1/scale/plan", "/v1/scale/action"
+
+
+class _Member(msgspec.Struct):
+    name: str
+    peer: str
+    #: `joining`, `up` or `draining`.
+    membership: str
+
+
+class _Policy(msgspec.Struct):
+    name: str
+    #: Why it is paused, if it is.
+    paused: str | None
+
+
+class _Action(msgspec.Struct, rename={"before": "from", "after": "to"}):
+    """A change from `before` to `after` nodes."""
+
+    id: int
+    policy: str
+    before: int
+    after: int
+    why: str
+    state: str
+    #: The node that leaves.
+    victim: str | None
+    error: str | None
+
+
+class _ScalePlan(msgspec.Struct):
+    cluster: str
+    nodes: int
+    members: list[_Member]
+    policies: list[_Policy]
+    action: _Action | None
 
 
 class Runner:
@@ -71,46 +106,46 @@ class Runner:
 
     def step(self) -> None:
         """Read the plan, and take its action one stage further. Raises as `Admin.ask` does."""
-        plan: Json = json.loads(self._admin.ask("GET", "/v1/scale/plan"))
+        plan = self._admin.decode(_PLAN, self._admin.ask("GET", _PLAN), _ScalePlan)
         members = self._note_members(plan)
-        for policy in plan["policies"]:
-            name, why = policy["name"], policy["paused"]
+        for policy in plan.policies:
+            name, why = policy.name, policy.paused
             text = f"Policy {name} is paused: {why}. Run `phantomdb scale policy resume {name}`."
             self._announce(f"policy {name}", text if why else "")
-        action = plan["action"]
+        action = plan.action
         if action is None:
             self._announce("stage", "")
-            self._announce("action", f"Nodes in the cluster: {plan['nodes']}.")
+            self._announce("action", f"Nodes in the cluster: {plan.nodes}.")
             return
-        if action["error"]:
+        if action.error:
             return
-        change = f"from {action['from']} to {action['to']} nodes"
-        self._announce("action", f"Policy {action['policy']} scales {change}: {action['why']}.")
+        change = f"from {action.before} to {action.after} nodes"
+        self._announce("action", f"Policy {action.policy} scales {change}: {action.why}.")
         try:
             self._advance(action, plan, members)
         except ProviderFailed as error:
             self._say(f"The provider has failed: {error.message}")
             self._report(action, "failed", message=error.message)
 
-    def _advance(self, action: Json, plan: Json, members: Members) -> None:
-        up = [it["name"] for it in plan["members"] if it["membership"] == "up"]
-        match action["state"]:
-            case "decided" if action["to"] > action["from"]:
+    def _advance(self, action: _Action, plan: _ScalePlan, members: Members) -> None:
+        up = [it.name for it in plan.members if it.membership == "up"]
+        match action.state:
+            case "decided" if action.after > action.before:
                 self._report(action, "begun")
             case "decided":
                 self._begin_shrink(action, up, members)
             case "growing":
                 self._grow(action, plan, members)
             case "draining":
-                self._announce("stage", f"Draining {action['victim']}.")
-            case "removed" if action["victim"] in members.peers:
-                raise ProviderFailed(f"a new node is named {action['victim']}; run `scale cancel`")
-            case "removed":
-                self._provider.release(action["victim"], members)
-                self._say(f"Released {action['victim']}.")
+                self._announce("stage", f"Draining {action.victim}.")
+            case "removed" if action.victim in members.peers:
+                raise ProviderFailed(f"a new node is named {action.victim}; run `scale cancel`")
+            case "removed" if action.victim:
+                self._provider.release(action.victim, members)
+                self._say(f"Released {action.victim}.")
                 self._report(action, "released")
 
-    def _begin_shrink(self, action: Json, up: list[str], members: Members) -> None:
+    def _begin_shrink(self, action: _Action, up: list[str], members: Members) -> None:
         if (wait := self._wait_of(action)) and wait.left_s:
             return
         victim = self._provider.victim(up, members)
@@ -128,41 +163,43 @@ class Runner:
         self._report(action, "waiting", message=why)
         self._begin_wait(action, RETRY_S)
 
-    def _grow(self, action: Json, plan: Json, members: Members) -> None:
+    def _grow(self, action: _Action, plan: _ScalePlan, members: Members) -> None:
         if wait := self._wait_of(action):
             if not wait.left_s:
-                have = f"{plan['nodes']} of {action['to']} nodes"
+                have = f"{plan.nodes} of {action.after} nodes"
                 raise ProviderFailed(f"the cluster has only {have} after {self._join_s:g} s")
             return
         # An absolute count, since an earlier run may have added some of the machines.
         own = set(self._provider.nodes(members))
-        foreign = [it for it in plan["members"] if it["name"] not in own]
-        drained = {it["name"] for it in plan["members"] if it["membership"] == "draining"}
-        count = action["to"] - sum(it["name"] not in drained for it in foreign) + len(own & drained)
+        foreign = [it for it in plan.members if it.name not in own]
+        drained = {it.name for it in plan.members if it.membership == "draining"}
+        count = action.after - sum(it.name not in drained for it in foreign) + len(own & drained)
         self._say(f"Asking the provider for machines, {count} in all.")
         self._provider.grow(count, members)
         self._begin_wait(action, self._join_s)
 
-    def _wait_of(self, action: Json) -> Deadline | None:
-        is_current = self._wait and self._wait[0] == (action["id"], action["state"])
+    def _wait_of(self, action: _Action) -> Deadline | None:
+        is_current = self._wait and self._wait[0] == (action.id, action.state)
         return self._wait[1] if self._wait and is_current else None
 
-    def _begin_wait(self, action: Json, seconds: float) -> None:
-        self._wait = (action["id"], action["state"]), Deadline(self._clock, seconds)
+    def _begin_wait(self, action: _Action, seconds: float) -> None:
+        self._wait = (action.id, action.state), Deadline(self._clock, seconds)
 
-    def _report(self, action: Json, event: str, **fields: str) -> None:
-        self._admin.ask("POST", _ACTION, {"id": action["id"], "event": event, **fields})
+    def _report(self, action: _Action, event: str, **fields: str) -> None:
+        self._admin.ask("POST", _ACTION, {"id": action.id, "event": event, **fields})
 
-    def _note_members(self, plan: Json) -> Members:
+    def _note_members(self, plan: _ScalePlan) -> Members:
         """Return the plan's members, and learn their admin addresses if they have changed."""
-        members = Members(plan["cluster"], {it["name"]: it["peer"] for it in plan["members"]})
+        members = Members(plan.cluster, {it.name: it.peer for it in plan.members})
         known = self._members
         if known and known.cluster != members.cluster:
             raise NotANode(f"{self._admin.address} now belongs to another cluster")
         if known != members or len(self._others) != len(members.peers):
             cluster = view.read(self._admin.ask("GET", "/cluster").encode(), self._admin.address)
             self._others = [
-                replace(self._given, address=m.admin) for m in cluster.members if m.api_url
+                replace(self._given, address=member.admin)
+                for member in cluster.members
+                if member.api_url
             ]
         self._members = members
         if known is None:

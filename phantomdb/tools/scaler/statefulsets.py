@@ -17,6 +17,7 @@ from typing import Any
 
 from kubernetes import client, config
 from kubernetes.utils import parse_quantity
+from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from phantomdb.base.errors import UsageError
 from phantomdb.tools.scaler.provider import Members, ProviderFailed
@@ -26,6 +27,10 @@ from phantomdb.tools.scaler.rollout import Pod
 _TRIES = 10
 #: The interval between checks that a deleted claim is gone.
 _POLL_S = 0.5
+
+
+class _Outdated(ProviderFailed):
+    """A StatefulSet has changed between a read and the write that depends on it."""
 
 
 class KubernetesProvider:
@@ -179,16 +184,13 @@ class KubernetesProvider:
             )
             return scale.spec.replicas or 0, scale.metadata.resource_version
 
+    @retry(retry=retry_if_exception_type(_Outdated), stop=stop_after_attempt(_TRIES), reraise=True)
     def _scale(self, name: str, choose: Callable[[int], int]) -> None:
-        for _ in range(_TRIES):
-            replicas, version = self._read(name)
-            if (wanted := choose(replicas)) == replicas or self._patch(name, wanted, version):
-                return
-        raise ProviderFailed(f"cannot scale {self._title(name)}: it keeps changing")
-
-    def _patch(self, name: str, replicas: int, version: str) -> bool:
-        """Set the number of replicas. Returns False if the version is outdated."""
-        body = {"metadata": {"resourceVersion": version}, "spec": {"replicas": replicas}}
+        """Set the number of replicas to a function of the present one."""
+        replicas, version = self._read(name)
+        if (wanted := choose(replicas)) == replicas:
+            return
+        body = {"metadata": {"resourceVersion": version}, "spec": {"replicas": wanted}}
         with _failing(f"scale {self._title(name)}"):
             try:
                 self._api.patch_namespaced_stateful_set_scale(
@@ -197,8 +199,7 @@ class KubernetesProvider:
             except client.ApiException as error:
                 if error.status != HTTPStatus.CONFLICT:
                     raise
-                return False
-        return True
+                raise _Outdated(f"cannot scale {self._title(name)}: it keeps changing") from None
 
 
 class _Claims:

@@ -58,7 +58,7 @@ def test_a_flag_overrides_a_variable_which_overrides_the_file(parse, monkeypatch
         ("join = [[1]]", "neither text nor an integer"),
         ('join = ["a"]', "'a' is not HOST:PORT"),
         ("name = ", "is not valid TOML"),
-        ("\udcff", "is not valid TOML"),
+        ("\n\udcff", "line 2 of .* is not UTF-8"),
         pytest.param("a = " + "[" * 10_000, "is not valid TOML", id="deep"),
         pytest.param("#" * (1 << 21), "more than 1 MiB", id="large"),
     ],
@@ -66,6 +66,10 @@ def test_a_flag_overrides_a_variable_which_overrides_the_file(parse, monkeypatch
 def test_a_mistake_is_named(parse, text, said):
     with pytest.raises(click.BadParameter, match=said):
         parse(text)
+
+
+def test_a_byte_order_mark_is_ignored(parse):
+    assert parse('\ufeffname = "n1"')["name"] == "n1"
 
 
 def test_a_missing_file_is_named(tmp_path):

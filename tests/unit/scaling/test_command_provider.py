@@ -37,7 +37,7 @@ def test_the_program_gets_the_action_as_an_argument_and_the_request_as_json(tmp_
         ("echo over quota >&2; exit 4", "`sh nodes` has exited with code 4: over quota"),
         ("echo hello", "printed 'hello.*instead of a JSON object"),
         ("echo '[]'", "instead of a JSON object"),
-        ("""echo '{"nodes": [1]}'""", "must print"),
+        ("""echo '{"nodes": [1]}'""", r'like \{"nodes": \[NAME'),
         ("head -c 2000000 /dev/zero | tr '\\0' '['", "instead of a JSON object"),
     ],
 )

@@ -117,8 +117,10 @@ class _Scene:
         self._checks.add("the later write of each customer wins", holds=is_later)
         self._checks.add("the resolver counts both sales", holds=rows.get("kettle") == "92")
         self._output.heading("phantom_region.conflicts in eu")
-        query = "SELECT table_name, local::text, remote::text FROM phantom_region.conflicts"
-        conflicts = self._sessions["eu"].execute(f"{query} ORDER BY id").fetchall()
+        query = (
+            "SELECT table_name, local::text, remote::text FROM phantom_region.conflicts ORDER BY id"
+        )
+        conflicts = self._sessions["eu"].execute(query).fetchall()
         self._output.table(("table", "version of eu", "version of us"), conflicts)
         self._checks.add("both versions of each conflict are kept", holds=len(conflicts) == 3)  # noqa: PLR2004
 

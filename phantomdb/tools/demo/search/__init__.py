@@ -5,14 +5,15 @@ from http import HTTPStatus
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.client import transport
+from phantomdb.client.transactions import execute
 from phantomdb.tools.demo.check import Checks
 from phantomdb.tools.demo.sessions import connect
 from phantomdb.tools.processes import Cluster, NodeProcess
 
 DOCUMENTS = 5_000
 _TIMEOUT_S = 45.0
-_FLIGHTS = f"""SELECT carrier, origin, dest, dep_delay FROM flights
-    WHERE month = 1 AND dep_delay IS NOT NULL LIMIT {DOCUMENTS}"""  # noqa: S608 - a constant
+_FLIGHTS = t"""SELECT carrier, origin, dest, dep_delay FROM flights
+    WHERE month = 1 AND dep_delay IS NOT NULL LIMIT {DOCUMENTS:l}"""
 _BUSIEST = {
     "size": 0,
     "query": {"bool": {"filter": [{"term": {"origin": "JFK"}}, {"range": {"delay": {"gt": 15}}}]}},
@@ -39,7 +40,7 @@ def show(cluster: Cluster, checks: Checks) -> None:
     fields = {name: {"type": "double" if name == "delay" else "keyword"} for name in names}
     index = {"settings": {"number_of_shards": 3}, "mappings": {"properties": fields}}
     with connect(writer.pg) as db:
-        rows = db.execute(_FLIGHTS).fetchall()
+        rows = execute(db, _FLIGHTS).fetchall()
         documents = (json.dumps(dict(zip(names, row, strict=True)), default=str) for row in rows)
         say(f"{writer.name} http>  POST /departures/_bulk with {len(rows):,} flights")
         _send(writer, "PUT", "/departures", index)

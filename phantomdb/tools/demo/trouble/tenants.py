@@ -1,7 +1,6 @@
 """Tenants with a schema each, whose keys are `id` alone. Their homes spread to a new node."""
 
-from psycopg.sql import SQL, Identifier
-
+from phantomdb.client.transactions import execute
 from phantomdb.tools.demo.check import Checks
 from phantomdb.tools.demo.sessions import connect
 from phantomdb.tools.processes import Cluster, NodeProcess
@@ -9,11 +8,6 @@ from phantomdb.tools.processes import Cluster, NodeProcess
 NAMES = [f"tenant_{number}" for number in range(1, 9)]
 BOOKINGS = 100
 
-_CREATE = SQL("""
-CREATE SCHEMA {tenant};
-CREATE TABLE {tenant}.bookings (id serial PRIMARY KEY, seat int UNIQUE);
-INSERT INTO {tenant}.bookings (seat) SELECT generate_series(1, {count})""")
-_COUNT = SQL("SELECT count(*) FROM {}.bookings")
 _HOLDERS = "SELECT nodeport FROM citus_shards WHERE table_name = $1::regclass ORDER BY 1"
 
 
@@ -22,7 +16,11 @@ def create(node: NodeProcess, checks: Checks) -> None:
     with connect(node.pg) as db:
         db.execute("SET citus.enable_schema_based_sharding = on")
         for name in NAMES:
-            db.execute(_CREATE.format(tenant=Identifier(name), count=BOOKINGS))
+            statements = t"""
+                CREATE SCHEMA {name:i};
+                CREATE TABLE {name:i}.bookings (id serial PRIMARY KEY, seat int UNIQUE);
+                INSERT INTO {name:i}.bookings (seat) SELECT generate_series(1, {BOOKINGS:l})"""
+            execute(db, statements)
     checks.output.say(f"{len(NAMES)} tenants get a schema each, with ordinary serial keys.")
 
 
@@ -33,7 +31,7 @@ def check_spread(cluster: Cluster, joiner: NodeProcess, checks: Checks) -> None:
     with connect(joiner.pg) as db:
         for name in NAMES:
             holders[name] = [names[port] for (port,) in db.execute(_HOLDERS, [f"{name}.bookings"])]
-            [(counts[name],)] = db.execute(_COUNT.format(Identifier(name)))
+            [(counts[name],)] = execute(db, t"SELECT count(*) FROM {name:i}.bookings")
     rows = [(name, counts[name], " ".join(sorted(holders[name]))) for name in NAMES]
     checks.output.table(("tenant", "bookings", "nodes"), rows)
 

@@ -18,6 +18,7 @@ import psycopg
 from phantomdb.base.errors import NoLeader, UnknownOutcome
 from phantomdb.base.world import Clock, Random
 from phantomdb.client.admin import Admin
+from phantomdb.client.transactions import execute
 from phantomdb.tools.demo.check import Checks
 from phantomdb.tools.demo.sessions import Outcome, connect, outcome
 from phantomdb.tools.demo.trouble import NoRecovery, Writer, check_books, check_sums, transfers
@@ -146,7 +147,7 @@ def run(cluster: Cluster, checks: Checks, clock: Clock, random: Random) -> None:
     """Run the wave on a cluster of three, and check the sizes and the books."""
     output = checks.output
     with connect(cluster.nodes[0].pg) as db:
-        db.execute(f"SET citus.shard_count = {SHARDS}")
+        execute(db, t"SET citus.shard_count = {SHARDS:l}")
         transfers.open_accounts(db)
     output.heading("A wave of load, and a policy that follows it")
     output.say(
