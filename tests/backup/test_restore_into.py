@@ -237,6 +237,7 @@ def test_a_copy_of_an_index_counts_the_writes_of_sql(site, restore):
     assert restore("--table=es.products", "--as=products_before") == []
     site.first.execute("UPDATE es.products_before SET _source = '{}'")
     assert send(site.node.search, "GET", "/products_before/_doc/1")[1]["_version"] == 2
+    site.first.execute("DROP TABLE es.products_before")  # A later test counts all documents.
 
 
 def test_a_copy_leaves_the_keys_of_redis_to_the_live_table(site, restore):
