@@ -1,7 +1,7 @@
 //! Converts the reactor's events to tuples whose first item is their kind.
 
+use phantom_protocol::http::Request;
 use phantom_reactor::traffic::{Event, RespEvent, binding_fields, trust_of};
-use phantom_wire::http::Request;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 

@@ -15,17 +15,16 @@ mod security;
 mod serving;
 mod survivor;
 
-use phantom_catalog::Sharding;
-use phantom_settings::{POSTGRES_VERSION, Settings};
-use phantom_wire::scram::Verifier;
-use pyo3::prelude::*;
-
 use errors::{CoreError, raise};
+use phantom_catalog::Sharding;
+use phantom_protocol::scram::Verifier;
+use phantom_settings::{POSTGRES_VERSION, Settings};
+use pyo3::prelude::*;
 
 #[pymodule(name = "_core")]
 fn initialize(module: &Bound<'_, PyModule>) -> PyResult<()> {
     let entropy = module.py().import("os")?.call_method1("urandom", (32,))?;
-    phantom_node::set_random_key(entropy.extract()?);
+    phantom_functions::builtins::extensions::set_random_key(entropy.extract()?);
     phantom_base::panics::enable();
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
     module.add("FEATURES", phantom_groups::features::FEATURES)?;

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use phantom_base::{Error, GroupId, Nanos, NodeId, SeededRandom, sqlstate};
-use phantom_node::health::Profile;
+use phantom_protocol::http::Response;
 use phantom_reactor::connections::{Kind, Limits};
 use phantom_reactor::net::ConnId;
 use phantom_reactor::thread::{self, Listening, World};
 use phantom_reactor::traffic::{Command, LinkName, Peer};
 use phantom_runtime::real::{RealClock, RealSpawner, end_at_once};
-use phantom_wire::http::Response;
+use phantom_session::health::Profile;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyTuple};
 

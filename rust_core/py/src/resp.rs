@@ -7,7 +7,7 @@ use phantom_base::{Clock, Random, SeededRandom};
 use phantom_reactor::net::ConnId;
 use phantom_reactor::thread;
 use phantom_reactor::traffic::{Command, RespCommand};
-use phantom_wire::resp::{Mode, Usage};
+use phantom_session::resp::{Mode, Usage};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyBytes;
@@ -29,7 +29,7 @@ pub fn mode_of((role, database, protocol, has_shortcut): (Option<String>, u8, u8
 
 #[pyfunction]
 pub fn kv_id<'py>(py: Python<'py>, key: &[u8]) -> Bound<'py, PyBytes> {
-    PyBytes::new(py, &phantom_wire::resp::key_id(key))
+    PyBytes::new(py, &phantom_functions::builtins::cache::key_id(key))
 }
 
 #[pymethods]

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use phantom_base::{GroupId, Timestamp};
+use phantom_leader::recovery::{Source as RecoverySource, SystemRow};
 use phantom_node::control::KEEP_VERSIONS_NS;
-use phantom_node::{RecoverySource, SystemRow};
 use phantom_vfs::RealFs;
 use pyo3::prelude::*;
 

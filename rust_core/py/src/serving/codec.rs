@@ -6,9 +6,9 @@
 use minicbor::decode::Error;
 use minicbor::{Decoder, Encoder};
 use phantom_base::{GroupId, NodeId};
+use phantom_protocol::http::Response;
 use phantom_reactor::net::ConnId;
 use phantom_reactor::traffic::{Command, RespCommand, Sharing};
-use phantom_wire::http::Response;
 
 use crate::resp::{Resp, mode_of};
 

@@ -5,12 +5,10 @@ use phantom_base::{Error, Nanos, NodeId, sqlstate};
 use phantom_groups::{
     ClockEvent, DiskReport, Formation, FormedMember, Peers, Replication, RestoredRow, Status,
 };
+use phantom_leader::cbor::{Read, WRITES, Written};
+use phantom_leader::work::{Expected, RowPut, RowSpan};
 use phantom_raft::{Event, FreeSpace, Members, Network};
-use phantom_txn::cbor::{Read, WRITES, Written};
-use phantom_txn::leader::work::{Expected, RowPut, RowSpan};
 use phantom_types::{Datum, codec};
-
-pub use phantom_txn::answers::{encode_bool, encode_bytes, encode_failed, encode_ok};
 
 /// The settings with which a node is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -188,7 +186,7 @@ pub fn append_status(status: &Status, bytes: &mut Vec<u8>) {
 fn write_members(members: &Members, out: &mut Encoder<&mut Vec<u8>>) -> Written {
     out.array(4)?.u64(members.index.0)?.u32(members.additions)?;
     for list in [&members.voters, &members.learners] {
-        phantom_txn::cbor::write_list(list, out, |member, out| {
+        phantom_leader::cbor::write_list(list, out, |member, out| {
             out.u32(member.replica.0).map(drop)
         })?;
     }

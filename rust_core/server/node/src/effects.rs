@@ -1,8 +1,7 @@
 //! The output of one turn of the core or of a session thread's front, and the limits of a turn.
 
 use phantom_base::{GroupId, Nanos, NodeId};
-
-use crate::session::{SessionEvent, SessionId};
+use phantom_session::{SessionEvent, SessionId};
 
 /// Limits on the rounds and the duration of a turn, so that sockets are served under load.
 pub const ROUNDS_MAX: u32 = 64;

@@ -10,13 +10,13 @@ use phantom_base::{GroupId, Nanos, NodeId, Set};
 use phantom_groups::entry::NewEntry;
 use phantom_groups::write_queue::WriteQueue;
 use phantom_groups::{Refused, Replication};
-use phantom_mvcc::Horizon;
+use phantom_leader::work::{Fragment, Origin};
+use phantom_leader::{
+    Context, Effect, GroupLeader, Input, Load, Replica, Shared, Task, TaskOutput, Turn,
+};
+use phantom_mvcc::{Horizon, RequestId};
 use phantom_raft::GroupMap;
 use phantom_runtime::Mailbox;
-use phantom_txn::leader::work::{Fragment, Origin};
-use phantom_txn::leader::{
-    Context, Effect, GroupLeader, Input, Load, Replica, RequestId, Shared, Task, TaskOutput, Turn,
-};
 
 /// A worker's result, with its group and request.
 pub type WorkerResult = (GroupId, RequestId, TaskOutput);
@@ -44,7 +44,7 @@ impl Leaders {
         self.busy.iter().filter_map(|group| Some((*group, self.groups.get(group)?)))
     }
 
-    pub fn query_counts(&self) -> phantom_txn::leader::QueryCounts {
+    pub fn query_counts(&self) -> phantom_leader::QueryCounts {
         self.shared.queries
     }
 

@@ -1,8 +1,6 @@
 //! One node behind one object, `NodeCore`: its sessions, over transactions and replication.
 //!
 //! - `control` has the formats that are shared with the control plane.
-//! - `health` answers load balancers.
-//! - `session` serves clients: it binds their statements and sends them through the gateway.
 //! - `effects` is the output of a turn.
 //! - `leaders` holds the leader state of each group.
 //! - `front` runs sessions and their gateway, on the core's thread or on a session thread.
@@ -12,14 +10,8 @@ pub mod control;
 pub mod core;
 mod effects;
 pub mod front;
-pub mod health;
 mod leaders;
-pub mod session;
-
-pub use phantom_txn::recovery::{Source as RecoverySource, SystemRow};
-pub use phantom_types::functions::extensions::set_random_key;
 
 // The runtime does not know SQL, so its workers' stacks are checked here.
 const _: () = assert!(phantom_runtime::PARSE_STACK_BYTES >= phantom_parser::STACK_BYTES);
 const _: () = assert!(phantom_runtime::SQL_STACK_BYTES >= phantom_ir::bound::depth::STACK_BYTES);
-pub use phantom_pg_catalog::{ClientCertificate, Encryption, Transport};

@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use phantom_base::sync::{Condvar, Mutex};
 use phantom_base::{Clock, Error, Nanos, Random, Spawner, panics, sqlstate};
+use phantom_gateway::commit;
 use phantom_node::control;
 use phantom_node::core::NodeCore;
 use phantom_runtime::{Runtime, Waker};
-use phantom_txn::commit;
-use phantom_wire::resp::Usage;
+use phantom_session::resp::Usage;
 
 use crate::connections::{Connections, Endings, Kind, Limits, PhaseTimes, Security};
 use crate::intake::Intake;

@@ -14,7 +14,7 @@
 use std::collections::VecDeque;
 
 use phantom_base::{GroupId, Nanos, Random};
-use phantom_node::session::SessionId;
+use phantom_session::SessionId;
 
 use crate::traffic::Event;
 

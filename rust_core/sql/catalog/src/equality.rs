@@ -3,8 +3,9 @@
 use std::sync::LazyLock;
 
 use phantom_base::Set;
+use phantom_functions::catalog;
 use phantom_types::TypeId;
-use phantom_types::catalog::{self, CastContext};
+use phantom_types::postgres::CastContext;
 
 /// Whether a function implements an `=` operator.
 pub fn is_equality(procedure: u32) -> bool {

@@ -1,7 +1,7 @@
 //! Tests of the plans that EXPLAIN shows.
 
+use phantom_functions::catalog::default_format;
 use phantom_ir::bound::{ExprKind, JoinTree, Rows};
-use phantom_types::SessionFormat;
 use phantom_types::format;
 
 use crate::tests::bind_with;
@@ -16,7 +16,7 @@ fn explained(text: &str) -> String {
     let mut lines = String::new();
     for row in rows {
         let ExprKind::Const(value) = &row[0].kind else { panic!("{text}") };
-        format::write_text(value, &SessionFormat::default(), &mut lines);
+        format::write_text(value, &default_format(), &mut lines);
         lines.push('\n');
     }
     lines

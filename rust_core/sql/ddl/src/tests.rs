@@ -1,14 +1,13 @@
 //! Tests of bound statements and of binder errors.
 
 use phantom_base::{Error, SqlState, sqlstate};
+use phantom_binder::bind::{Context, prepare, split};
 use phantom_catalog::{CatalogSnapshot, Column, Table};
 use phantom_ir::bound::{Command, ExprKind, codec};
-use phantom_types::{Datum, EvalContext, TypeId};
-
-use phantom_binder::bind::{Context, prepare, split};
 use phantom_settings::Settings;
 use phantom_statement::schema::SchemaChange;
 use phantom_statement::{Body, Planned, Prepared};
+use phantom_types::{Datum, EvalContext, TypeId};
 
 fn table(oid: u32, name: &str, columns: &[(&str, TypeId)], primary_key: &[u16]) -> Table {
     Table {
@@ -62,10 +61,10 @@ pub(super) fn bind_with(text: &str, types: &[u32]) -> Result<Prepared, Error> {
     let eval = EvalContext {
         transaction_time: 0,
         statement_time: 0,
-        format: phantom_base::sync::Arc::default(),
+        format: phantom_functions::catalog::default_format().into(),
         database: "postgres".into(),
         server_version: "x".into(),
-        meter: phantom_types::Meter::default(),
+        meter: phantom_memory::Meter::default(),
         draws: phantom_types::VolatileState::default(),
     };
     let (catalog, settings) = (catalog(), Settings::new("ada"));
@@ -540,7 +539,7 @@ fn collate_clauses_are_resolved_during_binding() {
     );
     let lower = query("select lower(carrier collate \"C\") from flights");
     let ExprKind::Call(procedure, of) = &lower.targets[0].expr.kind else { panic!("a call") };
-    assert_eq!(Some(*procedure), phantom_types::catalog::of_ascii(870));
+    assert_eq!(Some(*procedure), phantom_functions::catalog::of_ascii(870));
     assert!(matches!(of[0].kind, ExprKind::Column { .. }));
     let (code, position, _) =
         refused("select 1 from flights where carrier collate \"C\" < 'a' collate \"POSIX\"");

@@ -11,16 +11,16 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_catalog::{Index, Table};
+use phantom_functions::encode_key_column;
+use phantom_functions::inverted::Class;
 use phantom_ir::bound::{Expr, IndexFormulas};
 use phantom_ir::scalar::Scope;
-use phantom_types::inverted::Class;
+use phantom_optimizer::path::{Place, Span, write_item_prefix};
+use phantom_text::collator::Collator;
 use phantom_types::{Batch, Datum, EvalContext, codec};
-use phantom_types::{Collator, encode_key_column};
 
 use crate::errors::{duplicate_value, shown_value};
 use crate::operator::StepContext;
-use crate::path::Span;
-use crate::path::{Place, write_item_prefix};
 use crate::statement_writes::EarlierWrites;
 use crate::storage::{RowWrite, Seen, Storage};
 

@@ -4,8 +4,9 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_catalog::equality::refers_directly;
 use phantom_catalog::{Deferral, ForeignKey, Index, Table};
+use phantom_functions::encode_key_column;
 use phantom_ir::bound::{Command, Expr, Query};
-use phantom_types::{Collator, encode_key_column};
+use phantom_text::collator::Collator;
 use phantom_types::{Datum, EvalContext, SessionFormat, TypeId};
 
 use crate::errors::shown_values;

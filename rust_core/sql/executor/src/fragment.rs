@@ -5,8 +5,10 @@ use phantom_base::{Clock, Error, Map, Result};
 use phantom_catalog::statistics::Known;
 use phantom_catalog::{NO_COLOCATION, Table};
 use phantom_ir::bound::{Expr, ExprKind, IndexFormulas, Query, SubqueryKind, membership};
+use phantom_ir::program::{Compiler, Failures};
+use phantom_memory::QueryMemory;
 use phantom_types::{
-    BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, SequenceValues, SessionFormat, SideEffects,
+    BATCH_ROWS, Batch, Datum, EvalContext, SequenceValues, SessionFormat, SideEffects,
 };
 
 use crate::brief::allows_brief_steps;
@@ -20,8 +22,6 @@ use crate::memory::{Memory, Reservation};
 use crate::op::{Chunk, LockedRows, References};
 use crate::operator::{IdleWriter, NextRun, Operator, Progress, StepContext, Writer};
 use crate::pause::{CallQueue, CallRequest, CallResults, Pause};
-use crate::program::Compiler;
-use crate::program::Failures;
 use crate::row_store::value_bytes;
 use crate::run::SortedRun;
 use crate::statement_writes::{ChangedRow, EarlierWrites};

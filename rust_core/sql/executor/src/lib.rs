@@ -6,8 +6,7 @@
 //!
 //! - `point` runs statements by primary key. All others run as a `Fragment`, in budgeted steps.
 //! - `short` runs the statements that have been short in one go, by plans that it keeps.
-//! - `plan` orders the joins, `path` chooses the keys that each scan reads, `build` makes the
-//!   operators of `op`, and `program` evaluates expressions over batches. `explain` prints the same plan.
+//! - `build` asks the optimizer for a plan, and makes the operators of `op`. `explain` prints the same plan.
 //! - Rows are read through the traits of `storage`. For a routine, the query stops and asks its session (`pause`).
 //! - This crate knows nothing of SQL text, nodes, networks or threads.
 
@@ -17,13 +16,10 @@ mod build;
 mod check;
 mod entries;
 mod errors;
-mod estimate;
 mod events;
 mod explain;
 mod foreign;
 mod fragment;
-mod implied;
-mod key_table;
 mod keys;
 mod lowering;
 mod memory;
@@ -31,11 +27,8 @@ mod merge_sort;
 mod op;
 mod operator;
 mod parents;
-mod path;
 mod pause;
-mod plan;
 pub mod point;
-mod program;
 mod referring;
 mod report;
 mod row_store;
@@ -53,10 +46,8 @@ pub use errors::{concurrent_update, duplicate_key};
 pub use explain::PlainExplain;
 pub use foreign::ForeignKeyChecks;
 pub use fragment::{Finished, Fragment, FragmentInput, Step, StepBudget};
-pub use implied::{Premises, bare};
 pub use keys::key_of;
 pub use op::{Chunk, ChunkRows};
-pub use path::{Place, Span};
 pub use pause::{CallRequest, CallResults, Pause};
 pub use report::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
 pub use run::SortedRun;

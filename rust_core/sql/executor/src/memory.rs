@@ -3,7 +3,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::{Account, QueryMemory, Share, SpillFile};
+use phantom_memory::{Account, QueryMemory, Share, SpillFile};
 
 /// The limit for one operator, because columns and hash tables use 32-bit row numbers and offsets.
 const OPERATOR_BYTES_MAX: usize = 2 << 30;

@@ -106,7 +106,7 @@ impl MergeSort {
 #[cfg(test)]
 mod tests {
     use phantom_base::{Random, SeededRandom};
-    use phantom_types::QueryMemory;
+    use phantom_memory::QueryMemory;
 
     use super::*;
     use crate::memory::Memory;

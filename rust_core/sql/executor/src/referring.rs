@@ -5,9 +5,11 @@ use std::borrow::Cow;
 use phantom_base::Result;
 use phantom_catalog::equality::refers_directly;
 use phantom_catalog::{Column, ForeignKey, Table};
-use phantom_types::catalog::{self, CastHow};
-use phantom_types::{Collator, encode_key_column};
-use phantom_types::{Datum, EvalContext, SessionFormat, TypeId, format};
+use phantom_functions::catalog::default_format;
+use phantom_functions::{catalog, encode_key_column};
+use phantom_text::collator::Collator;
+use phantom_types::postgres::CastHow;
+use phantom_types::{Datum, EvalContext, TypeId, format};
 
 /// The encoded key that some columns of a row reference; `None` with a NULL among them.
 ///
@@ -108,10 +110,6 @@ fn assigned(column: &Column, (value, of): (&Datum, &Column), eval: &EvalContext)
         return Ok(value.clone());
     }
     let mut text = String::new();
-    format::write_text(
-        &cast(value, (of.ty, column.ty), eval)?,
-        &SessionFormat::default(),
-        &mut text,
-    );
+    format::write_text(&cast(value, (of.ty, column.ty), eval)?, &default_format(), &mut text);
     format::read_text(column.ty, column.typmod, &text, eval)
 }

@@ -3,14 +3,15 @@
 //! Such an attempt has no effects, so it may be given up at any point. It reports no error either: the ordinary
 //! execution that follows does.
 
-use phantom_aggregates::{AGGREGATES, Function};
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicU32, Mutex, Ordering, RwLock};
 use phantom_base::{Result, sqlstate};
 use phantom_catalog::statistics::Known;
 use phantom_catalog::{NO_COLOCATION, Table};
+use phantom_functions::aggregates::{AGGREGATES, Function};
 use phantom_ir::bound::{Aggregate, Command, Expr, ExprKind, Query};
-use phantom_types::{Batch, Datum, Meter, QueryMemory};
+use phantom_memory::{Meter, QueryMemory};
+use phantom_types::{Batch, Datum};
 
 use crate::build::kept::{GenericPlans, KeptUse};
 use crate::fragment::{Finished, Fragment, FragmentInput, IdleFragment, Step, StepBudget};

@@ -7,9 +7,9 @@
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Map, Set};
 use phantom_catalog::{ForeignKey, Table};
+use phantom_ir::key_table::KeyTable;
 use phantom_types::Datum;
 
-use crate::key_table::KeyTable;
 use crate::operator::TableKey;
 use crate::storage::RowWrite;
 

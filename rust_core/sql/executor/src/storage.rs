@@ -5,9 +5,9 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, Timestamp};
 use phantom_catalog::Table;
 use phantom_ir::bound::{LockStrength, WaitPolicy};
+use phantom_optimizer::path::Place;
 use phantom_types::{Batch, TypeId};
 
-use crate::path::Place;
 use crate::report::PlanReport;
 
 /// One snapshot of the rows of a group's tables. Keys are encoded key columns, without the table.

@@ -2,7 +2,8 @@
 
 use std::sync::LazyLock;
 
-use phantom_types::catalog::{Builtin, Implemented, builtin};
+use phantom_functions::Implemented;
+use phantom_types::signature::{Builtin, builtin};
 
 /// The computation of a window function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

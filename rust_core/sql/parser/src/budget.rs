@@ -13,7 +13,7 @@ use std::sync::{Mutex, PoisonError, Weak};
 use pg_query::protobuf::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
-use phantom_types::{Account, Share};
+use phantom_memory::{Account, Share};
 
 use super::tokens::{Token, Tokens};
 

@@ -5,10 +5,11 @@ use phantom_base::{Error, Map, Result};
 use phantom_catalog::Routine;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_ir::scalar::{NoColumns, Scope};
+use phantom_memory::Meter;
 use phantom_statement::routine::staged::{Firing, Watched};
 use phantom_statement::routine::{Binding, Callee, Fields, Shape};
 use phantom_statement::{Body, LiteralReading, Prepared};
-use phantom_types::{Datum, EvalContext, Meter, RowEvent, TypeId};
+use phantom_types::{Datum, EvalContext, RowEvent, TypeId};
 
 use crate::code::Code;
 use crate::host::{Action, Host, PausedQuery};

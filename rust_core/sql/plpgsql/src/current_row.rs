@@ -7,9 +7,10 @@ use std::sync::Weak;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_catalog::Table;
+use phantom_functions::tid_of_row;
 use phantom_ir::bound::Command;
 use phantom_statement::{Planned, Prepared};
-use phantom_types::{Datum, tid_of_row};
+use phantom_types::Datum;
 
 /// The effect that later writes may have had on a row's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

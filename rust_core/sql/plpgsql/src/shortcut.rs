@@ -5,10 +5,11 @@
 
 use std::cmp::Ordering;
 
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_statement::Prepared;
 use phantom_statement::routine::Source;
-use phantom_types::catalog::{self, CastHow};
+use phantom_types::postgres::CastHow;
 use phantom_types::{Datum, TypeId};
 
 /// A faster form of an inline expression.

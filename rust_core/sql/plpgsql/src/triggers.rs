@@ -7,11 +7,12 @@ use std::collections::VecDeque;
 
 use phantom_base::{Map, Result, Set};
 use phantom_catalog::{Timing, layout_of};
+use phantom_functions::pack_rows;
 use phantom_statement::routine::Callee;
 use phantom_statement::routine::staged::{Event, Firing, Staged, Verb, Watched};
 use phantom_statement::schema::foreign_keys::due;
 use phantom_types::codec::row::RowLayout;
-use phantom_types::{Datum, RowEvent, TypeId, pack_rows};
+use phantom_types::{Datum, RowEvent, TypeId};
 
 use crate::context::{Context, Reply, Step, TriggerData};
 use crate::deferred::DeferredFiring;

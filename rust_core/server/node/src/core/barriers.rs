@@ -7,12 +7,11 @@
 use std::collections::VecDeque;
 
 use phantom_base::{Error, GroupId, Map, Nanos, sqlstate};
+use phantom_gateway::LEADER_WAIT_NS;
 use phantom_groups::{Refused, Replication};
+use phantom_mvcc::RequestId;
 use phantom_raft::{BarrierAnswer, BarrierOutcome};
-use phantom_txn::gateway::LEADER_WAIT_NS;
-use phantom_txn::leader::RequestId;
-
-use crate::session::CatalogWait;
+use phantom_session::CatalogWait;
 
 /// Tokens of these barriers begin here; requests have theirs below.
 const FIRST: u64 = 1 << 61;
@@ -144,7 +143,7 @@ impl OwnBarriers {
         for token in std::mem::take(&mut self.again) {
             let Some(barrier) = self.open.get(&token) else { continue };
             if now >= barrier.give_up {
-                let error = phantom_txn::gateway::no_leader(barrier.group, false, replication);
+                let error = phantom_gateway::no_leader(barrier.group, false, replication);
                 self.end(token, Err(error));
             } else {
                 self.put(replication, token);

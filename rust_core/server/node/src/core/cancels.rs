@@ -14,11 +14,11 @@
 
 use minicbor::{Decoder, Encoder};
 use phantom_base::NodeId;
-use phantom_txn::cbor::WRITES;
-use phantom_wire::pg::Identity;
+use phantom_leader::cbor::WRITES;
+use phantom_session::PID_NODES;
+use phantom_session::pg::Identity;
 
 use super::NodeCore;
-use crate::session::PID_NODES;
 
 /// The message's tag among control plane messages. In the first release it was one of them.
 const TAG: u8 = 7;

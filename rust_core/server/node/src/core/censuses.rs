@@ -10,11 +10,11 @@
 use minicbor::{Decode, Encode};
 use phantom_base::release::ReleaseLevel;
 use phantom_base::{Map, Nanos, NodeId};
-use phantom_txn::cbor::WRITES;
-use phantom_txn::gateway::SILENCE_NS;
+use phantom_gateway::SILENCE_NS;
+use phantom_leader::cbor::WRITES;
+use phantom_session::{Census, CensusId, CensusMessage, CensusQuestion, CountedSession};
 
 use super::NodeCore;
-use crate::session::{Census, CensusId, CensusMessage, CensusQuestion, CountedSession};
 
 const QUESTION_TAG: u8 = 77;
 const ANSWER_TAG: u8 = 78;

@@ -18,12 +18,12 @@ use std::sync::OnceLock;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Lsn, Map, Nanos, NodeId, Timestamp, mark};
 use phantom_groups::Replication;
+use phantom_leader::catalog::{Catalog, SYSTEM_SET};
+use phantom_leader::expired_outcomes;
 use phantom_lsm::{Batch, KeySpan, Keyspace, Span, Visibility};
 use phantom_mvcc::key::{DATA, RelationId, group_of_set};
 use phantom_mvcc::{Horizon, Reader, intents};
 use phantom_runtime::Pool;
-use phantom_txn::catalog::{Catalog, SYSTEM_SET};
-use phantom_txn::leader::expired_outcomes;
 
 use super::NodeCore;
 use super::barriers::Purpose;

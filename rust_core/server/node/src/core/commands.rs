@@ -6,18 +6,19 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Nanos, NodeId};
 use phantom_catalog::ClearedIndexes;
+use phantom_gateway::{Owner, Start};
 use phantom_groups::frame::{BadFrame, Section};
 use phantom_groups::link::STREAM_CONTROL;
 use phantom_groups::{Formation, Peers, Replication};
-use phantom_txn::gateway::{self, Owner, Start};
-use phantom_txn::leader::work::Work;
-use phantom_types::Account;
+use phantom_leader::answers;
+use phantom_leader::work::Work;
+use phantom_memory::Account;
+use phantom_session::SessionId;
 
 use super::NodeCore;
 use super::barriers::Purpose;
 use crate::control;
 use crate::front::Inbound;
-use crate::session::SessionId;
 
 impl NodeCore {
     // Peers.
@@ -170,7 +171,7 @@ impl NodeCore {
         let catalog_version = self.catalog.snapshot().version();
         let start = Start { catalog_version, ..Start::new(Owner::Control(token), group, work) };
         let now = self.clock.monotonic_ns();
-        self.front().send(now, gateway::Input::Start(start));
+        self.front().send(now, phantom_gateway::Input::Start(start));
     }
 
     /// Requests a read barrier in a group; the result arrives in `Effects::rows`.
@@ -215,7 +216,8 @@ impl NodeCore {
 
     /// The state of the search indexes of the local replicas, as an outcome in CBOR.
     pub fn search_indexes(&mut self) -> Vec<u8> {
-        self.indexes.status(&self.replication)
+        let indexes = self.indexes.status(&self.replication);
+        answers::encode_ok(|out| out.encode(&indexes).map(drop))
     }
 
     // Sessions.

@@ -2,9 +2,9 @@
 
 use phantom_base::{Histogram, Map, Nanos, SqlState};
 use phantom_groups::write_queue::WriteQueue;
+use phantom_leader::cbor::WRITES;
 use phantom_lsm::Stats;
 use phantom_raft::ElectionCause;
-use phantom_txn::cbor::WRITES;
 
 use super::NodeCore;
 use crate::control;

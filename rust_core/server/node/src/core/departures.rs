@@ -6,10 +6,10 @@
 //! The control plane chooses its length, tries again, and decides when to stop waiting.
 
 use phantom_base::{GroupId, Nanos, NodeId, mark};
-use phantom_txn::leader::Input;
+use phantom_leader::Input;
+use phantom_leader::answers::encode_bool;
 
 use super::NodeCore;
-use crate::control::encode_bool;
 
 /// A transfer that waits for open transactions.
 pub struct Departure {

@@ -3,21 +3,21 @@
 use phantom_base::read_gate::KeyTable;
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Clock, Error, GroupId, Nanos, Term, Timestamp, mark, sqlstate};
+use phantom_gateway::cluster::ClusterView;
+use phantom_gateway::front::FrontId;
+use phantom_gateway::{Effect, Owner};
 use phantom_groups::Replication;
 use phantom_groups::frame::Section;
+use phantom_leader::catalog::Catalog;
+use phantom_leader::wire::envelope;
+use phantom_leader::{Input, KEY_SLOTS, LeaseReads, Shared};
 use phantom_runtime::Runtime;
-use phantom_txn::catalog::Catalog;
-use phantom_txn::cluster::ClusterView;
-use phantom_txn::front::FrontId;
-use phantom_txn::gateway::wire::envelope;
-use phantom_txn::gateway::{Effect, Owner};
-use phantom_txn::leader::{Input, KEY_SLOTS, LeaseReads, Shared};
+use phantom_session::{Directory, Logins, Sessions};
 
 use super::threads::SessionThreads;
 use super::{NodeCore, Purpose};
 use crate::control::NodeSettings;
 use crate::front::{Counts, Front, FrontState, Host, Inbound, Mailboxes, Outbound, ThreadFront};
-use crate::session::{Directory, Logins, Sessions};
 
 /// A gate is renewed once less than this remains of it, in milliseconds.
 const RENEW_WITHIN_MS: u64 = 100;

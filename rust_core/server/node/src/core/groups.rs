@@ -21,12 +21,12 @@ use phantom_base::{Error, GroupId, LogIndex, NodeId, ReplicaId, Term, sqlstate};
 use phantom_groups::frame::Section;
 use phantom_groups::link::STREAM_BULK;
 use phantom_groups::{Refused, SnapshotReply, SnapshotRequest};
+use phantom_leader::answers::{encode_bool, encode_failed, encode_ok};
+use phantom_leader::catalog::Placement;
+use phantom_leader::cbor::Read;
 use phantom_raft::{Member, Members, Position, Step};
-use phantom_txn::catalog::Placement;
-use phantom_txn::cbor::Read;
 
 use super::{NodeCore, answer};
-use crate::control::{encode_bool, encode_failed, encode_ok};
 
 enum Command<'a> {
     ChangeMembers(GroupId, LogIndex, Step, NodeId),

@@ -48,19 +48,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use phantom_base::{Clock, Error, GroupId, Nanos, Random, SecureRandom, SeededRandom};
+use phantom_distsql::ReferenceReads;
+use phantom_gateway::Parts;
 use phantom_groups::{Both, Observer, Replication};
+use phantom_indexer::{Indexes, VectorIndexes};
+use phantom_leader::admission::HeavyQueue;
+use phantom_leader::catalog::Catalog;
+use phantom_leader::commit_records::Records;
+use phantom_leader::intent_records::RecordWatcher;
+use phantom_leader::{Commits, Input, Shared, answers, intent_records};
+use phantom_memory::{Account, QueryMemory};
 use phantom_mvcc::Horizon;
 use phantom_runtime::real::trim;
 use phantom_runtime::{Mailbox, Pool, Runtime};
-use phantom_txn::admission::HeavyQueue;
-use phantom_txn::catalog::Catalog;
-use phantom_txn::commit_records::Records;
-use phantom_txn::distsql::ReferenceReads;
-use phantom_txn::gateway::{self, Parts};
-use phantom_txn::indexes::{self, Indexes, VectorIndexes};
-use phantom_txn::intent_records::{self, RecordWatcher};
-use phantom_txn::leader::{Commits, Input, Shared};
-use phantom_types::{Account, QueryMemory};
+use phantom_session::{BuildWait, Directory};
 use phantom_vfs::{Pending, Vfs, WatchedFs};
 
 use self::barriers::{ASK_AGAIN_NS, OwnBarriers, Purpose};
@@ -74,7 +75,6 @@ pub use crate::effects::Effects;
 use crate::effects::{ROUNDS_MAX, WHOLE_TURN_NS};
 use crate::front::{FrontState, Inbound, Outbound, ThreadFront};
 use crate::leaders::Leaders;
-use crate::session::{BuildWait, Directory};
 
 /// The limit on the values that a query computes at once, and on the rows that it holds back.
 const QUERY_VALUES_BYTES: usize = 256 << 20;
@@ -162,7 +162,7 @@ struct AppliedState {
     horizon: Arc<Horizon>,
     commits: Arc<Commits>,
     parts: Records,
-    watcher: indexes::Watcher,
+    watcher: phantom_indexer::Watcher,
 }
 
 impl AppliedState {
@@ -378,7 +378,7 @@ impl NodeCore {
     fn upper_half(&mut self) -> (Nanos, bool, Option<Nanos>) {
         // Advance the timers, and perform the effects that are due.
         let now = self.clock.monotonic_ns();
-        self.front().send(now, gateway::Input::Time);
+        self.front().send(now, phantom_gateway::Input::Time);
         self.leaders.look_at_time(&mut self.replication, now);
         self.poll_admissions(now);
         self.poll_shard_work(now);
@@ -397,7 +397,12 @@ impl NodeCore {
         moved |= self.perform_effects(now);
         self.poll_shard_work(now);
         self.report_shard_work(now);
-        self.indexes.poll(&self.replication, now, &mut self.pending.rows);
+        let mut searches = Vec::new();
+        self.indexes.poll(&self.replication, now, &mut searches);
+        self.pending.rows.extend(searches.into_iter().map(|(token, result)| match result {
+            Ok(hits) => (token, answers::encode_bytes(&hits)),
+            Err(error) => (token, answers::encode_failed(&error)),
+        }));
         moved |= self.poll_vectors(now);
         self.hurry_catalog();
         let pause_ends = self.poll_departures(now);
@@ -445,8 +450,8 @@ impl NodeCore {
             match purpose {
                 Purpose::Control(token) => {
                     let outcome = match result {
-                        Ok(()) => control::encode_ok(|out| out.bool(true).map(|_| ())),
-                        Err(error) => control::encode_failed(&error),
+                        Ok(()) => answers::encode_ok(|out| out.bool(true).map(|_| ())),
+                        Err(error) => answers::encode_failed(&error),
                     };
                     self.pending.rows.push((token, outcome));
                 }

@@ -5,8 +5,9 @@
 //! barrier per bound, and no data.
 
 use phantom_base::{GroupId, Map, Nanos, Term, mark, mutant};
-use phantom_txn::leader::work::Staleness;
-use phantom_txn::leader::{Input, Refusal, RequestId};
+use phantom_leader::work::Staleness;
+use phantom_leader::{Input, Refusal};
+use phantom_mvcc::RequestId;
 
 use super::NodeCore;
 use super::barriers::Purpose;

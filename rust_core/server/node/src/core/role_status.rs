@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use phantom_base::{GroupId, NodeId};
+use phantom_session::health::{Profile, RoleStatus};
 
 use super::NodeCore;
-use crate::health::{Profile, RoleStatus};
 
 impl NodeCore {
     /// The node's current role status.

@@ -11,7 +11,7 @@ use std::{fmt, io};
 use phantom_base::sync::{Arc, AtomicU64, Ordering};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_lsm::disk_reserve;
-use phantom_types::{SpillFile, SpillFiles};
+use phantom_memory::{SpillFile, SpillFiles};
 use phantom_vfs::{File, FileClass, Vfs, read_exact_at, write_all_at};
 
 /// The bytes that are spilled between two checks of the free space.

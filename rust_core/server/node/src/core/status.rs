@@ -7,8 +7,8 @@
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{GroupId, Map, Nanos, Set, Timestamp};
 use phantom_groups::Status;
+use phantom_leader::cbor::WRITES;
 use phantom_raft::Event;
-use phantom_txn::cbor::WRITES;
 
 use super::NodeCore;
 use crate::control;

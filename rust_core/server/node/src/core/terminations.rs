@@ -10,11 +10,11 @@
 
 use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
-use phantom_txn::cbor::WRITES;
+use phantom_leader::cbor::WRITES;
+use phantom_session::{TerminationCall, TerminationMessage, TerminationOutcome, node_part};
 
 use super::NodeCore;
 use super::cancels::owner_of_pids;
-use crate::session::{TerminationCall, TerminationMessage, TerminationOutcome, node_part};
 
 const TAG: u8 = 76;
 

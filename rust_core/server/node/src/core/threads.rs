@@ -9,11 +9,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Map, Nanos, NodeId, mutant};
+use phantom_gateway::cluster::ClusterView;
 use phantom_groups::Replication;
-use phantom_txn::cluster::ClusterView;
+use phantom_session::health::Profile;
 
 use crate::front::{Counts, Inbound, Mailboxes, Outbound, WATCH_EVERY_NS, Watch};
-use crate::health::Profile;
 
 /// The interval at which the view is renewed while nobody waits for a change of it.
 const VIEW_EVERY_NS: Nanos = 100_000_000;

@@ -1,10 +1,10 @@
 //! The calls with which connections open, feed and close their sessions.
 
 use phantom_base::{Error, Random};
-use phantom_wire::pg::{Admission, Identity, PgSession};
+use phantom_session::pg::{Admission, Identity, PgSession};
+use phantom_session::{Protocol, SessionEvent, SessionId, SessionOut, awaits_releases};
 
 use super::Front;
-use crate::session::{Protocol, SessionEvent, SessionId, SessionOut, awaits_releases};
 
 impl Front<'_> {
     /// Opens a session of the given protocol for a client at address `from`.

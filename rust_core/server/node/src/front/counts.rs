@@ -1,7 +1,8 @@
 //! The counters of fronts, which add up to those of their node.
 
+use phantom_session::health::Tally;
+
 use super::FrontState;
-use crate::health::Tally;
 
 const COUNTERS: usize = 18;
 

@@ -8,21 +8,20 @@
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Random, Timestamp};
 use phantom_catalog::{CatalogSnapshot, POSTGRES, Table, Term, layout_of};
+use phantom_leader::{ReadClock, whole_key_of};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::group_of_set;
 use phantom_mvcc::{Reader, Row};
 use phantom_pg_catalog::catalog_view;
 use phantom_raft::BarrierOutcome;
-use phantom_statement::needs::Extent;
-use phantom_statement::needs::{self, Need};
-use phantom_txn::leader::{ReadClock, whole_key_of};
+use phantom_session::caller::{CallOutcome, Caller, Parameter};
+use phantom_session::resp::{Binding, Entry, Mode, Store};
+use phantom_session::{Recipient, SessionId};
+use phantom_statement::needs::{self, Extent, Need};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, Right, TypeId, codec};
-use phantom_wire::caller::{CallOutcome, Caller, Parameter};
-use phantom_wire::resp::{Binding, Entry, Mode, Store};
 
 use super::{Front, Host};
-use crate::session::{Recipient, SessionId};
 
 /// The first columns of a table of keys.
 const COLUMNS: [(&str, TypeId); 4] = [

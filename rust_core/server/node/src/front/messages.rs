@@ -4,17 +4,15 @@ use phantom_base::read_gate::Gate;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, NodeId};
 use phantom_groups::frame::Section;
-use phantom_txn::gateway;
-use phantom_txn::leader::work::{FlowId, Reply};
-use phantom_wire::pg::{Identity, Notified};
-
-use crate::health::Profile;
-use crate::session::{BuildWait, CatalogWait, CensusMessage, SessionId, TerminationMessage};
+use phantom_leader::work::{FlowId, Reply};
+use phantom_session::health::Profile;
+use phantom_session::pg::{Identity, Notified};
+use phantom_session::{BuildWait, CatalogWait, CensusMessage, SessionId, TerminationMessage};
 
 /// A message for the core.
 pub enum Outbound {
     /// A request for a leader, or a result for an owner in the core.
-    Gateway(gateway::Effect),
+    Gateway(phantom_gateway::Effect),
     /// A message about a fragment, for a peer.
     Fragment(NodeId, Section, Vec<u8>),
     /// A clock round for all peers.

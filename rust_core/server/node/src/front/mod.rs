@@ -21,14 +21,16 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, GroupId, Nanos, SecureRandom};
+use phantom_distsql::{RemoteReads, Resources, Spans};
+use phantom_gateway::Gateway;
+use phantom_gateway::cluster::{Cluster, ClusterView};
+use phantom_gateway::commit::Commits;
+use phantom_gateway::front::FrontId;
 use phantom_groups::Replication;
+use phantom_leader::{LeaseReads, Shared};
 use phantom_runtime::Runtime;
-use phantom_txn::cluster::{Cluster, ClusterView};
-use phantom_txn::commit::Commits;
-use phantom_txn::distsql::{RemoteReads, Resources, Spans};
-use phantom_txn::front::FrontId;
-use phantom_txn::gateway::Gateway;
-use phantom_txn::leader::{LeaseReads, Shared};
+use phantom_session::health::EPOCH_US;
+use phantom_session::{Sessions, TxnServices};
 
 pub(crate) use self::counts::Counts;
 pub use self::keys::{KeyAccess, KeyStore};
@@ -36,9 +38,7 @@ pub(crate) use self::messages::{Inbound, Outbound, Watch};
 pub use self::thread::ThreadFront;
 pub(crate) use self::thread::{Mailboxes, WATCH_EVERY_NS};
 pub(crate) use self::turn::Step;
-use crate::health::EPOCH_US;
 use crate::leaders::Leaders;
-use crate::session::{Sessions, TxnServices};
 
 /// How long the core's front may cache whether this node is the primary. Statements arrive a hundred
 /// times as often.
@@ -60,7 +60,7 @@ pub(crate) struct FrontState {
     pub is_standby: bool,
     /// The reads that were answered without the core.
     lease_reads: u64,
-    lease_queries: phantom_txn::leader::QueryCounts,
+    lease_queries: phantom_leader::QueryCounts,
 }
 
 impl FrontState {
@@ -87,7 +87,7 @@ impl FrontState {
             role_until: 0,
             is_standby: false,
             lease_reads: 0,
-            lease_queries: phantom_txn::leader::QueryCounts::default(),
+            lease_queries: phantom_leader::QueryCounts::default(),
         }
     }
 

@@ -2,11 +2,11 @@
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Nanos, Timestamp};
+use phantom_gateway::cluster::{Cluster, ClusterView};
+use phantom_gateway::{Effect, Input};
+use phantom_leader::LeaseReads;
+use phantom_leader::work::{Fragment, Reply, Rows, ToLeader};
 use phantom_runtime::{Mailbox, Runtime};
-use phantom_txn::cluster::{Cluster, ClusterView};
-use phantom_txn::gateway::{Effect, Input};
-use phantom_txn::leader::LeaseReads;
-use phantom_txn::leader::work::{Fragment, Reply, Rows, ToLeader};
 
 use super::{Counts, Front, FrontState, Host, Inbound, Outbound, Step, Watch};
 use crate::effects::{Effects, ROUNDS_MAX, WHOLE_TURN_NS};

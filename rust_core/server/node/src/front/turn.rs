@@ -1,12 +1,12 @@
 //! The steps of a front's turn, which are the same on every thread.
 
 use phantom_base::Nanos;
-use phantom_txn::gateway::{self, FlowEvent, Owner};
+use phantom_gateway::{FlowEvent, Owner};
+use phantom_session::{on_locks_released, serve_disconnected};
 
 use super::{Front, FrontState, Host, Inbound, Outbound};
 use crate::control;
 use crate::effects::Effects;
-use crate::session::{on_locks_released, serve_disconnected};
 
 /// The result of `Front::step`.
 #[expect(clippy::large_enum_variant, reason = "it is returned, and never stored")]
@@ -16,7 +16,7 @@ pub enum Step {
     /// The front has handled something by itself.
     Moved,
     /// The core must perform an effect.
-    Core(gateway::Effect),
+    Core(phantom_gateway::Effect),
 }
 
 impl Front<'_> {
@@ -25,7 +25,7 @@ impl Front<'_> {
     pub(crate) fn step(&mut self, now: Nanos) -> Step {
         let FrontState { gateway, spans, commits, resources, .. } = &mut *self.state;
         let (owner, event) = match gateway.next_effect() {
-            Some(gateway::Effect::Notify(owner, event)) => (owner, event),
+            Some(phantom_gateway::Effect::Notify(owner, event)) => (owner, event),
             Some(effect) => return Step::Core(effect),
             None => match spans.next_result().or_else(|| commits.next_answer()) {
                 Some(result) => result,
@@ -53,14 +53,14 @@ impl Front<'_> {
             Owner::Span(job, group) => spans.answered(job, group, event),
             Owner::Peer(peer, task) => spans.reply_to_peer(peer, task, event),
             Owner::Commit(number, group) => {
-                let context = gateway::Context { leaders: self.host.cluster(), now };
+                let context = phantom_gateway::Context { leaders: self.host.cluster(), now };
                 commits.reply((number, group), event, gateway, context);
             }
             Owner::Remote(run, request) => {
                 remote_reads.answered((run, request), event, &resources.runtime);
             }
             Owner::References | Owner::Control(_) => {
-                return Step::Core(gateway::Effect::Notify(owner, event));
+                return Step::Core(phantom_gateway::Effect::Notify(owner, event));
             }
         }
         Step::Moved
@@ -68,17 +68,19 @@ impl Front<'_> {
 
     /// Passes an input to the gateway.
     #[inline]
-    pub(crate) fn send(&mut self, now: Nanos, input: gateway::Input) {
-        self.state.gateway.step(input, gateway::Context { leaders: self.host.cluster(), now });
+    pub(crate) fn send(&mut self, now: Nanos, input: phantom_gateway::Input) {
+        self.state
+            .gateway
+            .step(input, phantom_gateway::Context { leaders: self.host.cluster(), now });
     }
 
     /// Handles a message of the core.
     pub(crate) fn receive(&mut self, now: Nanos, message: Inbound) {
         let FrontState { sessions, gateway, spans, commits, outbox, .. } = &mut *self.state;
-        let context = gateway::Context { leaders: self.host.cluster(), now };
+        let context = phantom_gateway::Context { leaders: self.host.cluster(), now };
         match message {
             Inbound::Reply(from, flow, reply) => {
-                gateway.step(gateway::Input::Reply(from, flow, reply), context);
+                gateway.step(phantom_gateway::Input::Reply(from, flow, reply), context);
             }
             Inbound::FragmentReply(peer, message) => {
                 if spans.on_fragment_reply(&message).is_err() {
@@ -87,7 +89,7 @@ impl Front<'_> {
             }
             Inbound::ClockAnswer(peer, round) => spans.clock_answered(peer, round),
             Inbound::PeerGone(peer) => {
-                gateway.step(gateway::Input::PeerGone(peer), context);
+                gateway.step(phantom_gateway::Input::PeerGone(peer), context);
                 spans.peer_gone(peer, gateway, context);
             }
             Inbound::CatalogIsNew(outcome) => {
@@ -122,7 +124,7 @@ impl Front<'_> {
     pub(crate) fn poll_jobs(&mut self, now: Nanos) {
         let FrontState { gateway, spans, commits, remote_reads, .. } = &mut *self.state;
         spans.poll(self.host.cluster(), now);
-        let context = gateway::Context { leaders: self.host.cluster(), now };
+        let context = phantom_gateway::Context { leaders: self.host.cluster(), now };
         commits.poll(gateway, context);
         remote_reads.poll(gateway, context);
     }

@@ -3,8 +3,8 @@
 use std::io;
 
 use phantom_base::{Error, Nanos, Severity, sqlstate};
-use phantom_node::session::{Protocol, SessionId};
-use phantom_wire::pg::Refusal;
+use phantom_protocol::pg::refusal::Refusal;
+use phantom_session::{Protocol, SessionId};
 
 use super::ending::Ending;
 use super::socket::Socket;
@@ -138,7 +138,7 @@ impl Client {
             front.feed_session(self.session, b"");
         } else {
             if self.phase == Phase::Starting {
-                let transport = phantom_node::Transport {
+                let transport = phantom_pg_catalog::Transport {
                     local_address: context.net.local_address(socket.id),
                     encryption: socket
                         .filter()

@@ -3,7 +3,7 @@
 //! A command whose target no longer exists is ignored.
 
 use phantom_base::{Error, Nanos};
-use phantom_node::control;
+use phantom_leader::answers;
 
 use super::ending::Ending;
 use super::greeting::framed;
@@ -82,9 +82,9 @@ impl Connections {
     fn execute_in_core(&mut self, command: Command) {
         let Some(core) = self.backend.core() else { return };
         let refused =
-            |token: u64, error: &Error| Event::Ended(token, control::encode_failed(error));
-        let answered = |token: u64, it: bool| Event::Ended(token, control::encode_bool(it));
-        let bytes = |token: u64, it: &[u8]| Event::Ended(token, control::encode_bytes(it));
+            |token: u64, error: &Error| Event::Ended(token, answers::encode_failed(error));
+        let answered = |token: u64, it: bool| Event::Ended(token, answers::encode_bool(it));
+        let bytes = |token: u64, it: &[u8]| Event::Ended(token, answers::encode_bytes(it));
         match command {
             Command::Resume(session, event, outcome) => {
                 core.resume_session(session, event, outcome);

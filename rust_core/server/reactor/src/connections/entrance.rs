@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::io;
 
 use phantom_base::{Error, Nanos};
-use phantom_node::session;
 
 use super::greeting::{Greeting, framed};
 use super::operators::Operator;
@@ -265,10 +264,10 @@ impl Connections {
         let (part, patience) = match kind {
             Kind::Peers => (Part::Greeting(Greeting::new(None)), handshake_ns),
             Kind::Operators => (Part::Operator(Box::default()), handshake_ns),
-            Kind::Clients => (Part::Arrived(session::Protocol::Pg), startup_ns),
+            Kind::Clients => (Part::Arrived(phantom_session::Protocol::Pg), startup_ns),
             Kind::Search => (Part::Operator(Box::new(Operator::for_search())), startup_ns),
             Kind::Resp => (Part::Resp(Box::default()), startup_ns),
-            Kind::Readers => (Part::Arrived(session::Protocol::PgRead), startup_ns),
+            Kind::Readers => (Part::Arrived(phantom_session::Protocol::PgRead), startup_ns),
         };
         socket.deadline = Some(now + patience);
         self.conns.put(id, Conn { socket, part, is_queued: false });

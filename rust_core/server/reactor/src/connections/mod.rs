@@ -57,14 +57,6 @@ mod turn;
 use std::collections::VecDeque;
 use std::io;
 
-use phantom_base::sync::Arc;
-use phantom_base::{Clock, Error, Map, Nanos, NodeId, Set, sqlstate};
-use phantom_node::core::{Effects, NodeCore};
-use phantom_node::session::{Protocol, SessionId};
-
-use crate::net::{ConnId, Net, Ready};
-use crate::slots::Slots;
-use crate::traffic::{Command, Event};
 use backend::Backend;
 use client::{Client, Refused};
 use distrust::RecentFailures;
@@ -74,11 +66,19 @@ pub use entrance::Kind;
 use greeting::Greeting;
 use link::{Links, Stream};
 use operators::{Board, Operator};
+use phantom_base::sync::Arc;
+use phantom_base::{Clock, Error, Map, Nanos, NodeId, Set, sqlstate};
+use phantom_node::core::{Effects, NodeCore};
+use phantom_session::{Protocol, SessionId};
 use resp::RespClient;
 pub use security::Security;
 use socket::Socket;
 use splice::Splice;
 pub use turn::{PhaseTimes, Turn};
+
+use crate::net::{ConnId, Net, Ready};
+use crate::slots::Slots;
+use crate::traffic::{Command, Event};
 
 /// How much of a socket is read at once, in bytes.
 const READ_BYTES: usize = 64 << 10;

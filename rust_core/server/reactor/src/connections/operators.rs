@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use phantom_base::Nanos;
 use phantom_node::core::NodeCore;
-use phantom_node::health::{Health, Profile};
-use phantom_wire::http::{CONTINUE, HttpSession, Parsed, Request, Response};
+use phantom_protocol::http::{CONTINUE, HttpSession, Parsed, Request, Response};
+use phantom_session::health::{Health, Profile};
 
 use super::ending::Ending;
 use super::socket::Socket;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use phantom_base::{Map, Nanos};
 use phantom_node::front::{Front, KeyAccess};
-use phantom_node::session::SessionId;
-use phantom_wire::resp::{Binding, RespSession, Shared, SlotId, Usage};
+use phantom_session::SessionId;
+use phantom_session::resp::{Binding, RespSession, Shared, SlotId, Usage};
 
 use super::ending::Ending;
 use super::socket::Socket;

@@ -11,7 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use phantom_base::{Error, Severity, sqlstate};
-use phantom_wire::pg::Admission;
+use phantom_session::pg::Admission;
 
 use super::entrance::Kind;
 use super::socket::Socket;

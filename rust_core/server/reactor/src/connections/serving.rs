@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use phantom_base::Nanos;
-use phantom_wire::http::Response;
+use phantom_protocol::http::Response;
 
 use super::ending::Ending;
 use super::{Conn, Connections, Part};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use phantom_base::Nanos;
 use phantom_node::front::ThreadFront;
 use phantom_runtime::{Mailbox, Runtime};
-use phantom_wire::resp::Binding;
+use phantom_session::resp::Binding;
 
 use super::backend::Backend;
 use super::{Connections, Ending, Kind, Security};

@@ -7,8 +7,8 @@
 use std::io;
 use std::time::Duration;
 
-use phantom_node::ClientCertificate;
-use phantom_wire::scram::EndPointHash;
+use phantom_pg_catalog::ClientCertificate;
+use phantom_protocol::scram::EndPointHash;
 use rustls::pki_types::CertificateDer;
 use x509_cert::certificate::CertificateInner;
 use x509_cert::der::Decode;

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use phantom_node::Encryption;
+use phantom_pg_catalog::Encryption;
 use rustls::{Connection, ConnectionCommon, SideData};
 
 use super::{Identity, bad, why};

@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 use phantom_base::Spawner;
 use phantom_base::sync::{Condvar, Mutex};
-use phantom_wire::resp::{Command, Mode};
+use phantom_protocol::resp::Command;
+use phantom_session::resp::Mode;
 use rustix::net::SendFlags;
 
 use super::encoding::encode;

@@ -5,8 +5,8 @@
 use std::convert::Infallible;
 
 use minicbor::Encoder;
-use phantom_wire::pg::Admission;
-use phantom_wire::resp::Binding;
+use phantom_session::pg::Admission;
+use phantom_session::resp::Binding;
 
 use super::{Event, Message, RespEvent};
 
@@ -49,7 +49,7 @@ fn write(message: &Message, out: &mut Out<'_>) -> Written {
     .map(drop)
 }
 
-fn write_commands(commands: &[phantom_wire::resp::Command], out: &mut Out<'_>) -> Written {
+fn write_commands(commands: &[phantom_protocol::resp::Command], out: &mut Out<'_>) -> Written {
     out.array(commands.len() as u64)?;
     for words in commands {
         out.array(words.len() as u64)?;

@@ -12,10 +12,10 @@ use std::sync::Arc;
 
 use phantom_base::{GroupId, Nanos, NodeId};
 use phantom_groups::Peers;
-use phantom_node::health::Profile;
-use phantom_node::session::SessionId;
-use phantom_wire::http::{Request, Response};
-use phantom_wire::pg::Admission;
+use phantom_protocol::http::{Request, Response};
+use phantom_session::SessionId;
+use phantom_session::health::Profile;
+use phantom_session::pg::Admission;
 
 pub use self::channel::{Channel, Message, read_frame, write_frame};
 pub use self::encoding::{binding_fields, trust_of};

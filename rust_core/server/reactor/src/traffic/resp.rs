@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use phantom_wire::pg::Admission;
-use phantom_wire::resp::{Binding, Command, Mode};
+use phantom_protocol::resp::Command;
+use phantom_session::pg::Admission;
+use phantom_session::resp::{Binding, Mode};
 
 use super::{Channel, Sharing};
 use crate::net::ConnId;

@@ -3,8 +3,9 @@
 //! The main process sets the rules (`phantomdb/server/node/serving/child.py`).
 
 use phantom_base::Set;
-use phantom_wire::http::Request;
-use phantom_wire::resp::{Command, key_id};
+use phantom_functions::builtins::cache::key_id;
+use phantom_protocol::http::Request;
+use phantom_protocol::resp::Command;
 
 use super::{Event, RespEvent};
 

@@ -2,11 +2,11 @@
 
 use phantom_base::{GroupId, Map, NodeId, Term, Timestamp};
 use phantom_node::core::NodeCore;
-use phantom_node::health::{Phase, Profile};
+use phantom_protocol::http::Response;
 use phantom_reactor::net::ConnId;
 use phantom_reactor::traffic::{Command, Event};
+use phantom_session::health::{Phase, Profile};
 use phantom_sim::{MS, Simulation};
-use phantom_wire::http::Response;
 
 use crate::client::Client;
 use crate::cluster::{ADMIN, Cluster, Plan};

@@ -3,8 +3,8 @@
 use pg_query::protobuf::CurrentOfExpr;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::built_in_routines::CURRENT_OF;
+use phantom_functions::catalog::TID_OF_KEY;
 use phantom_ir::bound::{Expr, Query, Target};
-use phantom_types::catalog::TID_OF_KEY;
 use phantom_types::codec::row::COLUMNS_MAX;
 use phantom_types::{Datum, TypeId};
 

@@ -6,16 +6,16 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Result, sqlstate};
 use phantom_catalog::{CatalogSnapshot, Table};
+use phantom_functions::catalog::{is_polymorphic, signature};
 use phantom_ir::bound::{Expr, ExprKind, SubqueryKind};
-use phantom_types::catalog::{is_polymorphic, signature};
+use phantom_statement::ResultColumn;
+use phantom_statement::described::{DescribedType, ParameterDomain};
 use phantom_types::{Datum, FIRST_USER_OID, TypeId, row_array};
 
 use super::Binder;
 use super::expr::array::{OF_ARRAYS, OF_ELEMENTS};
 use super::expr::domains::is_known;
 use super::stored::constants::is_stored;
-use phantom_statement::ResultColumn;
-use phantom_statement::described::{DescribedType, ParameterDomain};
 
 fn has_records(value: &Expr) -> bool {
     matches!(value.ty, TypeId::RECORD | TypeId::RECORD_ARRAY)

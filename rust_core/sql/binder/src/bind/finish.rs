@@ -4,7 +4,12 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
 use phantom_catalog::Table;
 use phantom_ir::bound::{Query, depth};
-use phantom_types::{EvalContext, Meter};
+use phantom_memory::Meter;
+use phantom_optimizer::simplify::{fold, forget_unnamed, simplify};
+use phantom_statement::partition_choice::Selection;
+use phantom_statement::schema::SchemaChange;
+use phantom_statement::{Body, Planned, Prepared, needs};
+use phantom_types::EvalContext;
 
 use super::expr::collation;
 use super::query::nearest_ranks::limit_ranked_rows;
@@ -14,12 +19,6 @@ use super::routines::{lazy_sets, subqueries};
 use super::scope::Range;
 use super::{Binder, Bound, BoundStatement, Context, access, literals, names, temporary};
 use crate::bind::stored::formulas;
-use phantom_simplify::fold;
-use phantom_simplify::{forget_unnamed, simplify};
-use phantom_statement::needs;
-use phantom_statement::partition_choice::Selection;
-use phantom_statement::schema::SchemaChange;
-use phantom_statement::{Body, Planned, Prepared};
 
 impl Binder<'_> {
     /// Completes a statement. Also returns its range table.

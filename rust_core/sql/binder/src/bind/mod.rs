@@ -44,25 +44,22 @@ pub mod view;
 
 use std::cell::RefCell;
 
+use dml::copy;
+pub use finish::prepare_partitions;
 pub use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_catalog::{CatalogSnapshot, Table, ViewTable};
 use phantom_ir::bound::{CursorLocks, Expr, ExprKind, Query, Relation};
-pub use phantom_parser::words;
-use phantom_types::{EvalContext, Meter, TypeId};
-
-use dml::copy;
-pub use finish::prepare_partitions;
-pub use phantom_parser::unsupported;
-pub use phantom_parser::{Piece, Splitter, split};
+use phantom_memory::Meter;
+pub use phantom_parser::{Piece, Splitter, split, unsupported, words};
 use phantom_settings::Settings;
 use phantom_statement::cluster_calls::ClusterCall;
 use phantom_statement::dependencies::Dependencies;
 use phantom_statement::described::ParameterDomain;
-use phantom_statement::needs;
 use phantom_statement::schema::{Exemptions, TableName};
-use phantom_statement::{Body, Declared, LiteralReading, Prepared, ResultColumn};
+use phantom_statement::{Body, Declared, LiteralReading, Prepared, ResultColumn, needs};
+use phantom_types::{EvalContext, TypeId};
 use query::cluster_calls;
 use query::level::QueryLevel;
 use query::with::{self, Named};

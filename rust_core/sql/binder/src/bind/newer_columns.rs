@@ -1,7 +1,7 @@
 //! The columns that PostgreSQL 16 and 17 have added to the system catalogs. They can be named, but `*` leaves them out.
 
+use phantom_functions::catalog::MEMBERSHIP_OPTION;
 use phantom_ir::bound::{Expr, Test};
-use phantom_types::catalog::MEMBERSHIP_OPTION;
 use phantom_types::{Datum, TypeId};
 
 use super::expr::not;

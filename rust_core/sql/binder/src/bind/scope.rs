@@ -10,8 +10,9 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{Collation, Table};
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind, ROW_KEY, TABLE_OID, Test};
-use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 /// A range table entry: a relation of the statement, under its alias or name.
 #[derive(Clone, Debug)]

@@ -6,13 +6,13 @@
 //! values.
 
 use phantom_ir::bound::{Expr, ExprKind, Query};
-use phantom_types::{Datum, EvalContext, Meter};
+use phantom_memory::Meter;
+use phantom_optimizer::simplify::{fold, simplify};
+use phantom_parser::Shape;
+use phantom_statement::{Body, Planned, Prepared};
+use phantom_types::{Datum, EvalContext};
 
 use super::{Context, prepare, prepare_partitions};
-use phantom_parser::Shape;
-use phantom_simplify::fold;
-use phantom_simplify::simplify;
-use phantom_statement::{Body, Planned, Prepared};
 
 /// Prepares a shape, and returns it with the text's literal values. `None` unless substituting them
 /// gives the same plan as `whole`, the bound original.

@@ -3,8 +3,8 @@
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::Table;
 use phantom_catalog::system::NO_COLOCATION;
+use phantom_functions::catalog::{CHECKED_TID, TID_OF_KEY};
 use phantom_ir::bound::{Expr, ExprKind, IS_UPDATED, Query};
-use phantom_types::catalog::{CHECKED_TID, TID_OF_KEY};
 use phantom_types::{Datum, TypeId};
 
 use super::Binder;

@@ -7,7 +7,8 @@ use std::fmt::Write as _;
 
 use phantom_types::codec::key::hash_encoded;
 
-use super::{CatalogSnapshot, FIRST_USER_OID, Table, UserType};
+use super::{CatalogSnapshot, Table, UserType};
+use phantom_types::FIRST_USER_OID;
 
 const OPENING: &str = "/* names ";
 const CLOSING: &str = " */ ";

@@ -5,8 +5,9 @@
 use std::sync::LazyLock;
 
 use phantom_base::sync::Arc;
+use phantom_functions::catalog;
 use phantom_types::TypeId;
-use phantom_types::catalog::{self, FunctionKind, Signature, builtin, postgres_overloads};
+use phantom_types::signature::{FunctionKind, Signature, builtin, postgres_overloads};
 
 use super::{
     Access, Declared, FIRST_USER_OID, Language, Mode, Parameter, Routine, RoutineHints, Trigger,
@@ -160,7 +161,7 @@ fn routine(signature: &Signature) -> Routine {
             ty => Declared::Scalar(ty),
         },
         returns_set: signature.kind == FunctionKind::Set,
-        volatility: if signature.volatility == catalog::Volatility::Volatile {
+        volatility: if signature.volatility == phantom_types::signature::Volatility::Volatile {
             Volatility::Volatile
         } else {
             Volatility::Stable

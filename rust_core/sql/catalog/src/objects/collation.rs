@@ -10,8 +10,8 @@ use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::Map;
 use phantom_base::sync::Mutex;
-use phantom_types::Ctype;
-use phantom_types::{COLLATOR_VERSION, Collator, FIRST_USER_OID, quoted};
+use phantom_text::collator::{Collator, VERSION as COLLATOR_VERSION};
+use phantom_types::{Ctype, FIRST_USER_OID, quoted};
 
 /// A collation. All but `Locale` sort by bytes, and differ only in case mapping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,12 +4,13 @@
 //! equal in the keys with `=` thus have adjacent entries, and form a *group*. Only rows of one group can conflict.
 //!
 //! If conflicting entries need not be adjacent, a hidden key before the first range sorts a group by the width of
-//! that range (`phantom_types::Extent`).
+//! that range (`phantom_functions::Extent`).
 
 use minicbor::decode::Error as DecodeError;
 use phantom_base::{Error, Result};
+use phantom_functions::catalog::operators_named;
 use phantom_types::TypeId;
-use phantom_types::catalog::{Operator, operators_named};
+use phantom_types::postgres::Operator;
 
 use super::{Index, InvertedKind, Table};
 

@@ -1,6 +1,6 @@
 //! One key of an index, and the order of its entries.
 
-use phantom_types::Collator;
+use phantom_text::collator::Collator;
 
 use super::{Collation, Index, Table};
 

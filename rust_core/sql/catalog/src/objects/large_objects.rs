@@ -4,7 +4,7 @@
 //! `built_in_routines`, which run statements on those tables.
 
 use phantom_base::sync::Arc;
-use phantom_types::catalog::{Signature, postgres_overloads};
+use phantom_types::signature::{Signature, postgres_overloads};
 
 use super::{CatalogSnapshot, Table, schema_shown};
 

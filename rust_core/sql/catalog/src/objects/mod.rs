@@ -39,9 +39,10 @@ pub use changed_settings::ChangedSettings;
 pub use check::REGCLASS_CAST;
 pub use codec::never_omitted;
 pub use collation::{Collation, Locale, UserCollation};
-pub use descriptor::{Column, ColumnDefault, Hint, Hnsw, Identity, KeyPrefixes, Table};
-pub use descriptor::{Inverted, InvertedKind, Method, NamedClass, StatisticsObject, class_refuses};
-pub use descriptor::{layout_of, types_in};
+pub use descriptor::{
+    Column, ColumnDefault, Hint, Hnsw, Identity, Inverted, InvertedKind, KeyPrefixes, Method,
+    NamedClass, StatisticsObject, Table, class_refuses, layout_of, types_in,
+};
 pub use distribution::{
     Distribution, FIRST_SHARD_SET, SHARD_COUNT_MAX, SHARD_ID_FACTOR, Sets, Shard, ShardMap,
     Sharding, Split, only_home,
@@ -49,13 +50,12 @@ pub use distribution::{
 pub use exclusion::{Exclusion, ExclusionOperator};
 pub use index_key::{IndexKey, PATTERN_CLASSES};
 pub use inheritance::Inheritance;
-pub use namespace::CATALOG_SET;
-pub use namespace::Namespace;
+pub use namespace::{CATALOG_SET, Namespace};
 pub use object::Object;
 pub use outdated::ClearedIndexes;
 pub use partition::{BoundValue, Partition, PartitionBound, Partitioning, Strategy};
-pub use phantom_types::FIRST_USER_OID;
-pub use phantom_types::catalog::Volatility;
+use phantom_types::FIRST_USER_OID;
+use phantom_types::signature::Volatility;
 pub use policy::{Policy, PolicyCondition, RowSecurity};
 pub use publication::Publication;
 pub use roles::access::{Access, Grant, PUBLIC_ROLE, rights_to};

@@ -7,7 +7,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 
 use super::system::numbers;
-use super::{CatalogSnapshot, FIRST_USER_OID, Hint, Table};
+use super::{CatalogSnapshot, Hint, Table};
+use phantom_types::FIRST_USER_OID;
 
 /// A set of tables whose changes replication slots can send.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -9,15 +9,13 @@ use minicbor::decode::Error as DecodeError;
 use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::Set;
-use phantom_types::catalog::Volatility;
+use phantom_types::signature::Volatility;
 use phantom_types::{Right, TypeId, quoted};
 
-use super::BoundName;
-use super::UserAggregate;
 use super::codec::never_omitted;
 use super::descriptor::{counted, skip, types_in};
 use super::namespace::CATALOG_SET;
-use super::{Access, CatalogSnapshot, Grant, PUBLIC_ROLE};
+use super::{Access, BoundName, CatalogSnapshot, Grant, PUBLIC_ROLE, UserAggregate};
 
 type Written = Result<(), EncodeError<Infallible>>;
 

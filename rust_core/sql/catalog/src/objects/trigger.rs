@@ -314,7 +314,7 @@ impl Table {
             .triggers
             .iter()
             .map(|trigger| trigger.function)
-            .filter(|it| *it >= super::FIRST_USER_OID);
+            .filter(|it| *it >= phantom_types::FIRST_USER_OID);
         let texts = self.stored_expressions().chain(self.stored_queries().map(|it| &*it.text));
         functions.chain(texts.flat_map(routines_in)).collect()
     }

@@ -4,12 +4,12 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DropStmt, ObjectType as O};
 use phantom_base::{Error, Result, Severity, sqlstate};
-use phantom_types::{TypeId, catalog};
-
 use phantom_binder::bind::access::check_usage;
 use phantom_binder::bind::expr::coerce::{Context, can_coerce};
 use phantom_binder::bind::{Binder, inner, objects, strings_of, unsupported, words};
+use phantom_functions::catalog;
 use phantom_statement::{Body, Utility};
+use phantom_types::TypeId;
 
 const INDEX_METHODS: [&str; 8] =
     ["btree", "hash", "gist", "gin", "spgist", "brin", "hnsw", "ivfflat"];
@@ -100,7 +100,7 @@ fn check_qualifier(binder: &Binder<'_>, names: &[&str]) -> Result<bool> {
 /// Whether the built-in objects of a kind have names like this one.
 fn is_built_in_name(kind: O, name: &str) -> bool {
     let is_language = |name| {
-        phantom_types::TextConfig::named(name)
+        phantom_text::config::Config::named(name)
             .err()
             .is_none_or(|it| it.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED)
     };

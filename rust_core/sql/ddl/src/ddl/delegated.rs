@@ -3,22 +3,23 @@
 //! Most need only a line in `describe`. The binder still resolves names that depend on the search path, reads
 //! values that depend on settings, and removes passwords.
 
-use pg_query::protobuf::PublicationObjSpecType as Listed;
-use pg_query::protobuf::{self, GrantTargetType, ObjectType, VariableSetKind};
+use pg_query::protobuf::{
+    self, GrantTargetType, ObjectType, PublicationObjSpecType as Listed, VariableSetKind,
+};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::{FIRST_USER_OID, Routine, Table};
-use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
-
-use super::like::is_composite_type;
-use super::routine::{Consulted, RoutineKind, lookup};
 use phantom_binder::bind::access::{check_owner, check_usage};
 use phantom_binder::bind::utility::setting_words;
 use phantom_binder::bind::{Binder, Node, inner, objects, string_of, strings_of, words};
+use phantom_catalog::{Routine, Table};
 use phantom_statement::Body;
 use phantom_statement::schema::{
     Delegated, Password, SchemaChange, Scope, SessionNames, TableName, message,
 };
+use phantom_types::{Datum, FIRST_USER_OID, NO_TYPMOD, TypeId, format};
+
+use super::like::is_composite_type;
+use super::routine::{Consulted, RoutineKind, lookup};
 
 /// The command tag and the scope of a statement, if it is delegated.
 fn describe(node: &Node) -> Option<(&'static str, Scope)> {

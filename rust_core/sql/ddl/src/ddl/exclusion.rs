@@ -1,21 +1,21 @@
 //! Binds EXCLUDE constraints, and the queries that validate them on a table's existing rows.
 
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self};
 use phantom_base::sync::Arc;
-
-use pg_query::protobuf::{self, node::Node};
 use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_binder::bind::stored::formulas::{EXPRESSIONS, PREDICATES, bound_formula};
+use phantom_binder::bind::stored::parsed;
+use phantom_binder::bind::{Binder, inner, strings_of};
 use phantom_catalog::{
     DeferrableKey, Deferral, Exclusion, ExclusionOperator, Index, InvertedKind, KeyExpression,
     Method, Table,
 };
 use phantom_ir::bound::IndexFormulas;
+use phantom_statement::schema::{Action, NewIndex, NewIndexKey, Step};
 use phantom_types::{TypeId, quoted};
 
 use super::{index, inherit, key};
-use phantom_binder::bind::stored::formulas::{EXPRESSIONS, PREDICATES, bound_formula};
-use phantom_binder::bind::stored::parsed;
-use phantom_binder::bind::{Binder, inner, strings_of};
-use phantom_statement::schema::{Action, NewIndex, NewIndexKey, Step};
 
 /// The index of a constraint.
 pub(super) fn index_of(
@@ -250,7 +250,7 @@ fn conflict_query(table: &Table, index: &NewIndex, exclusion: &Exclusion) -> Str
     if exclusion.has_width_class() {
         // Keep only the class of the hidden key.
         let hidden = &mut keys[exclusion.equal_keys()];
-        *hidden = format!("{hidden} >> {0} << {0}", phantom_types::Extent::BOUND_BITS);
+        *hidden = format!("{hidden} >> {0} << {0}", phantom_functions::Extent::BOUND_BITS);
     }
     let keys = keys.join(", ");
     let condition = index.condition.as_ref().map_or("true".into(), |it| it.text(table, false));

@@ -5,19 +5,19 @@ use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ObjectType};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::{Column, FIRST_USER_OID, Hint, Inheritance};
-use phantom_types::{TypeId, quoted};
-
-use super::table::{self, refuse_absent_options};
-use super::view;
-use crate::ddl::view::materialized;
 use phantom_binder::bind::access::check_named_tables;
 use phantom_binder::bind::query::nested::Selected;
 use phantom_binder::bind::scope::RangeColumn;
 use phantom_binder::bind::temporary::on_commit;
 use phantom_binder::bind::{Binder, inner, strings_of};
+use phantom_catalog::{Column, Hint, Inheritance};
 use phantom_statement::Body;
 use phantom_statement::schema::{CreateTable, SchemaChange, Step};
+use phantom_types::{FIRST_USER_OID, TypeId, quoted};
+
+use super::table::{self, refuse_absent_options};
+use super::view;
+use crate::ddl::view::materialized;
 
 /// CREATE TABLE .. AS.
 pub(crate) fn create_table_as(

@@ -2,12 +2,12 @@
 
 use pg_query::protobuf::{self, SortByDir, SortByNulls};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_binder::bind::{Binder, strings_of};
 use phantom_catalog::{InvertedKind as Kind, NamedClass, class_refuses};
+use phantom_functions::builtins::extensions::PG_TRGM_MARKER;
 use phantom_types::TypeId;
-use phantom_types::functions::extensions::PG_TRGM_MARKER;
 
 use crate::operator_classes::default_class_name;
-use phantom_binder::bind::{Binder, strings_of};
 
 fn lacks(kind: Kind, what: &str) -> Result<()> {
     let message = format!("access method \"{}\" does not support {what}", kind.name());

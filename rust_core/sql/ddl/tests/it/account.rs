@@ -2,7 +2,7 @@
 //! ends.
 
 use phantom_base::sqlstate;
-use phantom_types::Account;
+use phantom_memory::Account;
 
 use super::*;
 

@@ -3,9 +3,9 @@
 use phantom_base::{Error, Random, Result, SeededRandom, sqlstate};
 use phantom_binder::bind::Context;
 use phantom_catalog::{Index, IndexKey, Table};
-use phantom_executor::{Premises, bare};
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_ir::scalar::Scope;
+use phantom_optimizer::implied::{Premises, bare};
 use phantom_settings::Settings;
 use phantom_statement::Body;
 use phantom_statement::schema::SchemaChange;

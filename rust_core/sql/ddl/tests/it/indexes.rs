@@ -46,7 +46,7 @@ impl Database {
             eval: crate::eval(),
             defers: false,
             hidden_keys: Vec::new(),
-            memory: phantom_types::QueryMemory::alone(PLENTY),
+            memory: phantom_memory::QueryMemory::alone(PLENTY),
             known: Vec::new(),
             clock: None,
         };

@@ -23,9 +23,11 @@ use phantom_executor::{
     Fetch, Finished, Fragment, FragmentInput, RowSource, RowWrite, ScannedRow, Step, StepBudget,
     Storage, StoredRow, key_of,
 };
+use phantom_functions::catalog::default_format;
+use phantom_memory::QueryMemory;
 use phantom_settings::Settings;
 use phantom_statement::{Body, Planned};
-use phantom_types::{Datum, EvalContext, QueryMemory, SessionFormat, TypeId};
+use phantom_types::{Datum, EvalContext, TypeId};
 
 /// More memory than any test needs.
 const PLENTY: usize = 256 << 20;
@@ -41,10 +43,10 @@ fn eval() -> EvalContext {
     EvalContext {
         transaction_time: 0,
         statement_time: 0,
-        format: Arc::default(),
+        format: Arc::new(default_format()),
         database: "postgres".into(),
         server_version: "x".into(),
-        meter: phantom_types::Meter::default(),
+        meter: phantom_memory::Meter::default(),
         draws: phantom_types::VolatileState::default(),
     }
 }
@@ -294,7 +296,7 @@ fn shown(rows: &[Vec<Datum>]) -> String {
             return "null".to_owned();
         }
         let mut text = String::new();
-        phantom_types::format::write_text(value, &SessionFormat::default(), &mut text);
+        phantom_types::format::write_text(value, &default_format(), &mut text);
         text
     };
     let row = |row: &Vec<Datum>| row.iter().map(value).collect::<Vec<_>>().join("|");

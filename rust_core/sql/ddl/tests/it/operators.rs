@@ -394,7 +394,7 @@ fn memory_is_released_between_batches() {
 #[test]
 fn a_cancelled_fragment_ends_in_the_middle_of_a_kernel() {
     use phantom_base::sync::{Arc, AtomicBool, Ordering};
-    use phantom_types::{Meter, QueryMemory};
+    use phantom_memory::{Meter, QueryMemory};
 
     let database = shop();
     let flag = Arc::new(AtomicBool::new(false));

@@ -2,13 +2,14 @@
 
 use std::cmp::Ordering;
 
-use phantom_aggregates::{Groups, States};
 use phantom_base::Result;
 use phantom_catalog::layout_of;
+use phantom_functions::aggregates::{Groups, States};
+use phantom_functions::catalog::default_format;
 use phantom_ir::bound::{Aggregate, Expr, ExprKind, Grouping, JoinKind, JoinTree, Query, SortKey};
 use phantom_ir::scalar::{Columns, Scope};
 use phantom_statement::Planned;
-use phantom_types::{Column, Datum, Selection, SessionFormat};
+use phantom_types::{Column, Datum, Selection};
 
 use crate::{Database, eval};
 
@@ -168,8 +169,8 @@ fn groups(
 }
 
 fn aggregate(aggregate: &Aggregate, scope: Scope<'_>, rows: &[Joined]) -> Result<Datum> {
-    let row = phantom_aggregates::aggregate(aggregate.procedure).unwrap();
-    let mut states = States::new(row, aggregate.ty, phantom_aggregates::Phase::Whole);
+    let row = phantom_functions::aggregates::aggregate(aggregate.procedure).unwrap();
+    let mut states = States::new(row, aggregate.ty, phantom_functions::aggregates::Phase::Whole);
     states.grow(1);
     let mut seen: Vec<Vec<Datum>> = Vec::new();
     for row in rows {
@@ -193,7 +194,7 @@ fn aggregate(aggregate: &Aggregate, scope: Scope<'_>, rows: &[Joined]) -> Result
         })
         .collect();
     let all = Selection::All(seen.len());
-    states.accumulate(Groups::One(0), &columns, all, &SessionFormat::default())?;
+    states.accumulate(Groups::One(0), &columns, all, &default_format())?;
     states.finish(0)
 }
 

@@ -1,8 +1,9 @@
 //! Tests of statements that run in one go, by a kept plan.
 
 use phantom_executor::{FragmentInput, ShortResult, Storage};
+use phantom_memory::QueryMemory;
 use phantom_statement::Planned;
-use phantom_types::{Datum, QueryMemory};
+use phantom_types::Datum;
 
 use crate::{Database, PLENTY, eval, shop};
 

@@ -5,7 +5,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, mutant};
 use phantom_catalog::{Index, Table};
-use phantom_types::{EvalContext, QueryMemory};
+use phantom_memory::QueryMemory;
+use phantom_types::EvalContext;
 
 use super::sorter::Sorter;
 use super::{Fill, RowMapping, duplicated, part_of, split_part};

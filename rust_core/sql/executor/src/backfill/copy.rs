@@ -4,7 +4,8 @@
 use std::collections::VecDeque;
 
 use phantom_base::{Error, Result};
-use phantom_types::{EvalContext, QueryMemory};
+use phantom_memory::QueryMemory;
+use phantom_types::EvalContext;
 
 use super::{DrainStep, Fill, RowMapping, RunWriter, SortedEntries, SortedRun, position_of_set};
 use crate::entries::Indexes;

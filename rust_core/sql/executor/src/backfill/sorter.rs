@@ -11,7 +11,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use phantom_base::sorted::{SortedReader, SortedWriter};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_types::SpillFile;
+use phantom_memory::SpillFile;
 
 use crate::memory::{Memory, Reservation};
 use crate::spill::Block;

@@ -4,6 +4,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_catalog::equality::same_form;
 use phantom_ir::bound::{Cte, Derived, Expr, ExprKind, Nested, Query, Rows, SetOperation};
+use phantom_ir::program::{Shape, Source};
+use phantom_optimizer::plan::partition_arms;
 use phantom_types::{Batch, TypeId};
 
 use super::each::push_columns;
@@ -13,8 +15,6 @@ use super::{Builder, Built, Inputs};
 use crate::build::rerun::{Place, Recursive, RecursiveParts};
 use crate::op::{Append, Combine, CommonReader, CteRows, Distinct, GatheredRows, ValueRows};
 use crate::operator::Operator;
-use crate::plan::partition_arms;
-use crate::program::{Shape, Source};
 
 impl Builder<'_> {
     /// The inputs of the query, extended by the queries of its WITH.

@@ -2,9 +2,12 @@
 
 use phantom_base::{Error, Result, Set};
 use phantom_catalog::equality::same_form;
+use phantom_functions::catalog;
+use phantom_functions::catalog::ResolvedTypes;
 use phantom_ir::bound::{Derived, Expr, FIRST_SESSION_CALL, Query, Rows, SetCall};
+use phantom_ir::program::{Shape, Source};
+use phantom_optimizer::plan::Plan;
 use phantom_types::TypeId;
-use phantom_types::catalog::{self, ResolvedTypes};
 
 use super::derived::parameterized;
 use super::lock::{exported_by, identity_type};
@@ -12,8 +15,6 @@ use super::{Builder, Built};
 use crate::build::rerun::{LateralCall, LateralJoin, LateralParts, LateralSource, SetFunction};
 use crate::memory::Memory;
 use crate::op::{OneRow, RowByRow};
-use crate::plan::Plan;
-use crate::program::{Shape, Source};
 
 impl Builder<'_> {
     /// Builds a lateral join: each input row with the rows that are produced for it.

@@ -5,11 +5,11 @@ use std::sync::OnceLock;
 use phantom_base::Set;
 use phantom_base::sync::{Arc, AtomicU32, Mutex};
 use phantom_ir::bound::Query;
+use phantom_ir::program::Source;
+use phantom_optimizer::plan::kept::{GenericPlan, Stop};
 
 use super::{Builder, Built};
 use crate::op::Loops;
-use crate::plan::kept::{GenericPlan, Stop};
-use crate::program::Source;
 
 /// The limit on a statement's plans of subqueries.
 const NESTED_MAX: usize = 16;

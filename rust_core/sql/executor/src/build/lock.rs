@@ -11,13 +11,13 @@ use phantom_catalog::equality::is_equality;
 use phantom_ir::bound::{
     CursorLocks, Derived, Expr, ExprKind, Query, RowLock, SubqueryKind, WaitPolicy,
 };
+use phantom_ir::program::{Program, Shape, Source};
 use phantom_types::{Datum, TypeId};
 
 use super::pipeline::one_by_one;
 use super::{Builder, Built, Inputs};
 use crate::op::{FetchParts, FetchRows, LockRows, LockedColumns, RowByRow, SkipLocked};
 use crate::operator::Operator;
-use crate::program::{Program, Shape, Source};
 
 /// The identity columns that a subquery exports for the locks of the queries around it.
 pub(super) fn exported_by(derived: &Derived, needed: &Set<Source>) -> Vec<Source> {

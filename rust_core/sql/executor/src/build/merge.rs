@@ -3,12 +3,12 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
 use phantom_ir::bound::{Command, Cte, Derived, Expr, Query};
+use phantom_ir::program::{Program, Shape, Source};
 use phantom_types::TypeId;
 
 use super::each::push_columns;
 use super::{Builder, Built, Inputs};
 use crate::op::{ActionRows, Merge, MergeParts, Project, WithJoinedRow};
-use crate::program::{Program, Shape, Source};
 use crate::statement_writes::EarlierWrites;
 
 /// The rows of the join, as its actions read them: its columns, then the key and version of the target's row.

@@ -22,34 +22,35 @@ mod write;
 use std::sync::Weak;
 
 pub(crate) use derived::parameterized;
-use phantom_aggregates::{Phase, States};
+use lock::identity_type;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_catalog::Table;
 use phantom_catalog::equality::same_form;
 use phantom_catalog::statistics::Known;
+use phantom_functions::aggregates::{Phase, States};
+use phantom_functions::catalog::ResolvedTypes;
 use phantom_ir::bound::{
     Aggregate, Expr, ExprKind, Grouping, IndexFormulas, Query, SessionCalls, SortKey, Window,
 };
-use phantom_types::catalog::ResolvedTypes;
-use phantom_types::{Batch, Column, Datum, EvalContext, QueryMemory, TypeId};
+use phantom_ir::program::{Compiler, Failures, Program, Shape, Source};
+use phantom_memory::QueryMemory;
+use phantom_optimizer::estimate::Estimator;
+use phantom_optimizer::path::RowGoal;
+use phantom_optimizer::plan::{Join, Plan, Role, RuntimeFilter, is_gate, plan};
+use phantom_types::{Batch, Column, Datum, EvalContext, TypeId};
+use rerun::Invariants;
 pub(crate) use subquery::query_of;
 
 use crate::brief::OnWorker;
-use crate::estimate::Estimator;
 use crate::op::{
     Aggregator, Append, Counts, CteRows, Distinct, Filter, FirstGroups, FirstRow, Gate,
     HashAggregate, HashJoin, IncrementalSort, JoinParts, Limit, LockedRows, LookupJoin, OneRow,
     Probe, Project, Side, Sort, TransientIndexes, Watch,
 };
 use crate::operator::Operator;
-use crate::path::RowGoal;
 use crate::pause::CallQueue;
-use crate::plan::{Join, Plan, Role, RuntimeFilter, is_gate, plan};
-use crate::program::{Compiler, Failures, Program, Shape, Source};
 use crate::statement_writes::EarlierWrites;
-use lock::identity_type;
-use rerun::Invariants;
 
 /// Makes the operators of one query.
 pub(crate) struct Builder<'a> {
@@ -532,7 +533,7 @@ impl Builder<'_> {
     fn aggregate(&self, aggregate: &Aggregate, shape: &Shape) -> Result<Aggregator> {
         let row = match (aggregate.phase, aggregate.arguments.as_slice()) {
             (Phase::Final, [Expr { ty: TypeId::BYTEA, .. }]) => {
-                let row = phantom_aggregates::aggregate(aggregate.procedure);
+                let row = phantom_functions::aggregates::aggregate(aggregate.procedure);
                 row.ok_or_else(|| Error::internal("final aggregate is unknown"))?
             }
             (Phase::Final, _) => {
@@ -547,7 +548,7 @@ impl Builder<'_> {
             Some(filter) => Some(self.compiler().condition(filter, shape)?),
         };
         let rounds = matches!(aggregate.ty, TypeId::FLOAT4 | TypeId::FLOAT8)
-            && aggregate.phase == phantom_aggregates::Phase::Whole;
+            && aggregate.phase == phantom_functions::aggregates::Phase::Whole;
         let sort = taken_order(aggregate, row.function.shows_order() || rounds);
         if sort.iter().any(|key| usize::from(key.target) >= operands.len()) {
             return Err(Error::internal("aggregate sort key is out of range"));
@@ -582,12 +583,12 @@ fn aggregate_row(
     procedure: u32,
     arguments: &[Expr],
     ty: TypeId,
-) -> Result<&'static phantom_aggregates::Aggregate> {
+) -> Result<&'static phantom_functions::aggregates::Aggregate> {
     let row = match arguments {
         [Expr { ty: TypeId::JSON, typmod, .. }] => {
-            phantom_aggregates::aggregate_for_typmod(procedure, *typmod)
+            phantom_functions::aggregates::aggregate_for_typmod(procedure, *typmod)
         }
-        _ => phantom_aggregates::aggregate(procedure),
+        _ => phantom_functions::aggregates::aggregate(procedure),
     };
     let row = row.filter(|row| {
         let takes =

@@ -6,9 +6,12 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
 use phantom_catalog::{PartitionBound, Table};
+use phantom_functions::catalog::PARTITION_MATCHES;
 use phantom_ir::bound::{Command, Derived, Expr, ExprKind, JoinTree, Query, SortKey, Target};
 use phantom_ir::partition_map::PartitionMap;
-use phantom_types::catalog::PARTITION_MATCHES;
+use phantom_ir::program::{Compiler, Source};
+use phantom_optimizer::path::RowGoal;
+use phantom_optimizer::plan::{Plan, column_of, key_column, partition_arms};
 use phantom_types::{EvalContext, TypeId};
 
 use super::lock::identity_in;
@@ -16,9 +19,6 @@ use super::rerun::Invariants;
 use super::{Builder, Inputs};
 use crate::op::{Append, MergeAppend, PartitionWriter, RowQueue};
 use crate::operator::{Operator, Progress, StepContext};
-use crate::path::RowGoal;
-use crate::plan::{Plan, column_of, key_column, partition_arms};
-use crate::program::{Compiler, Source};
 use crate::statement_writes::EarlierWrites;
 
 /// Whether the gate of a partition's query is false.

@@ -6,11 +6,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Result, Set};
-use phantom_catalog::Table;
+use phantom_catalog::{Event, Table};
 use phantom_ir::bound::{
-    Checked, Command, Event, Expr, ExprKind, LockStrength, PureTrigger, Query, RowLock, Test,
-    WaitPolicy,
+    Checked, Command, Expr, ExprKind, LockStrength, PureTrigger, Query, RowLock, Test, WaitPolicy,
 };
+use phantom_ir::program::{Program, Shape, Source};
 
 use super::{Builder, Built};
 use crate::op::{
@@ -18,7 +18,6 @@ use crate::op::{
     RowByRow, SkipChanged, TriggerParts,
 };
 use crate::operator::Operator;
-use crate::program::{Program, Shape, Source};
 
 /// The relation whose columns hold the new row.
 const NEW_ROW: u16 = u16::MAX;

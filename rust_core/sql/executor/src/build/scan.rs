@@ -5,6 +5,9 @@ use phantom_base::{Error, Result, Set};
 use phantom_catalog::Table;
 use phantom_catalog::equality::{is_equality, same_keys};
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_ir::program::{Compiler, Shape, Source};
+use phantom_optimizer::path::{Access, Finder, Presorted, RowGoal};
+use phantom_optimizer::plan::{RuntimeFilter, ScanPlan, column_of};
 use phantom_types::{Column, TypeId, codec};
 
 use super::rerun::LateScan;
@@ -14,9 +17,6 @@ use crate::op::{
     TransientScan,
 };
 use crate::operator::Operator;
-use crate::path::{Access, Finder, Presorted, RowGoal};
-use crate::plan::{RuntimeFilter, ScanPlan, column_of};
-use crate::program::{Compiler, Shape, Source};
 
 /// For a scan of which only the first rows are wanted: the receiver of their order, and whether any
 /// order will do.

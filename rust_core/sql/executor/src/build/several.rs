@@ -3,6 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
 use phantom_ir::bound::{Command, Cte, Expr, Query};
+use phantom_optimizer::plan::Role;
 use phantom_types::TypeId;
 
 use super::Builder;
@@ -11,7 +12,6 @@ use super::partitions::{PartitionWriters, is_ruled_out};
 use super::rerun::Invariants;
 use crate::op::{Part, PartitionedParts, PartitionedWrite, SeveralWrites, Watch};
 use crate::operator::Writer;
-use crate::plan::Role;
 use crate::statement_writes::EarlierWrites;
 
 impl Builder<'_> {

@@ -5,6 +5,7 @@ use phantom_base::{Error, Result};
 use phantom_ir::bound::{
     Branching, Expr, ExprKind, Nested, Query, Subquery, SubqueryKind, membership,
 };
+use phantom_ir::program::{Shape, Source};
 use phantom_types::{Datum, TypeId};
 
 use super::derived::parameterized;
@@ -12,7 +13,6 @@ use super::{Builder, Built};
 use crate::build::rerun::{Place, SubqueryColumn, SubqueryParts};
 use crate::op::{CallColumn, Guarded, MemberColumn, MemberSet, RowByRow, SubqueryValues};
 use crate::pause::CallQueue;
-use crate::program::{Shape, Source};
 
 impl Builder<'_> {
     /// Appends to the input one column for each subquery in `exprs`.

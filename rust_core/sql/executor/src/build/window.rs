@@ -1,17 +1,15 @@
 //! The operators of OVER: each window adds a column for each of its calls.
 
-use phantom_aggregates::{Phase, States};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::equality::same_form;
-use phantom_ir::bound::FrameMode;
-use phantom_ir::bound::{Expr, ExprKind, FrameEnd, SortKey, Window, WindowCall};
+use phantom_functions::aggregates::{Phase, States};
+use phantom_ir::bound::{Expr, ExprKind, FrameEnd, FrameMode, SortKey, Window, WindowCall};
+use phantom_ir::program::{Program, Shape, Source};
 use phantom_ir::window_functions::WINDOW_FUNCTIONS;
 use phantom_types::{Batch, TypeId};
 
 use super::{Builder, Built, aggregate_row, behind_filter};
-use crate::op::{Edge, INVALID_OFFSET};
-use crate::op::{Over, RowFrame, WindowComputation, WindowParts, WindowRows};
-use crate::program::{Program, Shape, Source};
+use crate::op::{Edge, INVALID_OFFSET, Over, RowFrame, WindowComputation, WindowParts, WindowRows};
 
 impl Builder<'_> {
     /// Appends the values of a window's calls to its input.
@@ -117,7 +115,7 @@ fn guarded_arguments(call: &WindowCall) -> Vec<Expr> {
 
 /// Resolves a window call, and checks its types.
 fn over(call: &WindowCall) -> Result<Over> {
-    if phantom_aggregates::aggregate(call.procedure).is_some() {
+    if phantom_functions::aggregates::aggregate(call.procedure).is_some() {
         let row = aggregate_row(call.procedure, &call.arguments, call.ty)?;
         return Ok(Over::Rows(States::new(row, call.ty, Phase::Whole)));
     }

@@ -4,9 +4,11 @@ use std::borrow::Cow;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
-use phantom_catalog::Table;
 use phantom_catalog::equality::same_form;
-use phantom_ir::bound::{Checked, Command, Event, Expr, ExprKind, Insert, Query, Upsert};
+use phantom_catalog::{Event, Table};
+use phantom_ir::bound::{Checked, Command, Expr, ExprKind, Insert, Query, Upsert};
+use phantom_ir::program::{Program, Shape, Source};
+use phantom_optimizer::plan::plan;
 use phantom_types::TypeId;
 
 use super::pipeline::{Pipeline, all_columns, over_relation};
@@ -20,8 +22,6 @@ use crate::op::{
 };
 use crate::operator::{Operator, Writer};
 use crate::parents::ConnectedTables;
-use crate::plan::plan;
-use crate::program::{Program, Shape, Source};
 use crate::statement_writes::EarlierWrites;
 
 /// A writer, and the shape of the rows that RETURNING reads.

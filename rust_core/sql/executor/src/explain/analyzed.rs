@@ -5,12 +5,12 @@ use phantom_base::{Clock, Nanos, Result};
 use phantom_catalog::Table;
 use phantom_catalog::statistics::Known;
 use phantom_ir::bound::{Analysis, AnalysisMode, Query};
+use phantom_optimizer::plan::Role;
 use phantom_types::{Batch, Column, Datum, EvalContext};
 
 use super::{Explainer, Step, Total};
 use crate::op::{Counts, Watch};
 use crate::operator::{Operator, Progress, StepContext};
-use crate::plan::Role;
 use crate::report::PlanReport;
 use crate::storage::Exchange;
 

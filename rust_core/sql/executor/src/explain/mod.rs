@@ -8,26 +8,27 @@ mod gather;
 mod scan;
 mod step;
 
+pub(crate) use analyzed::Analyzed;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_catalog::Table;
 use phantom_catalog::statistics::Known;
+use phantom_functions::aggregates::Phase;
 use phantom_ir::bound::{
-    Command, Derived, Expr, ExprKind, IndexFormulas, Insert, JoinKind, Nested, Phase, Query,
+    Command, Derived, Expr, ExprKind, IndexFormulas, Insert, JoinKind, Nested, Query,
     RelationNames, Rows, SetOperation, SortKey, SubqueryKind, shown,
 };
+use phantom_ir::program::Compiler;
+use phantom_optimizer::estimate::Estimator;
+use phantom_optimizer::path::RowGoal;
+use phantom_optimizer::plan::{Join, Plan, Role, plan};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
-
-use crate::build::{parameterized, query_of};
-use crate::estimate::Estimator;
-use crate::op::{Count, Counts};
-use crate::path::RowGoal;
-use crate::plan::{Join, Plan, Role, plan};
-use crate::program::Compiler;
-use crate::report::PlanReport;
-pub(crate) use analyzed::Analyzed;
 use scan::ScanStep;
 pub(crate) use step::{Step, Total};
+
+use crate::build::{parameterized, query_of};
+use crate::op::{Count, Counts};
+use crate::report::PlanReport;
 
 /// EXPLAIN without ANALYZE, for a statement that has no distributed plan.
 pub struct PlainExplain<'a> {
@@ -507,8 +508,8 @@ impl Explainer<'_> {
                     if of.phase == Phase::Final {
                         return arguments;
                     }
-                    let name =
-                        phantom_aggregates::aggregate(of.procedure).map_or("", |row| row.name);
+                    let name = phantom_functions::aggregates::aggregate(of.procedure)
+                        .map_or("", |row| row.name);
                     let arguments = if arguments.is_empty() { "*" } else { &arguments };
                     format!("{name}({}{arguments})", if of.distinct { "DISTINCT " } else { "" })
                 })

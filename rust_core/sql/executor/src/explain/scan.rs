@@ -3,12 +3,12 @@
 use phantom_base::Result;
 use phantom_catalog::{Index, Table};
 use phantom_ir::bound::{Expr, Query};
+use phantom_ir::program::Source;
+use phantom_optimizer::path::{Direction, Path, Ranges};
+use phantom_optimizer::plan::ScanPlan;
 
 use super::{Explainer, Step};
 use crate::op::Count;
-use crate::path::{Direction, Path, Ranges};
-use crate::plan::ScanPlan;
-use crate::program::Source;
 
 /// A scan with its table, and its measurements if it has run.
 pub(super) struct ScanStep<'a> {

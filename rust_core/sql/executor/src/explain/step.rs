@@ -1,9 +1,9 @@
 //! Formats the steps of a plan as text or JSON.
 
 use phantom_base::Nanos;
+use phantom_optimizer::estimate::Estimate;
 use phantom_types::quoted;
 
-use crate::estimate::Estimate;
 use crate::op::Count;
 use crate::report::{Placement, json, ms};
 

@@ -7,16 +7,16 @@
 //! Once the groups fill the memory, rows of other groups are partitioned into temporary files. After
 //! the groups have been returned, each partition is aggregated in the same way.
 
-use phantom_aggregates::{Groups, States};
 use phantom_base::Result;
+use phantom_functions::aggregates::{Groups, States};
 use phantom_ir::bound::SortKey;
+use phantom_ir::key_table::{KeyTable, repeats, row_key};
+use phantom_ir::program::Program;
 use phantom_types::{BATCH_ROWS, Batch, Column, Nulls, Selection, TypeId, Values};
 
 use super::ordered::OrderedRows;
-use crate::key_table::{KeyTable, repeats, row_key};
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, RewoundSource, StepContext};
-use crate::program::Program;
 use crate::row_store::value_bytes;
 use crate::spill::{Partitions, Run, SeenRows};
 

@@ -3,10 +3,10 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, Timestamp};
 use phantom_catalog::Table;
+use phantom_optimizer::path::{Direction, Place, Ranges, Span, leading};
 use phantom_types::{TypeId, codec};
 
 use crate::operator::StepContext;
-use crate::path::{Direction, Place, Ranges, Span, leading};
 use crate::storage::{RowSource, ScannedRow, Storage};
 
 /// The cost of opening a further span, in rows of the step's budget.

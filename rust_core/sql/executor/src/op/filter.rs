@@ -1,10 +1,10 @@
 //! Filter keeps the rows for which conditions are true, and Gate keeps all or none; Project computes columns.
 
 use phantom_base::Result;
+use phantom_ir::program::{LaterError, Program};
 use phantom_types::{Batch, Column};
 
 use crate::operator::{Operator, Progress, RewoundSource, StepContext};
-use crate::program::{LaterError, Program};
 
 /// WHERE above a join, and HAVING.
 pub(crate) struct Filter {

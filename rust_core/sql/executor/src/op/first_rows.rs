@@ -6,13 +6,13 @@
 use phantom_base::Result;
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_ir::bound::SortKey;
+use phantom_ir::program::Program;
+use phantom_optimizer::path::Presorted;
 use phantom_types::{Batch, Column, TypeId};
 
 use super::Sort;
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
-use crate::path::Presorted;
-use crate::program::Program;
 use crate::row_store::compare_across;
 
 fn slice(columns: &[Column], rows: std::ops::Range<usize>) -> Vec<Column> {

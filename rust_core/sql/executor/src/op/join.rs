@@ -18,15 +18,15 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_ir::bound::JoinKind;
+use phantom_ir::key_table::{KeyTable, row_key};
+use phantom_ir::program::{Program, can_defer, narrow};
+use phantom_optimizer::path::Presorted;
+use phantom_optimizer::plan::{FedKeys, RuntimeFilter};
 use phantom_types::{BATCH_ROWS, Batch, Column, Datum, TypeId};
 
 use super::{Append, SubqueryValues};
-use crate::key_table::{KeyTable, row_key};
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
-use crate::path::Presorted;
-use crate::plan::{FedKeys, RuntimeFilter};
-use crate::program::{Program, can_defer, narrow};
 use crate::row_store::RowStore;
 use crate::spill::{Partition, Partitions, Run};
 

@@ -7,13 +7,13 @@
 
 use phantom_base::Result;
 use phantom_base::sync::{Arc, JobMutex};
+use phantom_ir::program::Program;
+use phantom_optimizer::plan::RuntimeFilter;
 use phantom_types::Batch;
 
 use super::{HashJoin, JoinParts, OneRow};
 use crate::memory::Reservation;
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::plan::RuntimeFilter;
-use crate::program::Program;
 
 /// The operator of a lookup join.
 pub(crate) struct LookupJoin {

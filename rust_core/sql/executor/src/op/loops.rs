@@ -3,14 +3,14 @@
 use phantom_base::sync::{Arc, AtomicU32, Ordering};
 use phantom_base::{Error, Result};
 use phantom_ir::bound::{Expr, IndexFormulas, JoinKind};
+use phantom_ir::program::Source;
 use phantom_ir::scalar::{Columns, NoColumns, Scope};
+use phantom_optimizer::plan::kept::{GenericPlan, Loop};
 use phantom_types::codec::row::Row;
 use phantom_types::{Batch, Datum, EvalContext};
 
 use super::Cursor;
 use crate::operator::{Operator, Progress, RewoundSource, StepContext};
-use crate::plan::kept::{GenericPlan, Loop};
-use crate::program::Source;
 use crate::storage::{ScannedRow, Storage};
 
 /// The rows for which its batch has room at first.

@@ -2,9 +2,9 @@
 
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Clock, Map, Nanos, Result};
+use phantom_optimizer::plan::Role;
 
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::plan::Role;
 use crate::storage::Exchange;
 
 /// The measurements of an operator, over all its runs.

@@ -8,14 +8,14 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Result, Timestamp};
 use phantom_catalog::{Table, layout_of};
+use phantom_ir::program::{LaterError, Program};
+use phantom_optimizer::path::Ranges;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{BATCH_ROWS, Batch, Column, Nulls, TypeId, Values};
 
 use super::{Cursor, KeyFilter};
 use crate::memory::Reservation;
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::path::Ranges;
-use crate::program::{LaterError, Program};
 
 /// The size of raw rows at which a batch is decoded even if it is not full.
 const RAW_BYTES: usize = 1 << 20;

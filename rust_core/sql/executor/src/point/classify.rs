@@ -3,10 +3,11 @@
 use phantom_base::sync::Arc;
 use phantom_catalog::equality::{has_several_keys, is_equality};
 use phantom_catalog::{ForeignKey, Table, layout_of};
-use phantom_ir::bound::{Command, Expr, ExprKind, JoinTree, Query, WaitPolicy};
-use phantom_ir::bound::{IS_UPDATED, ROW_KEY};
+use phantom_functions::catalog::{LOCK_TOKEN, ROW_VERSION};
+use phantom_ir::bound::{
+    Command, Expr, ExprKind, IS_UPDATED, JoinTree, Query, ROW_KEY, WaitPolicy,
+};
 use phantom_types::TypeId;
-use phantom_types::catalog::{LOCK_TOKEN, ROW_VERSION};
 use phantom_types::codec::row::RowLayout;
 
 use super::{KEYS_MAX, Parent, PointPlan, ROWS_MAX};

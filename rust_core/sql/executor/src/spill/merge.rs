@@ -8,7 +8,8 @@ use std::collections::VecDeque;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_ir::bound::SortKey;
-use phantom_types::{BATCH_ROWS, Batch, Column, SpillFile, TypeId};
+use phantom_memory::SpillFile;
+use phantom_types::{BATCH_ROWS, Batch, Column, TypeId};
 
 use super::{BLOCK_BYTES, Run, RunWriter};
 use crate::memory::{Memory, Reservation};

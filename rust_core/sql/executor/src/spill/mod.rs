@@ -13,17 +13,17 @@ mod partitions;
 mod seen;
 mod spool;
 
-pub(crate) use merge::SortedRuns;
-pub(crate) use partitions::{Partition, Partitions};
-pub(crate) use seen::SeenRows;
-pub(crate) use spool::Spool;
-
 use std::collections::VecDeque;
 
+pub(crate) use merge::SortedRuns;
+pub(crate) use partitions::{Partition, Partitions};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_memory::SpillFile;
 use phantom_types::codec::columns;
-use phantom_types::{BATCH_ROWS, Batch, Column, SpillFile, TypeId};
+use phantom_types::{BATCH_ROWS, Batch, Column, TypeId};
+pub(crate) use seen::SeenRows;
+pub(crate) use spool::Spool;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::memory::Memory;

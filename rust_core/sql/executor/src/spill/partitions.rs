@@ -3,10 +3,10 @@
 //! A partition that still does not fit is split again, at the next *level*, by other hash bits.
 
 use phantom_base::Result;
+use phantom_ir::key_table::{hash_rows, mix};
 use phantom_types::{Batch, Column};
 
 use super::{BLOCK_BYTES, Run, RunWriter, types_of};
-use crate::key_table::{hash_rows, mix};
 use crate::memory::{Memory, Reservation};
 
 const COUNT: usize = 32;

@@ -4,10 +4,10 @@
 //! ended, each partition passes through an empty table in turn.
 
 use phantom_base::Result;
+use phantom_ir::key_table::{KeyTable, row_key};
 use phantom_types::{Batch, Column, Selection};
 
 use super::{Partitions, Run};
-use crate::key_table::{KeyTable, row_key};
 use crate::memory::{Memory, Reservation};
 use crate::operator::{Operator, Progress, StepContext};
 

@@ -8,8 +8,9 @@ use std::ops::Range;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result};
+use phantom_memory::SpillFile;
 use phantom_types::codec::columns;
-use phantom_types::{BATCH_ROWS, Batch, Column, Datum, SpillFile, TypeId};
+use phantom_types::{BATCH_ROWS, Batch, Column, Datum, TypeId};
 
 use super::{BLOCK_BYTES, Block, SortedRuns};
 use crate::memory::{Memory, Reservation};

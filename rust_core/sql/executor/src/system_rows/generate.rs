@@ -10,11 +10,11 @@ use phantom_base::{Map, Result, Set};
 use phantom_catalog::Table;
 use phantom_catalog::system::{self, Lookup, Relation, numbers};
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_ir::program::Compiler;
 use phantom_types::{CatalogKey, ColumnFilter, Datum, EncodedRows, RowRequest};
 
 use super::restrictions::{Restriction, Source};
 use crate::memory::{Memory, Reservation};
-use crate::program::Compiler;
 
 /// The most rows for which an expression is evaluated in order to restrict another scan.
 const COMPUTED_ROWS_MAX: usize = 500;

@@ -9,11 +9,11 @@ use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Timestamp};
 use phantom_catalog::{NO_COLOCATION, Table};
 use phantom_ir::bound::{LockStrength, Query};
+use phantom_ir::program::Compiler;
+use phantom_optimizer::path::Place;
 use phantom_types::EncodedRows;
 
 use crate::memory::Memory;
-use crate::path::Place;
-use crate::program::Compiler;
 use crate::storage::{
     Fetch, Neighbours, RowSource, ScannedRow, SinceView, Storage, StoredRow, VectorSearch,
 };

@@ -11,9 +11,8 @@ use phantom_base::sync::Arc;
 use phantom_catalog::equality::is_equality;
 use phantom_catalog::{NO_COLOCATION, Table};
 use phantom_ir::bound::{Expr, ExprKind, JoinKind, JoinTree, Outer, Query, Rows, SubqueryKind};
+use phantom_ir::program::Compiler;
 use phantom_types::{CatalogKey, Datum, TypeId};
-
-use crate::program::Compiler;
 
 /// The most expressions through which one value is traced to its sources.
 const TRACED_MAX: usize = 64;

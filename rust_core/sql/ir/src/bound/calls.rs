@@ -3,11 +3,12 @@
 //! Such a call is an `ExprKind::Call` or a `SetCall` with a number from `FIRST_SESSION_CALL` on. Its query runs at the
 //! gateway, and the executor pauses there until the session has the result.
 
-use phantom_types::catalog::{self, Volatility};
+use phantom_catalog::Event;
+use phantom_functions::catalog;
+use phantom_types::signature::Volatility;
 use phantom_types::{Datum, TypeId};
 
 use super::{Expr, ExprKind, Query, Rows, SetCall, SubqueryKind, Test};
-use phantom_catalog::Event;
 
 /// The lowest number of a session's call. Lower ones are the OIDs of built-in functions.
 pub const FIRST_SESSION_CALL: u32 = 1 << 31;

@@ -38,17 +38,14 @@ pub use nested::{
     Cte, DERIVED, Derived, Nested, Outer, Recursion, Rows, SetCall, SetOperation, Subquery,
     SubqueryKind,
 };
-pub use phantom_aggregates::Phase;
+use phantom_catalog::Collation;
+use phantom_functions::aggregates::Phase;
+use phantom_types::{Datum, TypeId};
 pub use pure::{Pure, PureOp, PureTrigger};
 pub use shown::{Names, is_call, shown};
 pub use survey::Survey;
 pub use vector_key::converted_vector;
 pub use window::{Exclusion, Frame, FrameEnd, FrameMode, Window, WindowCall};
-
-use phantom_types::{Datum, TypeId};
-
-use phantom_catalog::Collation;
-pub use phantom_catalog::Event;
 
 /// The most parameters that a statement can have: the protocol counts them in 16 bits.
 pub const PARAMETERS_MAX: usize = 65_535;
@@ -289,13 +286,16 @@ pub struct Aggregate {
 
 /// The OIDs of the aggregates whose result depends on the order of their input.
 pub fn listing_aggregates() -> impl Iterator<Item = u32> {
-    phantom_aggregates::AGGREGATES.iter().filter(|it| it.function.shows_order()).map(|it| it.oid)
+    phantom_functions::aggregates::AGGREGATES
+        .iter()
+        .filter(|it| it.function.shows_order())
+        .map(|it| it.oid)
 }
 
 /// The OIDs of `min` and `max`, which an index can answer with one row.
 pub fn extreme_aggregates() -> impl Iterator<Item = u32> {
-    use phantom_aggregates::Function::{Max, Min};
-    phantom_aggregates::AGGREGATES
+    use phantom_functions::aggregates::Function::{Max, Min};
+    phantom_functions::aggregates::AGGREGATES
         .iter()
         .filter(|it| matches!(it.function, Min | Max))
         .map(|it| it.oid)

@@ -3,10 +3,12 @@
 use std::sync::LazyLock;
 
 use phantom_base::{Set, SqlState};
-use phantom_types::catalog::{self, POLICY, REQUIRE};
+use phantom_catalog::Event;
+use phantom_functions::catalog;
+use phantom_functions::catalog::{POLICY, REQUIRE};
 use phantom_types::{Datum, TypeId};
 
-use super::{Checked, Event, Expr, ExprKind, Query};
+use super::{Checked, Expr, ExprKind, Query};
 
 /// Whether a function compares two scalars, and so never fails.
 fn is_comparison(procedure: u32) -> bool {

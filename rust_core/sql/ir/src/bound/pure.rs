@@ -3,9 +3,10 @@
 
 use phantom_base::SqlState;
 use phantom_base::sync::Arc;
-use phantom_types::catalog::Volatility;
+use phantom_catalog::Event;
+use phantom_types::signature::Volatility;
 
-use super::{Event, Expr};
+use super::Expr;
 
 /// The function OIDs under which a pure call is encoded, by volatility. The planner needs no more than that.
 const OIDS: [(Volatility, u32); 3] =

@@ -1,7 +1,8 @@
 //! Finds the release level that all members need before a query runs, as a feature word. A node of the previous
 //! release would report an unknown function or type as a bug.
 
-use phantom_types::catalog::{self, Signature};
+use phantom_functions::catalog;
+use phantom_types::signature::Signature;
 
 use super::{Expr, ExprKind, Pure, PureOp, Query, Rows};
 use crate::window_functions::WINDOW_FUNCTIONS;
@@ -63,7 +64,7 @@ impl Expr {
 /// The feature word of a built-in function, aggregate or window function.
 fn of_function(oid: u32) -> u64 {
     catalog::signature(oid)
-        .or_else(|| phantom_aggregates::aggregate(oid).map(|row| &row.signature))
+        .or_else(|| phantom_functions::aggregates::aggregate(oid).map(|row| &row.signature))
         .or_else(|| WINDOW_FUNCTIONS.iter().map(|row| &row.signature).find(|it| it.oid == oid))
         .map_or(0, Signature::additions)
 }
@@ -98,7 +99,7 @@ mod tests {
             RELEASED.split_whitespace().map(|oid| oid.parse().unwrap()).collect();
         let allowed: Set<u32> = catalog::signatures()
             .map(|it| it.oid)
-            .chain(phantom_aggregates::AGGREGATES.iter().map(|it| it.oid))
+            .chain(phantom_functions::aggregates::AGGREGATES.iter().map(|it| it.oid))
             .chain(WINDOW_FUNCTIONS.iter().map(|it| it.oid))
             .filter(|oid| of_function(*oid) == 0)
             .collect();

@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 
-use phantom_types::catalog::{SORT_KEY, VALUE_OF_SORT_KEY};
-use phantom_types::{Collator, Datum, TypeId};
+use phantom_functions::catalog::{SORT_KEY, VALUE_OF_SORT_KEY};
+use phantom_text::collator::Collator;
+use phantom_types::{Datum, TypeId};
 
 use super::{Expr, ExprKind};
 

@@ -1,6 +1,7 @@
 //! The expressions that an `hnsw` index can have as its key.
 
-use phantom_types::catalog::{CastHow, cast};
+use phantom_functions::catalog::cast;
+use phantom_types::postgres::CastHow;
 use phantom_types::{Datum, TypeId};
 
 use super::{Expr, ExprKind};

@@ -4,7 +4,8 @@
 //! Likewise, a walk over a query covers its expressions and those of its *parts*, which share its
 //! outer rows. Only `for_each_query` descends into subqueries.
 
-use phantom_types::catalog::{self, Volatility};
+use phantom_functions::catalog;
+use phantom_types::signature::Volatility;
 use phantom_types::{Category, TypeId};
 
 use super::nested::Rows;

@@ -7,15 +7,14 @@ pub mod pruning;
 
 use phantom_base::Map;
 use phantom_base::sync::Arc;
-use phantom_types::catalog::{self, PARTITION_HASH, PARTITION_OF};
-use phantom_types::{
-    Array, Column, Datum, NO_TYPMOD, TypeId, codec, partition_hash, partition_span,
-};
-
-use crate::bound::{Expr, ExprKind, Test};
 use phantom_catalog::equality::{has_several_keys, is_equality, same_keys};
 use phantom_catalog::{BoundValue, CatalogSnapshot, PartitionBound, Strategy, Table};
+use phantom_functions::catalog::{PARTITION_HASH, PARTITION_OF};
+use phantom_functions::{catalog, partition_hash, partition_span};
+use phantom_types::{Array, Column, Datum, NO_TYPMOD, TypeId, codec};
 use pruning::{KeySpan, KeyTest};
+
+use crate::bound::{Expr, ExprKind, Test};
 
 /// Sorts after the encoding of every value.
 const AFTER: u8 = 0xFF;

@@ -3,8 +3,9 @@
 //! The cost depends on the partitions that are found, and only logarithmically on the others.
 
 use phantom_base::{Map, Set};
-use phantom_types::catalog::PARTITION_MATCHES;
-use phantom_types::{Datum, TypeId, partition_span};
+use phantom_functions::catalog::PARTITION_MATCHES;
+use phantom_functions::partition_span;
+use phantom_types::{Datum, TypeId};
 
 use super::PartitionMap;
 use crate::bound::{Expr, ExprKind};

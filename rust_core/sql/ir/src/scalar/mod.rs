@@ -9,11 +9,12 @@ use std::cell::Cell;
 use std::cmp::Ordering;
 
 use phantom_base::{Error, Result};
-use phantom_types::catalog::{self, Procedure};
+use phantom_functions::catalog;
+use phantom_functions::catalog::Procedure;
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
+pub use pure::{RAISE_ROUTINE, call_pure, catches, fire_pure};
 
 use crate::bound::{Expr, ExprKind, Pure, Test};
-pub use pure::{RAISE_ROUTINE, call_pure, catches, fire_pure};
 
 /// The row that columns are read from.
 pub trait Columns {

@@ -2,6 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_functions::catalog::default_format;
 use phantom_types::{Datum, EvalContext, SessionFormat, TimeZone, VolatileState};
 
 use super::{NoColumns, Scope};
@@ -75,7 +76,7 @@ pub fn call_pure(pure: &Pure, mut arguments: Vec<Datum>, eval: &EvalContext) -> 
         format: Arc::new(SessionFormat {
             names: eval.format.names.clone(),
             time_zone: pure.zone.clone().unwrap_or_else(TimeZone::utc),
-            ..SessionFormat::default()
+            ..default_format()
         }),
         database: Arc::clone(&eval.database),
         server_version: Arc::clone(&eval.server_version),

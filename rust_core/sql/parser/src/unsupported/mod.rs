@@ -10,8 +10,8 @@
 //! or domain of PostgreSQL 15: schema, name.
 
 use phantom_types::TypeId;
-use phantom_types::catalog::{CastContext, Signature, postgres_overloads};
-use phantom_types::postgres::{self, TypeRow};
+use phantom_types::postgres::{self, CastContext, TypeRow};
+use phantom_types::signature::{Signature, postgres_overloads};
 
 const RELATIONS: &str = include_str!("relations.txt");
 

@@ -5,9 +5,10 @@ use std::ops::Deref;
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_catalog::system;
-use phantom_catalog::{Access, CatalogSnapshot, Column, Index, Sequence, Term, rights_to};
-use phantom_ir::bound::Event;
+use phantom_catalog::{
+    Access, CatalogSnapshot, Column, Event, Index, Sequence, Term, rights_to, system,
+};
+use phantom_functions::catalog::view_of;
 use phantom_types::record::Attribute;
 use phantom_types::{
     CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Relations, Right, Routine,
@@ -20,7 +21,7 @@ pub struct SystemCatalog<C = Arc<CatalogSnapshot>>(pub C);
 
 /// Returns a catalog view that resolves names in this snapshot.
 pub fn catalog_view(catalog: Arc<CatalogSnapshot>) -> CatalogView {
-    CatalogView::of(Arc::new(SystemCatalog(catalog)))
+    view_of(Arc::new(SystemCatalog(catalog)))
 }
 
 /// Returns a stored expression with the names of its routines, types and labels in place of their numbers.
@@ -38,7 +39,7 @@ fn routine_name(catalog: &CatalogSnapshot, oid: u32) -> Option<String> {
 
 impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatalog<C> {
     fn built_ins(&self) -> Vec<Routine> {
-        let all = phantom_aggregates::AGGREGATES
+        let all = phantom_functions::aggregates::AGGREGATES
             .iter()
             .map(|it| &it.signature)
             .chain(phantom_catalog::built_in_routines::signatures());

@@ -497,7 +497,7 @@ fn add_indexes(
 
 pub fn pg_attribute(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let names = super::catalog_view(CatalogSnapshot::clone(catalog).into());
-    let format = SessionFormat { names, ..SessionFormat::default() };
+    let format = SessionFormat::new(names);
     each_table(catalog, |table, kind| {
         let is_catalog = kind == Kind::Table && system::relation(table.oid).is_some();
         for (attnum, column) in (1_u16..).zip(columns_of(table)) {

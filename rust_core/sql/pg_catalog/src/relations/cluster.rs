@@ -95,7 +95,7 @@ pub fn pg_database(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("daticulocale", locale.filter(|it| it.provider == "i").map(|it| it.icu_locale).into()),
             (
                 "datcollversion",
-                database.collation.collator().map(|_| phantom_types::COLLATOR_VERSION).into(),
+                database.collation.collator().map(|_| phantom_text::collator::VERSION).into(),
             ),
             ("datacl", rights.as_deref().map_or(Cell::Null, texts)),
         ])

@@ -1,15 +1,13 @@
 //! `pg_proc` and `pg_operator`: the functions, aggregates and operators that the binder knows.
 
-use phantom_aggregates::AGGREGATES;
 use phantom_base::Result;
 use phantom_catalog::system::rows::{Cell, Rows};
 use phantom_catalog::{CatalogSnapshot, built_in_routines};
+use phantom_functions::aggregates::AGGREGATES;
+use phantom_functions::catalog::{OPERATORS, operators_named, signature, signatures};
 use phantom_statement::schema::Extension;
-use phantom_types::catalog::{
-    FIRST_OF_OURS, FunctionKind, OPERATORS, Signature, Volatility, operators_named, signature,
-    signatures,
-};
 use phantom_types::postgres::{ESTIMATORS, SOURCES};
+use phantom_types::signature::{FIRST_OF_OURS, FunctionKind, Signature, Volatility};
 use phantom_types::{SCHEMAS, SUPPORT_FUNCTIONS, TypeId};
 
 use super::selection::Selection;

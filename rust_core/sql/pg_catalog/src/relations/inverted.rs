@@ -3,11 +3,11 @@
 use phantom_base::Result;
 use phantom_catalog::system::rows::Rows;
 use phantom_catalog::{CatalogSnapshot, InvertedKind as Kind, NamedClass};
+use phantom_ddl::operator_classes::{default_class_name, position};
+use phantom_functions::builtins::extensions::PG_TRGM_MARKER;
 use phantom_types::TypeId;
-use phantom_types::functions::extensions::PG_TRGM_MARKER;
 
 use super::types::add_ordered_classes;
-use phantom_ddl::operator_classes::{default_class_name, position};
 
 /// The first OID of these classes. Each access method has 100: its named classes, and from 10 on
 /// one for each class of B-trees.

@@ -51,27 +51,25 @@ mod triggers;
 mod types;
 mod views;
 
-use phantom_base::sync::Arc;
-use phantom_base::{Error, Result};
-use phantom_catalog::system::rows::Rows;
-use phantom_catalog::system::{named, numbers, relation};
-use phantom_catalog::{CatalogSnapshot, Table};
-use phantom_types::functions::extensions::PG_TRGM_MARKER;
-use phantom_types::{CatalogView, Definition, EncodedRows, EvalContext, RowRequest};
-
 pub use catalog::{SystemCatalog, catalog_view};
+use classes::{ShownIndex, indexes_of};
 pub use live::databases::{ARCHIVER, BACKGROUND_WRITER, DATABASES, Usage, databases, idle_process};
 use live::labels;
 pub use live::replicas::{
     REPLICATION, SLOT_STATISTICS, SLOT_VIEWS, SLOTS, ShownReplica, replication, slots,
 };
 pub use live::transport::{ClientCertificate, Encryption, SSL, Transport, ssl};
-pub use live::{ACTIVITY, Activity, GSSAPI, LockedBy, ShownLock, activity, gssapi, is_live, locks};
 pub use live::{
-    CURSORS, NOTIFICATION_QUEUES, PREPARED_STATEMENTS, notification_queues, progress, shards,
+    ACTIVITY, Activity, CURSORS, GSSAPI, LockedBy, NOTIFICATION_QUEUES, PREPARED_STATEMENTS,
+    ShownLock, activity, gssapi, is_live, locks, notification_queues, progress, shards,
 };
-
-use classes::{ShownIndex, indexes_of};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
+use phantom_catalog::system::rows::Rows;
+use phantom_catalog::system::{named, numbers, relation};
+use phantom_catalog::{CatalogSnapshot, Table};
+use phantom_functions::builtins::extensions::PG_TRGM_MARKER;
+use phantom_types::{CatalogView, Definition, EncodedRows, EvalContext, RowRequest};
 use selection::Selection;
 use statistics::pg_stats;
 

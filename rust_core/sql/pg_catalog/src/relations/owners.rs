@@ -3,8 +3,9 @@
 use phantom_base::{Result, Set};
 use phantom_catalog::system::numbers::{AUTHIDS, CLASSES, POLICIES, ROUTINES, SCHEMAS, TYPES};
 use phantom_catalog::system::rows::Rows;
-use phantom_catalog::{Access, CatalogSnapshot, FIRST_USER_OID, StatisticsObject};
+use phantom_catalog::{Access, CatalogSnapshot, StatisticsObject};
 use phantom_statement::schema::EXTENSIONS;
+use phantom_types::FIRST_USER_OID;
 
 use super::extensions;
 

@@ -8,8 +8,9 @@ use phantom_catalog::system::numbers::{
 };
 use phantom_catalog::system::rows::{Cell, Rows, texts};
 use phantom_catalog::{
-    CatalogSnapshot, ColumnDefault, Declared, Language, Mode, Parameter, Routine, Table, Volatility,
+    CatalogSnapshot, ColumnDefault, Declared, Language, Mode, Parameter, Routine, Table,
 };
+use phantom_types::signature::Volatility;
 use phantom_types::{
     CatalogView, RoutinePart, TEMPORARY, TypeId, is_temporary, kept_calls, quoted,
 };

@@ -7,10 +7,8 @@ use std::ops::Deref;
 use phantom_base::Set;
 use phantom_base::sync::Arc;
 use phantom_catalog::system::{self, Lookup, Relation, numbers};
-use phantom_catalog::{
-    CatalogSnapshot, FIRST_USER_OID, Hint, Routine, Table, Term, UserType, counted,
-};
-use phantom_types::{CatalogKey, ColumnFilter, SCHEMAS, TypeId};
+use phantom_catalog::{CatalogSnapshot, Hint, Routine, Table, Term, UserType, counted};
+use phantom_types::{CatalogKey, ColumnFilter, FIRST_USER_OID, SCHEMAS, TypeId};
 
 /// A catalog that lists only some of its objects. All of them can still be looked up.
 pub struct Selection<'c> {

@@ -10,7 +10,7 @@ use super::selection::Selection;
 
 pub fn pg_stats(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let names = super::catalog_view(Arc::new(CatalogSnapshot::clone(catalog)));
-    let format = SessionFormat { names, ..SessionFormat::default() };
+    let format = SessionFormat::new(names);
 
     // Statistics hold values of a table, so only a role that may read all of its rows sees them.
     let reader = rows.role();

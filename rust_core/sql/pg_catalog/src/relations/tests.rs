@@ -1,10 +1,10 @@
 //! Each system relation's rows must match its descriptor, and list the objects that users
 //! create.
 
-use phantom_catalog::{Column, FIRST_USER_OID, system};
-use phantom_types::{
-    CatalogKey, CatalogView, ColumnFilter, Datum, Meter, QueryMemory, Relations, VolatileState,
-};
+use phantom_catalog::{Column, system};
+use phantom_functions::catalog::{built_in_view, default_format};
+use phantom_memory::{Meter, QueryMemory};
+use phantom_types::{CatalogKey, ColumnFilter, Datum, FIRST_USER_OID, Relations, VolatileState};
 
 use super::*;
 
@@ -30,7 +30,7 @@ fn rows_of(catalog: &CatalogSnapshot, relation: u32, filters: &[ColumnFilter]) -
     let eval = EvalContext {
         transaction_time: 0,
         statement_time: 0,
-        format: Arc::default(),
+        format: Arc::new(default_format()),
         database: "postgres".into(),
         server_version: "".into(),
         meter: Meter::folding(),
@@ -93,9 +93,8 @@ fn a_key_is_a_relation_with_a_name() {
     let oid = catalog.oid("public", "its key").expect("it has a number");
     assert_eq!(catalog.name(oid), Some(("public".into(), "its key".into())));
     assert!(column(catalog.0, "pg_class", "oid").contains(&Datum::Oid(oid)));
-    let definition = |brief| {
-        catalog.definition(Definition::Index { oid, brief }, &CatalogView::default()).unwrap()
-    };
+    let definition =
+        |brief| catalog.definition(Definition::Index { oid, brief }, &built_in_view()).unwrap();
     assert_eq!(
         definition(false),
         "CREATE UNIQUE INDEX \"its key\" ON public.\"all types\" USING btree (int4)"

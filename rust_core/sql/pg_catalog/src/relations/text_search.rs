@@ -2,7 +2,7 @@
 
 use phantom_base::Result;
 use phantom_catalog::system::rows::Rows;
-use phantom_types::TEXT_CONFIGS;
+use phantom_text::config::CONFIGS as TEXT_CONFIGS;
 
 use super::functions::oid_of;
 

@@ -3,15 +3,17 @@
 use phantom_base::{Map, Result};
 use phantom_catalog::system::rows::{Cell, Rows, texts};
 use phantom_catalog::{CatalogSnapshot, Collation, POSTGRES};
-use phantom_types::catalog::{self, CASTS, CastContext, CastHow, FIRST_OF_OURS, Operator};
-use phantom_types::postgres::{self, TypeStorage};
+use phantom_ddl::operator_classes::operator_class;
+use phantom_functions::catalog;
+use phantom_functions::catalog::CASTS;
+use phantom_statement::schema::Extension;
+use phantom_types::postgres::{self, CastContext, CastHow, Operator, TypeStorage};
+use phantom_types::signature::FIRST_OF_OURS;
 use phantom_types::{Category, FIRST_USER_OID, Label, TypeId, row_array};
 
 use super::classes::is_text;
 use super::extensions::{add_hnsw_classes, schema_of_type};
 use super::selection::Selection;
-use phantom_ddl::operator_classes::operator_class;
-use phantom_statement::schema::Extension;
 
 /// Functions of a type, in the order of `TypeStorage::functions`.
 const FUNCTIONS: [&str; 7] =
@@ -296,7 +298,7 @@ pub fn pg_collation(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 "colliculocale",
                 collation.locale().filter(|_| !is_of_libc).map(|it| it.icu_locale).into(),
             ),
-            ("collversion", collation.collator().map(|_| phantom_types::COLLATOR_VERSION).into()),
+            ("collversion", collation.collator().map(|_| phantom_text::collator::VERSION).into()),
         ])?;
     }
     Ok(())

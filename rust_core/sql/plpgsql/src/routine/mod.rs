@@ -16,18 +16,19 @@ mod operands;
 mod result;
 mod variables;
 
+use body::Body;
+pub(crate) use loops::Loop;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
-use phantom_catalog::{Volatility, built_in_routines};
+use phantom_catalog::built_in_routines;
 use phantom_settings::Replaced;
 use phantom_statement::routine::{self, Binding, Bound, Callee};
+use phantom_types::signature::Volatility;
 
 use crate::built_in::BuiltInCall;
 use crate::code::Code;
 use crate::context::{Context, Invocation, Reply, Stamp, Step, Stop};
 use crate::host::Action;
-use body::Body;
-pub(crate) use loops::Loop;
 
 /// A running call.
 pub(crate) struct RoutineFrame {

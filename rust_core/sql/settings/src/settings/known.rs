@@ -1,8 +1,9 @@
 //! The table of supported settings, and the names of PostgreSQL's other settings.
 
 use phantom_base::{Error, Result, sqlstate};
+use phantom_text::config::Config as TextConfig;
+use phantom_types::TextSettings;
 use phantom_types::vector::SearchSettings;
-use phantom_types::{TextConfig, TextSettings};
 
 use super::freshness::{
     FOLLOWER_READS, READ_STALENESS, READ_STALENESS_DEFAULT, SESSION_TOKEN, STRICT_ORDER,

@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Severity, Timestamp, sqlstate};
 use phantom_catalog::{Database, FIRST_DATABASE};
+use phantom_functions::catalog::default_format;
 use phantom_types::{BytesOutput, CatalogView, IntervalOutput, Locales, SessionFormat, TimeZone};
 
 mod constraints;
@@ -28,9 +29,7 @@ pub use descriptions::description;
 pub use encoding::Encoding;
 pub use freshness::Freshness;
 use freshness::Reads;
-pub use known::CLUSTER_SETTINGS;
-pub use known::facts;
-pub use known::is_foreign;
+pub use known::{CLUSTER_SETTINGS, facts, is_foreign};
 use known::{IDEMPOTENCY_KEY, Kind, MAX_CONNECTIONS, SETTINGS, find};
 pub use modes::READ_LISTENER_HINT;
 use modes::{Modes, TransactionProgress};
@@ -176,7 +175,7 @@ impl Settings {
         let mut settings = Self {
             startup: values.clone(),
             values,
-            format: Arc::default(),
+            format: Arc::new(default_format()),
             format_key: std::sync::OnceLock::new(),
             timeouts: Timeouts::default(),
             idempotency_key: None,
@@ -686,7 +685,7 @@ impl Settings {
 
     fn read_format(&self) -> SessionFormat {
         let names = self.format.names.clone();
-        let mut format = SessionFormat { names, ..SessionFormat::default() };
+        let mut format = SessionFormat::new(names);
         if let Some(value) = self.values.get("datestyle")
             && let Ok((output, order)) = date_style(value, &format)
         {

@@ -32,7 +32,7 @@ pub(super) fn read(known: &Setting, value: &str, format: &SessionFormat) -> Resu
         Kind::Name => Ok(value.split_at(value.floor_char_boundary(NAME_BYTES_MAX)).0.to_owned()),
         Kind::TextConfig => {
             let name = value.trim().to_ascii_lowercase().replace('"', "");
-            match phantom_types::TextConfig::named(
+            match phantom_text::config::Config::named(
                 name.strip_prefix("pg_catalog.").unwrap_or(&name),
             ) {
                 Ok(config) => Ok(format!("pg_catalog.{}", config.name)),

@@ -5,11 +5,9 @@
 
 use phantom_base::{Map, Set};
 use phantom_catalog::CatalogSnapshot;
-use phantom_ir::bound::Command;
-use phantom_ir::bound::ROW_KEY;
-use phantom_ir::bound::{Expr, ExprKind, JoinTree, Query};
+use phantom_functions::catalog::TID_OF_KEY;
+use phantom_ir::bound::{Command, Expr, ExprKind, JoinTree, Query, ROW_KEY};
 use phantom_types::Right;
-use phantom_types::catalog::TID_OF_KEY;
 
 use super::{Extent, Need};
 

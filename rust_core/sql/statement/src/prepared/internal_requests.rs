@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_catalog::NEXTVAL;
-use phantom_catalog::SETVAL;
+use phantom_catalog::{NEXTVAL, SETVAL};
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind, FIRST_SESSION_CALL, JoinTree, Query, Rows, SubqueryKind};
 use phantom_ir::scalar::{NoColumns, Scope};
-use phantom_types::{Datum, EvalContext, catalog};
+use phantom_types::{Datum, EvalContext};
 
 use crate::prepared::{Body, Planned, Prepared, SessionUse};
 

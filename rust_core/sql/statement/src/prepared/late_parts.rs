@@ -4,9 +4,9 @@
 //! can replace a sort. So a part counts as late unless it is early in every plan.
 
 use phantom_catalog::{NO_COLOCATION, Table};
+use phantom_functions::catalog::signature;
 use phantom_ir::bound::{Branching, Expr, ExprKind, JoinTree, Query, Rows, SetCall, SubqueryKind};
 use phantom_types::Datum;
-use phantom_types::catalog::signature;
 
 use super::Planned;
 

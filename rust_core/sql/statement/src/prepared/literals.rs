@@ -5,6 +5,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_catalog::{CatalogSnapshot, Routine, Table};
+use phantom_functions::catalog::built_in_view;
 use phantom_types::{EvalContext, SessionFormat};
 
 use phantom_settings::Settings;
@@ -37,7 +38,7 @@ impl LiteralReading {
         eval: &EvalContext,
     ) -> Self {
         // A kept statement must not keep a catalog alive through its names.
-        let names = SessionFormat::default().names;
+        let names = built_in_view();
         let has_policies = relations.iter().any(|it| it.security.is_enabled);
         Self {
             format: SessionFormat { names, ..SessionFormat::clone(&eval.format) },

@@ -20,23 +20,6 @@ mod utility;
 
 use std::borrow::Cow;
 
-use phantom_base::Error;
-use phantom_base::sync::Arc;
-use phantom_catalog::system::LOCKS;
-use phantom_catalog::{LAST_VALUE, NEXTVAL, SETVAL, STATE, Table, UserType};
-use phantom_executor::ForeignKeyChecks;
-use phantom_executor::point::{self, KeyPrefixes, PointPlan};
-use phantom_ir::bound::{
-    self, Command, CursorLocks, Expr, ExprKind, IndexFormulas, JoinTree, Query, Relation, RowLock,
-};
-use phantom_types::catalog::asks_catalog;
-use phantom_types::{Datum, TypeId, is_temporary};
-
-use crate::copy::{Copy, CopyWith};
-use crate::needs::{Need, SchemaUsage};
-use crate::schema::{
-    Exemptions, NamespaceChange, Password, SchemaChange, Step, StepKind, TableName,
-};
 use cluster_calls::ClusterCall;
 pub use footprint::Footprint;
 use internal_requests::{is_internal_request, locks_for_transaction};
@@ -44,17 +27,33 @@ pub use key_changes::KeyReuse;
 pub use late_parts::LaterFetch;
 pub use literals::LiteralReading;
 use partition_choice::PartitionChoice;
+use phantom_base::Error;
+use phantom_base::sync::Arc;
+use phantom_catalog::system::LOCKS;
+use phantom_catalog::{LAST_VALUE, NEXTVAL, SETVAL, STATE, Table, UserType};
+use phantom_executor::ForeignKeyChecks;
+use phantom_executor::point::{self, KeyPrefixes, PointPlan};
+use phantom_functions::catalog::asks_catalog;
+use phantom_ir::bound::{
+    self, Command, CursorLocks, Expr, ExprKind, IndexFormulas, JoinTree, Query, Relation, RowLock,
+};
 use phantom_settings::{Constraints, Settings};
+use phantom_types::{Datum, TypeId, is_temporary};
 use routine::NestedUse;
 use routine::staged::{Staged, Verb};
-pub use session_calls::{Fact, LastValues, SessionRequest};
-pub use session_calls::{RAW, SessionUse, is_asked};
+pub use session_calls::{Fact, LastValues, RAW, SessionRequest, SessionUse, is_asked};
 pub use settings_read::{LoopSettings, SettingsRead, check_unchanged, settings_read_by};
 pub use shared_plan::SharedPlan;
 pub use table_locks::{LockTables, TableLockMode};
 pub use text_settings::{input_settings, is_relative_time, output_settings};
 pub use utility::{
     Direction, Discard, ExecutedValue, FetchRows, TransactionVerb, TwoPhaseVerb, Utility,
+};
+
+use crate::copy::{Copy, CopyWith};
+use crate::needs::{Need, SchemaUsage};
+use crate::schema::{
+    Exemptions, NamespaceChange, Password, SchemaChange, Step, StepKind, TableName,
 };
 
 /// The OID of `pg_blocking_pids`, which needs the holders of locks.

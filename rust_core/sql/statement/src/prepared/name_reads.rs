@@ -1,8 +1,8 @@
 //! Whether a built-in function or a cast depends on the search path or on the current role.
 
+use phantom_functions::catalog::{asks_catalog, signature};
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_types::TypeId;
-use phantom_types::catalog::{asks_catalog, signature};
 
 /// The beginnings of the names of functions that read the catalog, but neither look up nor print an unqualified name.
 const INDEPENDENT: [&str; 22] = [

@@ -11,7 +11,8 @@ use phantom_base::{Map, Set};
 use phantom_ir::bound::Expr;
 use phantom_ir::partition_map::pruning::Selector;
 use phantom_ir::scalar::Scope;
-use phantom_types::{Datum, EvalContext, Meter};
+use phantom_memory::Meter;
+use phantom_types::{Datum, EvalContext};
 
 use super::Prepared;
 

@@ -8,9 +8,9 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_catalog::{CatalogSnapshot, LAST_VALUE, NEXTVAL, SETVAL};
+use phantom_functions::catalog::{EXPORT_SNAPSHOT, IMPORT_SNAPSHOT, SET_LIMIT};
 use phantom_ir::bound::{Expr, ExprKind, Query};
 use phantom_ir::scalar::{NoColumns, Scope};
-use phantom_types::catalog::{EXPORT_SNAPSHOT, IMPORT_SNAPSHOT, SET_LIMIT};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
 use crate::needs::{self, Need};

@@ -6,8 +6,10 @@
 use phantom_base::{Error, Map, Result, Set};
 use phantom_catalog::built_in_routines::RANDOM;
 use phantom_catalog::{LAST_VALUE, Language, STATE};
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind, FIRST_SESSION_CALL, Query, Rows, call_position};
-use phantom_types::catalog::{self, Volatility};
+use phantom_settings::{FORMATS, Settings};
+use phantom_types::signature::Volatility;
 use phantom_types::{Datum, TypeId};
 
 use super::late_parts::{LateParts, LaterFetch};
@@ -15,7 +17,6 @@ use super::name_reads::{NameRead, has_qualified_text};
 use super::routine::staged::{Callable, Input, Staged};
 use super::session_calls::{CURRENT_SETTING, CURRVAL, LASTVAL, LastValues, RAW, is_asked};
 use super::{Body, Planned, Prepared};
-use phantom_settings::{FORMATS, Settings};
 
 /// The OID of `now()`, which is stable but reads no setting.
 const NOW: u32 = 1299;

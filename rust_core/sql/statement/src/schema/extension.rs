@@ -4,12 +4,12 @@
 //! schema with a reserved name, so that `pg_extension` and dumps show it.
 
 use phantom_catalog::{CatalogSnapshot, Index, Table};
-use phantom_types::functions::extensions::{
+use phantom_functions::builtins::extensions::{
     BLOOM_MARKER, BTREE_GIN_MARKER, BTREE_GIST_MARKER, CITEXT_MARKER, FUZZYSTRMATCH_MARKER,
     HSTORE_MARKER, LTREE_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER, UNACCENT_MARKER,
     UUID_OSSP_MARKER, marker_of_type,
 };
-use phantom_types::inverted::Class;
+use phantom_functions::inverted::Class;
 use phantom_types::{TypeId, vector};
 use serde::Serialize;
 

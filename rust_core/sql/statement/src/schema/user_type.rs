@@ -2,9 +2,8 @@
 //! tables.
 
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_catalog::{
-    CatalogSnapshot, Check, Column, FIRST_USER_OID, Object, Table, Term, UserType,
-};
+use phantom_catalog::{CatalogSnapshot, Check, Column, Object, Table, Term, UserType};
+use phantom_types::FIRST_USER_OID;
 
 use super::{Action, AlterDomain, SchemaChange, TableName};
 

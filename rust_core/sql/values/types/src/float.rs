@@ -33,7 +33,7 @@ pub fn parse_float(text: &str) -> Result<f64> {
 }
 
 /// The same for `float4in`.
-pub(crate) fn parse_real(text: &str) -> Result<f32> {
+pub fn parse_real(text: &str) -> Result<f32> {
     parse(text, TypeId::FLOAT4, |value| value as f32, |value| (value == 0.0, value.is_infinite()))
 }
 
@@ -143,7 +143,7 @@ pub fn write_float(value: f64, extra_float_digits: i32, out: &mut String) {
 }
 
 /// Appends a float as C's `%g` does, with six digits.
-pub(crate) fn write_short_float(value: f64, out: &mut String) {
+pub fn write_short_float(value: f64, out: &mut String) {
     if value.is_finite() {
         write_scientific(&format!("{value:.5e}"), REAL_DIGITS, out);
     } else {
@@ -276,7 +276,7 @@ fn write_scientific(text: &str, digits_max: i32, out: &mut String) {
 }
 
 /// Orders vectors element by element, then the shorter first.
-pub(crate) fn compare_vectors(a: &[f32], b: &[f32]) -> Ordering {
+pub fn compare_vectors(a: &[f32], b: &[f32]) -> Ordering {
     let mut orders = a.iter().zip(b).map(|(a, b)| compare_floats((*a).into(), (*b).into()));
     orders.find(|order| order.is_ne()).unwrap_or(a.len().cmp(&b.len()))
 }

@@ -7,7 +7,7 @@ pub(crate) fn is_reserved(name: &str) -> bool {
     [COLUMN_NAMES, FUNCTION_NAMES, RESERVED].iter().any(|words| words.contains(&word))
 }
 
-pub(crate) const CATEGORIES: [(u8, &str, &str); 4] = [
+pub const CATEGORIES: [(u8, &str, &str); 4] = [
     (b'U', "unreserved", UNRESERVED),
     (b'C', "unreserved (cannot be function or type name)", COLUMN_NAMES),
     (b'T', "reserved (can be function or type name)", FUNCTION_NAMES),
@@ -58,7 +58,7 @@ const RESERVED: &str = " \
     not null offset on only or order placing primary references returning select session_user some \
     symmetric table then to trailing true union unique user using variadic when where window with ";
 /// The keywords that require AS to be used as a column label.
-pub(crate) const LABELS_WITH_AS: &str = " \
+pub const LABELS_WITH_AS: &str = " \
     array as char character create day except fetch filter for from grant group having hour \
     intersect into isnull limit minute month notnull offset on order over overlaps precision \
     returning second to union varying where window with within without year ";

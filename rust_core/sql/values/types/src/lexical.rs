@@ -1,6 +1,7 @@
 //! Small helpers that the input and output routines of all types share.
 
-pub(crate) use phantom_base::lexical::{TO_STRING, is_space, too_short};
+pub(crate) use phantom_base::lexical::too_short;
+pub use phantom_base::lexical::{TO_STRING, is_space};
 use phantom_base::{Error, sqlstate};
 
 use crate::TypeId;

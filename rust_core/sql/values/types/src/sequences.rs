@@ -170,7 +170,7 @@ pub fn has_used_up_values(error: &Error) -> bool {
 
 /// The sequences of one evaluation.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Sequences {
+pub struct Sequences {
     values: RefCell<Vec<SequenceValues>>,
     side_effects: RefCell<SideEffects>,
     /// The notifications in `side_effects`, and their size.

@@ -14,11 +14,11 @@ use minicbor::decode::Error as DecodeError;
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, Set, Term, Timestamp};
 use phantom_groups::Route;
 use phantom_groups::frame::Section;
+use phantom_leader::catalog::ShardSizes;
+use phantom_leader::cbor::{Read, WRITES, expect_fields};
+use phantom_leader::wire::envelope::ANNOUNCEMENT;
 use phantom_mvcc::key::set_of_group;
 use phantom_runtime::{Mailbox, Pool, Runtime};
-use phantom_txn::catalog::ShardSizes;
-use phantom_txn::cbor::{Read, WRITES, expect_fields};
-use phantom_txn::gateway::wire::envelope::ANNOUNCEMENT;
 
 use crate::core::NodeCore;
 

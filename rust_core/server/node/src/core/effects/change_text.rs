@@ -79,7 +79,7 @@ impl<'a> RowWriter<'a> {
         let columns = table.columns.as_slice();
         let types: Vec<_> = columns.iter().map(|column| column.ty).collect();
         let defaults = columns.iter().map(Column::missing_value).collect();
-        let format = SessionFormat { names, ..SessionFormat::default() };
+        let format = SessionFormat::new(names);
         Self { columns, layout: RowLayout::new(&types).with_defaults(defaults), format }
     }
 

@@ -18,19 +18,21 @@ use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Timestamp, sqlstate};
 use phantom_catalog::{CatalogSnapshot, Object, Table};
+use phantom_distsql::Request;
+use phantom_gateway::Owner;
+use phantom_leader::answers::{encode_bytes, encode_failed, encode_ok};
+use phantom_leader::catalog::number_key;
+use phantom_leader::cbor::Read;
+use phantom_leader::wire;
+use phantom_leader::work::{ReadKind, ShardRead, ShardWork, Work};
+use phantom_memory::QueryMemory;
 use phantom_mvcc::changes::ChangeRead;
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
 use phantom_pg_catalog::catalog_view;
 use phantom_runtime::Pool;
-use phantom_txn::catalog::number_key;
-use phantom_txn::cbor::Read;
-use phantom_txn::distsql::Request;
-use phantom_txn::gateway::{Owner, wire};
-use phantom_txn::leader::work::{ReadKind, ShardRead, ShardWork, Work};
-use phantom_types::{CatalogView, QueryMemory};
+use phantom_types::CatalogView;
 
 use super::{change_text, entry_hashes};
-use crate::control::{encode_bytes, encode_failed, encode_ok};
 use crate::core::{NodeCore, QUERY_VALUES_BYTES};
 
 impl NodeCore {

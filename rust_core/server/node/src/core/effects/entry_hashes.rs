@@ -7,14 +7,14 @@ use phantom_base::{Map, Result};
 use phantom_binder::bind::index_formulas;
 use phantom_catalog::{CatalogSnapshot, Table};
 use phantom_executor::{ExpectedEntries, Fill};
+use phantom_indexer::formula_context;
+use phantom_leader::answers::encode_ok;
 use phantom_lsm::Ops;
+use phantom_memory::{Meter, QueryMemory};
 use phantom_mvcc::key::{RelationId, row_of};
-use phantom_txn::indexes::formula_context;
-use phantom_types::{Meter, QueryMemory};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::change_text::damaged;
-use crate::control::encode_ok;
 
 /// Hashes of eight bytes each, in this machine's byte order, by the storage id of their index.
 type Hashes = Map<u32, Vec<u8>>;

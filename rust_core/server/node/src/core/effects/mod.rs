@@ -11,21 +11,21 @@ mod notifications;
 mod shards;
 
 use phantom_base::{GroupId, Nanos, NodeId, Timestamp};
+use phantom_distsql::is_fragment_message;
+use phantom_gateway::FlowEvent;
 use phantom_groups::frame::Section;
 use phantom_groups::{Received, Refused};
+use phantom_leader::admission::Waiter;
+use phantom_leader::replica::refusal;
+use phantom_leader::wire::envelope;
+use phantom_leader::work::{FlowId, Origin, PartState, Reply, ShardReply, ToLeader};
+use phantom_leader::{Input, answers, wire};
+use phantom_mvcc::RequestId;
 use phantom_raft::{BarrierOutcome, Done, Event};
-use phantom_txn::adapters::refusal;
-use phantom_txn::admission::Waiter;
-use phantom_txn::distsql::is_fragment_message;
-use phantom_txn::gateway::FlowEvent;
-use phantom_txn::gateway::wire::{self, envelope};
-use phantom_txn::leader::work::{FlowId, Origin, PartState, Reply, ShardReply, ToLeader};
-use phantom_txn::leader::{self, Input, RequestId};
 
 pub use self::announcements::Announcements;
 pub use self::notifications::Relay;
 use super::{NodeCore, Purpose};
-use crate::control;
 use crate::front::{Inbound, Step};
 
 impl NodeCore {
@@ -46,27 +46,29 @@ impl NodeCore {
         }
     }
 
-    fn perform_leader_effect(&mut self, now: Nanos, effect: leader::Effect) {
+    fn perform_leader_effect(&mut self, now: Nanos, effect: phantom_leader::Effect) {
         let replication = &mut self.replication;
         match effect {
-            leader::Effect::Barrier(group, request) => match replication.barrier(group, request) {
-                Ok(None) => {}
-                // A lease answers at once.
-                Ok(Some(outcome)) => {
-                    self.barrier_ended(group, request, outcome);
-                    if let BarrierOutcome::Open { stamp, term, .. } = outcome {
-                        self.renew_gate(group, stamp, term);
+            phantom_leader::Effect::Barrier(group, request) => {
+                match replication.barrier(group, request) {
+                    Ok(None) => {}
+                    // A lease answers at once.
+                    Ok(Some(outcome)) => {
+                        self.barrier_ended(group, request, outcome);
+                        if let BarrierOutcome::Open { stamp, term, .. } = outcome {
+                            self.renew_gate(group, stamp, term);
+                        }
+                    }
+                    Err(refused) => {
+                        let input = Input::Refused(request, refusal(replication, group, refused));
+                        self.leaders.step(replication, group, input);
                     }
                 }
-                Err(refused) => {
-                    let input = Input::Refused(request, refusal(replication, group, refused));
-                    self.leaders.step(replication, group, input);
-                }
-            },
-            leader::Effect::Replica(group, request, staleness) => {
+            }
+            phantom_leader::Effect::Replica(group, request, staleness) => {
                 self.read_replica(now, group, request, staleness);
             }
-            leader::Effect::Propose(group, request, entry) => {
+            phantom_leader::Effect::Propose(group, request, entry) => {
                 let next = Some((request, entry));
                 if let Err(refused) = self.leaders.propose(replication, group, next) {
                     let input = Input::Refused(request, refusal(replication, group, refused));
@@ -74,9 +76,11 @@ impl NodeCore {
                 }
             }
             // After a refusal, the leader asks again.
-            leader::Effect::Resolve(group) => _ = self.leaders.propose(replication, group, None),
-            leader::Effect::Hurry(group) => replication.hurry(group),
-            leader::Effect::Work(group, request, task) => {
+            phantom_leader::Effect::Resolve(group) => {
+                _ = self.leaders.propose(replication, group, None)
+            }
+            phantom_leader::Effect::Hurry(group) => replication.hurry(group),
+            phantom_leader::Effect::Work(group, request, task) => {
                 let pool = task.pool();
                 let mut turns = self.leaders.turns_of(group, request, task);
                 match pool {
@@ -84,14 +88,14 @@ impl NodeCore {
                     None => while turns() {},
                 }
             }
-            leader::Effect::Catalog(group, request) => {
+            phantom_leader::Effect::Catalog(group, request) => {
                 self.ask_catalog_barrier(now, Purpose::Request(group, request));
             }
-            leader::Effect::References(group, request, range) => {
+            phantom_leader::Effect::References(group, request, range) => {
                 self.references.join(group, request, range);
             }
-            leader::Effect::Reply(origin, reply) => self.send_reply(now, origin, reply),
-            leader::Effect::ReplyLazily(origin, reply) => {
+            phantom_leader::Effect::Reply(origin, reply) => self.send_reply(now, origin, reply),
+            phantom_leader::Effect::ReplyLazily(origin, reply) => {
                 self.send_reply(now, origin, reply);
                 self.parts.mark_lazy(origin.gateway);
             }
@@ -267,9 +271,9 @@ impl NodeCore {
     pub(super) fn report_to_control(&mut self, token: u64, event: FlowEvent) {
         let outcome = match event {
             FlowEvent::Finished(_, commit) => {
-                control::encode_ok(|out| out.u64(commit.0).map(|_| ()))
+                answers::encode_ok(|out| out.u64(commit.0).map(|_| ()))
             }
-            FlowEvent::SystemRows(spans) => control::encode_ok(|out| {
+            FlowEvent::SystemRows(spans) => answers::encode_ok(|out| {
                 out.array(spans.len() as u64)?;
                 for rows in &spans {
                     out.array(rows.len() as u64)?;
@@ -279,22 +283,22 @@ impl NodeCore {
                 }
                 Ok(())
             }),
-            FlowEvent::Failed(error) => control::encode_failed(&error),
+            FlowEvent::Failed(error) => answers::encode_failed(&error),
             FlowEvent::Shard(ShardReply::Part(state)) => {
-                control::encode_bool(matches!(state, PartState::Never(_)))
+                answers::encode_bool(matches!(state, PartState::Never(_)))
             }
             FlowEvent::Shard(ShardReply::Waits(waits)) => {
-                control::encode_ok(|out| wire::write_waits(&waits, out))
+                answers::encode_ok(|out| wire::write_waits(&waits, out))
             }
             FlowEvent::Shard(ShardReply::Changes(page)) => {
-                let rest = control::encode_ok(|out| wire::write_rest(&page, out));
+                let rest = answers::encode_ok(|out| wire::write_rest(&page, out));
                 return self.pending.pages.push((token, rest, page.ops));
             }
             FlowEvent::Shard(ShardReply::Size(bytes)) => {
-                control::encode_ok(|out| out.u64(bytes).map(drop))
+                answers::encode_ok(|out| out.u64(bytes).map(drop))
             }
-            FlowEvent::Shard(ShardReply::Split(keys)) => control::encode_ok(|out| {
-                phantom_txn::cbor::write_list(&keys, out, |key, out| out.bytes(key).map(drop))
+            FlowEvent::Shard(ShardReply::Split(keys)) => answers::encode_ok(|out| {
+                phantom_leader::cbor::write_list(&keys, out, |key, out| out.bytes(key).map(drop))
             }),
             FlowEvent::Snapshot(reading) => self.encode_now(reading.at()),
             _ => return,

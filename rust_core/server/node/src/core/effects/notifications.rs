@@ -16,9 +16,9 @@ use minicbor::{Decoder, Encoder};
 use phantom_base::{Map, Nanos, NodeId};
 use phantom_groups::frame::Section;
 use phantom_groups::link::STREAM_CONTROL;
-use phantom_txn::cbor::{Read, WRITES, read_notifications, write_notifications};
+use phantom_leader::cbor::{Read, WRITES, read_notifications, write_notifications};
+use phantom_session::pg::Notified;
 use phantom_types::Notification;
-use phantom_wire::pg::Notified;
 
 use crate::core::NodeCore;
 

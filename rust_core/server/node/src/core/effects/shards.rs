@@ -1,14 +1,14 @@
 //! Connects spanning jobs and commits across groups to peers, sessions and the control plane.
 
 use phantom_base::{GroupId, Nanos, NodeId, Timestamp};
+use phantom_distsql::{Caller, Request, job_of_message};
+use phantom_gateway::{Leaders as _, Owner};
 use phantom_groups::entry::TxnId;
 use phantom_groups::frame::Section;
-use phantom_txn::cbor::WRITES;
-use phantom_txn::distsql::{Caller, Request, job_of_message};
-use phantom_txn::gateway::wire::envelope;
-use phantom_txn::gateway::{self, Leaders as _, Owner};
-use phantom_txn::leader::Input;
-use phantom_txn::leader::work::{Resolution, ShardWork, Work};
+use phantom_leader::Input;
+use phantom_leader::cbor::WRITES;
+use phantom_leader::wire::envelope;
+use phantom_leader::work::{Resolution, ShardWork, Work};
 
 use crate::core::NodeCore;
 use crate::front::{FrontState, Inbound};
@@ -77,7 +77,7 @@ impl NodeCore {
         let now = self.clock.monotonic_ns();
         let is_read = if section == Section::Requests {
             let FrontState { spans, gateway, .. } = &mut self.front;
-            let context = gateway::Context { leaders: &self.replication, now };
+            let context = phantom_gateway::Context { leaders: &self.replication, now };
             spans.on_fragment_request((peer, message), &self.catalog, gateway, context).is_ok()
         } else {
             match job_of_message(message).filter(|job| self.front.id.owner_of(*job) > 0) {
@@ -98,7 +98,7 @@ impl NodeCore {
     pub(in crate::core) fn hurry_prepared_parts(&mut self, group: GroupId) {
         if self.leaders.horizon().has_prepared(group) {
             let now = self.clock.monotonic_ns();
-            self.front().send(now, gateway::Input::Hurry(group));
+            self.front().send(now, phantom_gateway::Input::Hurry(group));
         }
     }
 

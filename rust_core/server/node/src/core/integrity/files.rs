@@ -6,9 +6,9 @@ use minicbor::Encode;
 use minicbor::decode::Error as DecodeError;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_groups::{groups_in, purged_groups};
+use phantom_index::derived::Checksums;
+use phantom_leader::cbor::Read;
 use phantom_lsm::{Engine, StoredTable};
-use phantom_txn::cbor::Read;
-use phantom_txn::indexes::Checksums;
 
 use super::{NodeCore, Steps, encoded};
 

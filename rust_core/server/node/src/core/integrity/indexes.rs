@@ -8,9 +8,9 @@
 
 use minicbor::Decoder;
 use phantom_base::Result;
+use phantom_index::derived::Findings;
+use phantom_leader::cbor::Read;
 use phantom_mvcc::key::RelationId;
-use phantom_txn::cbor::Read;
-use phantom_txn::indexes::Findings;
 
 use super::{NodeCore, encoded};
 

@@ -31,17 +31,17 @@ use minicbor::{Decoder, Encode};
 use phantom_base::{Error, GroupId, Result, Timestamp, sqlstate};
 use phantom_groups::claim::{RECORD, replace_file};
 use phantom_groups::{Repair, is_replaceable};
+use phantom_leader::answers::{encode_failed, encode_ok};
+use phantom_leader::catalog::damage::tables_by_database;
+use phantom_leader::cbor::Read;
 use phantom_lsm::Engine;
 use phantom_mvcc::damage::relations_in;
 use phantom_mvcc::key::RelationId;
 use phantom_runtime::Pool;
-use phantom_txn::catalog::damage::tables_by_database;
-use phantom_txn::cbor::Read;
 
 pub use self::files::IndexFiles;
 use super::groups::refusal;
 use super::{NodeCore, answer};
-use crate::control::{encode_failed, encode_ok};
 
 /// One step of a worker; `None` asks for another.
 type Steps = Box<dyn FnMut() -> Result<Option<Vec<u8>>> + Send>;

@@ -4,9 +4,9 @@
 //! millisecond or more here, several times as long as on a real network, and so does the lazy delay.
 
 use phantom_base::{Map, Nanos};
+use phantom_gateway::commit::is_report;
 use phantom_reactor::traffic::Event;
 use phantom_sim::MS;
-use phantom_txn::commit::is_report;
 
 use super::bank::{Bank, GATEWAY, balances};
 use crate::cluster::Cluster;

@@ -2,7 +2,7 @@
 
 use phantom_base::{NodeId, marks};
 use phantom_catalog::{Index, IndexKey, Table};
-use phantom_node::control::encode_bool;
+use phantom_leader::answers::encode_bool;
 use phantom_reactor::traffic::Command;
 use phantom_sim::{MS, Simulation};
 use phantom_types::TypeId;

@@ -1,9 +1,9 @@
 //! Once a client has read the end of its transaction, its locks are free on every node.
 
 use phantom_base::NodeId;
+use phantom_gateway::SILENCE_NS;
 use phantom_reactor::traffic::Command;
 use phantom_sim::{MS, Simulation};
-use phantom_txn::gateway::SILENCE_NS;
 
 use super::bank::{Bank, GATEWAY, WAIT_STEPS, balances};
 use crate::client::{Client as Connection, message, query};

@@ -2,14 +2,18 @@
 
 use std::sync::Arc;
 
-use phantom_base::{Error, ErrorFields, GroupId, LogIndex, NodeId, Place, ReplicaId, Term};
-use phantom_base::{Timestamp, sqlstate};
+use phantom_base::{
+    Error, ErrorFields, GroupId, LogIndex, NodeId, Place, ReplicaId, Term, Timestamp, sqlstate,
+};
+use phantom_functions::catalog::default_format;
 use phantom_groups::frame::{Decoder, FrameBuilder, Route, Section};
-use phantom_raft::{Body, Entry, Heartbeat, HeartbeatAnswer, Line, LineAnswer, Message, Parcel};
-use phantom_raft::{FreeSpace, LeadershipTransfer, Position, decode_parcel, encode_parcel};
-use phantom_txn::gateway::wire;
-use phantom_txn::leader::work::{
+use phantom_leader::wire;
+use phantom_leader::work::{
     Call, Expected, FlowId, Fragment, Query, Reply, RowPut, RowSpan, Rows, ToLeader, Work,
+};
+use phantom_raft::{
+    Body, Entry, FreeSpace, Heartbeat, HeartbeatAnswer, LeadershipTransfer, Line, LineAnswer,
+    Message, Parcel, Position, decode_parcel, encode_parcel,
 };
 use phantom_types::{DateOrder, DateOutput, Datum, EvalContext, SessionFormat};
 
@@ -83,11 +87,11 @@ fn query(is_point: bool, tree: Option<&[u8]>) -> ToLeader {
             date_output: DateOutput::German,
             date_order: DateOrder::Dmy,
             extra_float_digits: -3,
-            ..SessionFormat::default()
+            ..default_format()
         }),
         database: Arc::from("postgres"),
         server_version: phantom_settings::version_text(),
-        meter: phantom_types::Meter::default(),
+        meter: phantom_memory::Meter::default(),
         draws: phantom_types::VolatileState::default(),
     };
     let parameters = wire::encode_values(&[Datum::Int4(5), Datum::Null, Datum::text("five")]);

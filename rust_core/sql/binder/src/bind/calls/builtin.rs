@@ -1,9 +1,10 @@
 //! Chooses the overload of a built-in function, aggregate or window function, and binds its arguments.
 
 use phantom_base::{Error, Result, sqlstate};
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_ir::window_functions;
-use phantom_types::catalog::{self, Signature, Volatility};
+use phantom_types::signature::{Signature, Volatility};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::matching::Matching;
@@ -32,7 +33,7 @@ pub(in crate::bind) struct Overload {
 
 /// The aggregates of a name.
 pub(in crate::bind) fn aggregates(name: &str) -> impl Iterator<Item = &'static Signature> {
-    phantom_aggregates::aggregates_named(name).map(|row| &row.signature)
+    phantom_functions::aggregates::aggregates_named(name).map(|row| &row.signature)
 }
 
 /// The types of some arguments.

@@ -1,13 +1,15 @@
 //! The functions and operators that extensions put into the schema `public`.
 
-use phantom_types::catalog::{self, is_of_extension};
+use phantom_functions::catalog;
+use phantom_functions::catalog::is_of_extension;
 
 /// Whether `public.name(..)` is a function of an extension.
 pub(in crate::bind) fn has_function(name: &str) -> bool {
     // pgcrypto and citext have their own copies of these built-in functions.
     matches!(name, "gen_random_uuid" | "regexp_match" | "regexp_replace" | "regexp_split_to_array")
         || catalog::procedures_named(name).any(|row| row.properties.is_of_extension)
-        || phantom_aggregates::aggregates_named(name).any(|row| row.properties.is_of_extension)
+        || phantom_functions::aggregates::aggregates_named(name)
+            .any(|row| row.properties.is_of_extension)
 }
 
 /// Whether a function is an extension's that is not implemented.

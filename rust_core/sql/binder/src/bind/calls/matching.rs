@@ -1,7 +1,7 @@
 //! Matches a call's arguments with a function's parameters, by position and by name.
 
 use phantom_types::TypeId;
-use phantom_types::catalog::Parameter;
+use phantom_types::signature::Parameter;
 
 use super::CallSite;
 

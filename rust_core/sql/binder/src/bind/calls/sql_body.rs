@@ -7,7 +7,7 @@ use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_catalog::CatalogSnapshot;
 use phantom_ir::bound::{Expr, ExprKind, Pure, PureOp};
-use phantom_types::catalog::Signature;
+use phantom_types::signature::Signature;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use crate::bind::expr::coerce::Context;

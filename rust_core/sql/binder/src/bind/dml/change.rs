@@ -4,9 +4,9 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_catalog::{ColumnDefault, Identity, Referential, Table};
+use phantom_catalog::{ColumnDefault, Event, Identity, Referential, Table};
 use phantom_executor::ForeignKeyChecks;
-use phantom_ir::bound::{Command, Dependent, Event, Expr, Query, Relation, Target};
+use phantom_ir::bound::{Command, Dependent, Expr, Query, Relation, Target};
 use phantom_types::TypeId;
 
 use crate::bind::expr::domains::trust_domain_values;

@@ -4,11 +4,9 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, OnConflictAction, SortByDir, SortByNulls};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_catalog::Index;
-use phantom_catalog::{Collation, Table};
-use phantom_executor::Premises;
-use phantom_ir::bound::{Checked, Test};
-use phantom_ir::bound::{DERIVED, Expr, ExprKind, IndexFormulas, Upsert};
+use phantom_catalog::{Collation, Index, Table};
+use phantom_ir::bound::{Checked, DERIVED, Expr, ExprKind, IndexFormulas, Test, Upsert};
+use phantom_optimizer::implied::Premises;
 
 use crate::bind::routines::bound_names;
 use crate::bind::routines::zones::erase_zones;

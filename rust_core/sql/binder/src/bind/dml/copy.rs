@@ -4,8 +4,12 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_catalog::Table;
-use phantom_ir::bound::{Event, Expr, ExprKind};
+use phantom_catalog::{Event, Table};
+use phantom_ir::bound::{Expr, ExprKind};
+use phantom_settings::Encoding;
+use phantom_statement::copy::{Copy, CopyForm, CopyFormat, CopyWith, Forced, Header};
+use phantom_statement::needs::{Extent, Need};
+use phantom_statement::{Body, input_settings, settings_read_by};
 use phantom_types::{Right, TypeId, always_quoted};
 
 use crate::bind::expr::location_of;
@@ -14,11 +18,6 @@ use crate::bind::query::from::table_or_view;
 use crate::bind::stored::defaults::text_of;
 use crate::bind::stored::row_scope;
 use crate::bind::{Binder, inner, string_of, strings_of, words};
-use phantom_settings::Encoding;
-use phantom_statement::copy::{Copy, CopyForm, CopyFormat, CopyWith, Forced, Header};
-use phantom_statement::needs::Extent;
-use phantom_statement::needs::Need;
-use phantom_statement::{Body, input_settings, settings_read_by};
 
 fn invalid(message: &str) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)

@@ -5,10 +5,10 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, OverridingKind, SetOperation};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
-use phantom_catalog::{Column, ColumnDefault, Identity, Table};
+use phantom_catalog::{Column, ColumnDefault, Event, Identity, Table};
 use phantom_ir::bound::{
-    Command, Event, Expr, ExprKind, Insert, JoinTree, Nested, Query, Rows,
-    SetOperation as Operation, Target,
+    Command, Expr, ExprKind, Insert, JoinTree, Nested, Query, Rows, SetOperation as Operation,
+    Target,
 };
 use phantom_types::{NO_TYPMOD, TypeId};
 

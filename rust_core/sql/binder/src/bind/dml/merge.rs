@@ -7,11 +7,13 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, CmdType, MergeMatchKind, MergeStmt, MergeWhenClause};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_catalog::Table;
+use phantom_catalog::{Event, Table};
 use phantom_ir::bound::{
-    Command, Cte, Derived, Event, Expr, ExprKind, Insert, JoinKind, JoinTree, LockStrength, Nested,
-    Query, ROW_KEY, RowLock, Rows, Target, Test, WaitPolicy,
+    Command, Cte, Derived, Expr, ExprKind, Insert, JoinKind, JoinTree, LockStrength, Nested, Query,
+    ROW_KEY, RowLock, Rows, Target, Test, WaitPolicy,
 };
+use phantom_optimizer::simplify::{Values, replace_in};
+use phantom_statement::needs::reads_target;
 use phantom_types::{Datum, TypeId};
 
 use crate::bind::expr::not;
@@ -21,8 +23,6 @@ use crate::bind::scope::Scope;
 use crate::bind::stored::generation;
 use crate::bind::view::columns_of;
 use crate::bind::{Binder, BoundStatement, inner};
-use phantom_simplify::{Values, replace_in};
-use phantom_statement::needs::reads_target;
 
 /// Binds MERGE.
 pub(in crate::bind) fn merge_statement(

@@ -3,7 +3,8 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_ir::bound::{Aggregate, Expr, ExprKind, Phase, Rows, SortKey};
+use phantom_functions::aggregates::Phase;
+use phantom_ir::bound::{Aggregate, Expr, ExprKind, Rows, SortKey};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::domain_arrays::DomainArray;

@@ -5,22 +5,22 @@ use pg_query::protobuf;
 use pg_query::protobuf::a_const::Val;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::{FIRST_USER_OID, ViewTable};
+use phantom_catalog::ViewTable;
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind};
-use phantom_types::catalog::{self, CastHow};
-use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
+pub use phantom_types::postgres::CastContext as Context;
+use phantom_types::postgres::CastHow;
+use phantom_types::{Datum, FIRST_USER_OID, NO_TYPMOD, TypeId, format};
 
 use super::collation::is_collatable;
 use crate::bind::access::{check_literal, check_usage};
 use crate::bind::described::{check_row_types, named_row_type};
 use crate::bind::names::qualified;
-use crate::bind::stored::constants;
 use crate::bind::stored::nested_domains::checked_fields;
-use crate::bind::stored::type_usage;
+use crate::bind::stored::{constants, type_usage};
 use crate::bind::user_types::is_kept;
 use crate::bind::view::{self, row_labels};
 use crate::bind::{Binder, inner, strings_of, unsupported};
-pub use phantom_types::catalog::CastContext as Context;
 
 /// The OIDs of the procedures that cast each array element, and that apply a modifier to each.
 const ARRAY_CAST: u32 = 9024;
@@ -55,7 +55,7 @@ pub(in crate::bind) fn casts_without_function(from: TypeId, to: TypeId) -> bool 
         || match method(from, to, Context::Explicit) {
             Some(Method::Relabel | Method::ByText) => true,
             // Some casts need a procedure here, although they have none in PostgreSQL.
-            Some(Method::Call(oid)) => oid >= catalog::FIRST_OF_OURS,
+            Some(Method::Call(oid)) => oid >= phantom_types::signature::FIRST_OF_OURS,
             None => false,
         }
 }

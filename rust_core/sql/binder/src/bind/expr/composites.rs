@@ -8,8 +8,8 @@ use pg_query::protobuf::{self, AIndirection};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::UserType;
+use phantom_functions::catalog::{MAKE_ROW, ROW_FIELD, ROW_NULL_TEST, ROW_TO_RECORD};
 use phantom_ir::bound::{Expr, ExprKind};
-use phantom_types::catalog::{MAKE_ROW, ROW_FIELD, ROW_NULL_TEST, ROW_TO_RECORD};
 use phantom_types::{Array, Datum, NO_TYPMOD, TypeId};
 
 use super::coerce::{Context, can_coerce};

@@ -5,6 +5,7 @@
 use phantom_base::{Error, Result};
 use phantom_catalog::{CatalogSnapshot, Column, Term, UserType};
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_optimizer::simplify::fold::fold;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::coerce::Context;
@@ -14,9 +15,7 @@ use super::domains::{
 use crate::bind::Binder;
 use crate::bind::routines::pure::applies_domains;
 use crate::bind::stored::constants::is_stored;
-use crate::bind::stored::domain_rules;
-use crate::bind::stored::nested_domains;
-use phantom_simplify::fold::fold;
+use crate::bind::stored::{domain_rules, nested_domains};
 
 /// Whether a declared type is an array that takes the domain of a call's arguments.
 pub(in crate::bind) fn is_polymorphic_array(declared: TypeId) -> bool {

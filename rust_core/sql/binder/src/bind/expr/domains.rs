@@ -8,10 +8,15 @@ use phantom_base::{Error, Map, Result, Set};
 use phantom_catalog::{
     CatalogSnapshot, Check, Column, Declared, Mode, Routine, Table, Term, may_ask_for_type,
 };
-use phantom_ir::bound::{Command, Expr, ExprKind, Query, SubqueryKind};
-use phantom_types::catalog::{
+use phantom_functions::catalog::{
     DOMAIN_CAST, DOMAIN_TEST, ROW_FIELD, is_polymorphic, procedures_named, signature,
 };
+use phantom_ir::bound::{Command, Expr, ExprKind, Query, SubqueryKind};
+use phantom_statement::routine::program::Op;
+use phantom_statement::routine::staged::Firing;
+pub(in crate::bind) use phantom_statement::routine::{ARRAY_BIT, LOST};
+use phantom_statement::routine::{Callee, Environment, Shape, Source};
+use phantom_statement::schema::StepKind;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::domain_arrays::{DomainArray, is_polymorphic_array, may_make_array};
@@ -20,11 +25,6 @@ use crate::bind::routines::load::program_of;
 use crate::bind::routines::pure::applies_domains;
 use crate::bind::stored::constants::is_stored;
 use crate::bind::stored::type_usage;
-use phantom_statement::routine::program::Op;
-use phantom_statement::routine::staged::Firing;
-pub(in crate::bind) use phantom_statement::routine::{ARRAY_BIT, LOST};
-use phantom_statement::routine::{Callee, Environment, Shape, Source};
-use phantom_statement::schema::StepKind;
 
 /// Whether a parameter takes the type of its argument even if that is a domain.
 pub(super) fn takes_domain(declared: TypeId) -> bool {

@@ -2,19 +2,19 @@
 
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_ir::window_functions;
-use phantom_types::{Datum, TypeId, catalog};
+use phantom_types::{Datum, TypeId};
 
 use super::operator::Unresolved;
 use super::percentile::is_percentile;
 use crate::bind::calls::{CallSite, builtin, extensions, value_of, without_void_parameters};
-use crate::bind::described;
 use crate::bind::names::qualified;
 use crate::bind::query::citus_calls;
 use crate::bind::query::rows::set_named;
 use crate::bind::routines::built_in::or_routine;
-use crate::bind::{Binder, strings_of};
+use crate::bind::{Binder, described, strings_of};
 
 /// Whether the schema `phantom` or `information_schema` has a function of this name.
 fn is_own(schema: &str, name: &str) -> bool {

@@ -5,8 +5,10 @@
 
 use pg_query::protobuf::{FuncCall, SortBy};
 use phantom_base::{Result, sqlstate};
-use phantom_ir::bound::{Aggregate, Expr, ExprKind, Phase, SortKey, Test};
-use phantom_types::catalog::{self, Signature};
+use phantom_functions::aggregates::Phase;
+use phantom_functions::catalog;
+use phantom_ir::bound::{Aggregate, Expr, ExprKind, SortKey, Test};
+use phantom_types::signature::Signature;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::array::of_elements;

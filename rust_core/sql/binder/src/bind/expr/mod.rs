@@ -240,7 +240,7 @@ impl Binder<'_> {
                 let bound = self.named_operator(name, expr)?;
                 let is_own = |it: &Expr| match it.kind {
                     ExprKind::Call(procedure, _) | ExprKind::AnyOf { procedure, .. } => {
-                        phantom_types::catalog::is_of_extension(procedure)
+                        phantom_functions::catalog::is_of_extension(procedure)
                     }
                     _ => false,
                 };

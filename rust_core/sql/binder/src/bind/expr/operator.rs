@@ -2,9 +2,10 @@
 
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_functions::builtins::extensions::PG_TRGM_MARKER;
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind};
-use phantom_types::functions::extensions::PG_TRGM_MARKER;
-use phantom_types::{NO_TYPMOD, TypeId, catalog};
+use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::coerce::{Context, can_coerce};
 use super::domains::as_argument;

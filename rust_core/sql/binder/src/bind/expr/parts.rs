@@ -3,8 +3,10 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AIndices, ResTarget};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_functions::catalog::{
+    ASSIGN_ELEMENT, ASSIGN_HSTORE, ASSIGN_JSONB, ASSIGN_SLICE, MAKE_ROW,
+};
 use phantom_ir::bound::{Expr, ExprKind};
-use phantom_types::catalog::{ASSIGN_ELEMENT, ASSIGN_HSTORE, ASSIGN_JSONB, ASSIGN_SLICE, MAKE_ROW};
 use phantom_types::{Array, Datum, TypeId};
 
 use super::array::SUBSCRIPT;

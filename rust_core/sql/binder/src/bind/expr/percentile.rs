@@ -6,8 +6,10 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SortBy};
 use phantom_base::{Result, sqlstate};
-use phantom_ir::bound::{Aggregate, Expr, ExprKind, Phase, Test};
-use phantom_types::{NO_TYPMOD, TypeId, catalog};
+use phantom_functions::aggregates::Phase;
+use phantom_functions::catalog;
+use phantom_ir::bound::{Aggregate, Expr, ExprKind, Test};
+use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::coerce::Context;
 use super::{location_of, not};

@@ -4,8 +4,8 @@
 //! are coerced to a common type, like the branches of a CASE.
 
 use phantom_base::{Error, Result, sqlstate};
+use phantom_functions::catalog::{ResolvedTypes, is_polymorphic};
 use phantom_types::TypeId;
-use phantom_types::catalog::{ResolvedTypes, is_polymorphic};
 
 use super::coerce::{Context, can_coerce, common_of};
 

@@ -3,10 +3,11 @@
 use pg_query::protobuf;
 use phantom_base::{Result, sqlstate};
 use phantom_catalog::Collation;
+use phantom_functions::catalog;
 use phantom_ir::bound::{
     Expr, ExprKind, JoinTree, Nested, Query, Rows, SubqueryKind, Target, Test,
 };
-use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::composites::made_row;
 use crate::bind::query::nested::Selected;

@@ -5,11 +5,13 @@
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
-use phantom_aggregates::JSON_ROW_TYPMOD;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_functions::aggregates::JSON_ROW_TYPMOD;
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind, SetCall};
+use phantom_statement::routine::field;
 use phantom_types::codec::row::COLUMNS_MAX;
-use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::coerce::Context;
 use super::location_of;
@@ -20,7 +22,6 @@ use crate::bind::routines::Resolved;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::domain_rules::domain_named;
 use crate::bind::{Binder, inner, strings_of};
-use phantom_statement::routine::field;
 
 /// The JSON type to which a function converts row arguments, if it does.
 fn made_of_rows(function: &str) -> Option<TypeId> {

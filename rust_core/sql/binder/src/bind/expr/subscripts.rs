@@ -3,8 +3,8 @@
 use pg_query::protobuf::{self, AIndices};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::Table;
+use phantom_functions::catalog::JSONB_SUBSCRIPT;
 use phantom_ir::bound::{Expr, ExprKind};
-use phantom_types::catalog::JSONB_SUBSCRIPT;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::coerce::{Context, can_coerce};

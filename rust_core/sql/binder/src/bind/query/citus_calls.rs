@@ -4,6 +4,9 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SelectStmt};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_ir::bound::{Expr, ExprKind, JoinTree};
+use phantom_statement::cluster_calls::{ClusterFunction, Parameter, functions_named};
+use phantom_statement::is_asked;
+use phantom_statement::schema::DistributionFunction;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use crate::bind::calls::matching::Matching;
@@ -12,9 +15,6 @@ use crate::bind::expr::coerce::Context;
 use crate::bind::scope::Scope;
 use crate::bind::stored::formulas;
 use crate::bind::{Binder, inner, strings_of};
-use phantom_statement::cluster_calls::{ClusterFunction, Parameter, functions_named};
-use phantom_statement::is_asked;
-use phantom_statement::schema::DistributionFunction;
 
 /// Relations that Citus has as functions without arguments.
 const FUNCTIONS: [&str; 3] =
@@ -102,7 +102,7 @@ pub fn arguments_by_position<'c>(
 ) -> Option<Vec<Option<&'c Node>>> {
     // The callers supply the values of omitted arguments.
     let inputs =
-        parameters.iter().enumerate().map(|(at, (name, _))| phantom_types::catalog::Parameter {
+        parameters.iter().enumerate().map(|(at, (name, _))| phantom_types::signature::Parameter {
             name: Some(name),
             default: (at >= required).then_some("NULL"),
             is_variadic: false,

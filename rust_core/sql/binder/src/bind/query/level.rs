@@ -3,7 +3,8 @@
 use std::rc::Rc;
 
 use pg_query::protobuf;
-use phantom_ir::bound::{Aggregate, Event, Expr, Window};
+use phantom_catalog::Event;
+use phantom_ir::bound::{Aggregate, Expr, Window};
 
 use super::rows::Listed;
 use crate::bind::scope::Scope;

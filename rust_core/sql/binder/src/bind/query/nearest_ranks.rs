@@ -10,11 +10,11 @@ use phantom_ir::bound::{
     DERIVED, Expr, ExprKind, FrameEnd, FrameMode, Query, SortKey, Window, WindowCall,
 };
 use phantom_ir::window_functions::{WINDOW_FUNCTIONS, WindowFunction};
+use phantom_optimizer::simplify::rows_needed;
 use phantom_types::{Datum, TypeId};
 
 use super::postponed::{input, subquery};
 use crate::bind::Binder;
-use phantom_simplify::rows_needed;
 
 /// Sort keys with their expressions. Their `target` is 0, so that they can be compared.
 type Order = Vec<(Expr, SortKey)>;

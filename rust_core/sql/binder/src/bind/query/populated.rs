@@ -2,8 +2,8 @@
 
 use pg_query::protobuf::FuncCall;
 use phantom_base::Result;
+use phantom_functions::catalog::{POPULATE_ROW, POPULATE_ROWS, signature};
 use phantom_ir::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, SetCall, Target};
-use phantom_types::catalog::{POPULATE_ROW, POPULATE_ROWS, signature};
 use phantom_types::{Datum, TypeId};
 
 use crate::bind::Binder;

@@ -8,10 +8,11 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, JoinType};
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_catalog::Collation;
+use phantom_functions::catalog;
 use phantom_ir::bound::{
     DERIVED, Derived, Expr, ExprKind, JoinTree, Nested, Query, Rows, SetCall, Target, Test,
 };
-use phantom_types::catalog::{self, Signature};
+use phantom_types::signature::Signature;
 use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
 use super::populated::reads_json;

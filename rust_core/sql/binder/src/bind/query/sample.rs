@@ -5,8 +5,9 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_catalog::NO_COLOCATION;
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind, JoinTree, Nested, Query, ROW_KEY, Rows, Target};
-use phantom_types::{NO_TYPMOD, TypeId, catalog};
+use phantom_types::{NO_TYPMOD, TypeId};
 
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::coerce::{Context, can_coerce};

@@ -5,8 +5,8 @@
 
 use pg_query::protobuf::{self, CommonTableExpr, CteCycleClause, SelectStmt};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_functions::catalog::ROW_FIELD;
 use phantom_ir::bound::{Expr, ExprKind, Nested, Query, Rows, Target, Test};
-use phantom_types::catalog::ROW_FIELD;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::nested::Selected;

@@ -5,12 +5,12 @@ use phantom_base::sync::Arc;
 use phantom_catalog::Table;
 use phantom_ir::bound::{Expr, ExprKind, ROW_KEY, TABLE_OID};
 use phantom_ir::partition_map::PartitionMap;
+use phantom_optimizer::simplify::Values;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::substituted;
 use crate::bind::Binder;
 use crate::bind::stored::formulas;
-use phantom_simplify::Values;
 
 /// The function of `=` over `oid`.
 const OID_EQUAL: u32 = 184;

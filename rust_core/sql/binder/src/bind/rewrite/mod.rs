@@ -13,10 +13,10 @@ use phantom_base::{Map, Result};
 use phantom_ir::bound::{
     Derived, Expr, ExprKind, JoinKind, JoinTree, Query, ROW_KEY, Rows, Target,
 };
+use phantom_optimizer::simplify::{Values, replace, replace_in};
 
 use super::Binder;
 use super::scope::Range;
-use phantom_simplify::{Values, replace, replace_in};
 
 /// Visits the queries directly inside a query, until one fails.
 pub(super) fn try_inside(

@@ -9,15 +9,17 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_catalog::{Column, Table};
+use phantom_catalog::{Column, Event, Table};
+use phantom_functions::catalog::PARTITION_OF;
 use phantom_ir::bound::{
-    Checked, Command, Cte, Event, Expr, ExprKind, Insert, JoinTree, Query, Relation, RowLock, Rows,
+    Checked, Command, Cte, Expr, ExprKind, Insert, JoinTree, Query, Relation, RowLock, Rows,
     SetOperation,
 };
 use phantom_ir::partition_map::PartitionMap;
 use phantom_ir::partition_map::pruning::{KeyTest, Selector};
+use phantom_optimizer::simplify::{fold, narrow};
+use phantom_statement::partition_choice::{PartitionUse, Selection};
 use phantom_types::Datum;
-use phantom_types::catalog::PARTITION_OF;
 
 use super::bounds::columns_as;
 use super::selectors::{has_row_triggers, route_of, routes_of, values_of};
@@ -30,9 +32,6 @@ use crate::bind::routines::{for_all_nodes, for_all_queries};
 use crate::bind::scope::Range;
 use crate::bind::stored::{checks, generation};
 use crate::bind::{Binder, constraints};
-use phantom_simplify::fold;
-use phantom_simplify::narrow;
-use phantom_statement::partition_choice::{PartitionUse, Selection};
 
 /// The most relations of a statement, each use of a partition included. Their numbers must stay below `DERIVED`.
 const PARTITIONS_MAX: usize = 10_000;
@@ -432,7 +431,10 @@ impl Expander<'_, '_> {
         replace_item(write, old, JoinTree::Relation(new), &values);
         write.target = new;
         for check in &mut write.checks {
-            phantom_simplify::replace(&mut check.condition, &columns_as((table, 0), (leaf, 0)));
+            phantom_optimizer::simplify::replace(
+                &mut check.condition,
+                &columns_as((table, 0), (leaf, 0)),
+            );
         }
 
         // Add the partition's own constraints and generated columns.

@@ -7,20 +7,18 @@
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_catalog::{Policy, PolicyCondition, Table};
-use phantom_ir::bound::{
-    Checked, Command, Event, Expr, ExprKind, JoinTree, Nested, Query, Rows, Test,
-};
+use phantom_catalog::{Event, Policy, PolicyCondition, Table};
+use phantom_functions::catalog::POLICY;
+use phantom_ir::bound::{Checked, Command, Expr, ExprKind, JoinTree, Nested, Query, Rows, Test};
+use phantom_statement::needs::{self, Need};
+use phantom_statement::schema::{StepKind, emptied_table_error};
 use phantom_types::TypeId;
-use phantom_types::catalog::POLICY;
 
 use super::bounds::columns_as;
 use super::{derive_item, select, substituted, tables_in_from, try_inside};
 use crate::bind::expr::collation;
 use crate::bind::scope::{Range, Scope};
 use crate::bind::{Binder, inner, view};
-use phantom_statement::needs::{self, Need};
-use phantom_statement::schema::{StepKind, emptied_table_error};
 
 /// The deepest nesting of tables whose policies read each other.
 const NESTED_MAX: usize = 32;

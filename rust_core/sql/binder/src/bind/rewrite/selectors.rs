@@ -3,18 +3,18 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Set};
 use phantom_catalog::Table;
+use phantom_functions::catalog::asks_catalog;
 use phantom_ir::bound::{Command, Expr, ExprKind, Query, Relation};
 use phantom_ir::partition_map::PartitionMap;
 use phantom_ir::partition_map::pruning::{KeyTest, Selector};
-use phantom_types::catalog::asks_catalog;
+use phantom_optimizer::simplify::Values;
+use phantom_statement::internal_requests::is_internal_request;
+use phantom_statement::partition_choice::{PartitionChoice, PartitionUse, QueryCounts};
+use phantom_statement::{SessionUse, is_asked};
 
 use super::{conditions_on, substituted, tables_in_from, try_inside};
 use crate::bind::Binder;
 use crate::bind::routines::for_all_nodes;
-use phantom_simplify::Values;
-use phantom_statement::internal_requests::is_internal_request;
-use phantom_statement::partition_choice::{PartitionChoice, PartitionUse, QueryCounts};
-use phantom_statement::{SessionUse, is_asked};
 
 /// The most rows of an INSERT that its session routes. The executor routes any number.
 const ROUTED_ROWS_MAX: usize = 64;

@@ -4,11 +4,12 @@ use pg_query::protobuf::FuncCall;
 use phantom_base::sync::Arc;
 use phantom_catalog::Routine;
 use phantom_catalog::built_in_routines::{self, DESCRIPTIONS, RANDOM};
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind};
-use phantom_types::{NO_TYPMOD, TypeId, catalog};
+use phantom_statement::routine::{Callee, Code, Shape, field};
+use phantom_types::{NO_TYPMOD, TypeId};
 
 use crate::bind::{Binder, large_objects, strings_of};
-use phantom_statement::routine::{Callee, Code, Shape, field};
 
 /// The built-in routines that a call names, ahead of the users' ones, as `pg_catalog` is on the search path.
 pub(super) fn with_built_in(routines: Vec<Arc<Routine>>, call: &FuncCall) -> Vec<Arc<Routine>> {

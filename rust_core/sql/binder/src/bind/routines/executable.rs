@@ -2,14 +2,14 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_catalog::Volatility;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_statement::needs::Need;
+use phantom_statement::routine::{Callee, Shape};
+use phantom_types::signature::Volatility;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use crate::bind::Binder;
 use crate::bind::stored::checks;
-use phantom_statement::routine::{Callee, Shape};
 
 /// A call as an expression that the executor can evaluate; `None` if the session should run it.
 ///

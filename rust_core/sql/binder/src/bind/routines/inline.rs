@@ -6,13 +6,23 @@
 //! A value that is volatile must be computed once, so a body that reads one is not inlined. Nor is a body that
 //! fails to bind or to fold: the session then runs it, and reports the error only if it is reached.
 
+use pg_query::protobuf::a_const::Val;
 use pg_query::protobuf::node::Node;
-use pg_query::protobuf::{self, SubLinkType, a_const::Val};
+use pg_query::protobuf::{self, SubLinkType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_catalog::{Routine, Volatility};
+use phantom_catalog::Routine;
 use phantom_ir::bound::{Branching, DERIVED, Expr, ExprKind};
-use phantom_types::{Datum, EvalContext, Meter, NO_TYPMOD, TypeId};
+use phantom_memory::Meter;
+use phantom_optimizer::simplify::fold;
+use phantom_optimizer::simplify::fold::is_repeatable;
+use phantom_statement::internal_requests::is_internal_request;
+use phantom_statement::is_asked;
+use phantom_statement::routine::program::{Op, Query, Sql, Target};
+use phantom_statement::routine::{Callee, Loaded, Shape};
+use phantom_statement::schema::StepKind;
+use phantom_types::signature::Volatility;
+use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
 
 use super::CURRENT_SETTING;
 use super::nested::only_value;
@@ -24,12 +34,6 @@ use crate::bind::expr::is_null_test;
 use crate::bind::query::rows::rewrite;
 use crate::bind::stored::constants::Origin;
 use crate::bind::{Binder, inner};
-use phantom_simplify::fold::{self, is_repeatable};
-use phantom_statement::internal_requests::is_internal_request;
-use phantom_statement::is_asked;
-use phantom_statement::routine::program::{Op, Query, Sql, Target};
-use phantom_statement::routine::{Callee, Loaded, Shape};
-use phantom_statement::schema::StepKind;
 
 /// The limits on one body: its length in bytes, the instructions on all its paths, and the nodes of an expression.
 const SOURCE_BYTES_MAX: usize = 4 << 10;

@@ -6,17 +6,18 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{LimitOption, SelectStmt, a_const};
 use phantom_base::{Error, Result, Set};
-use phantom_catalog::{CatalogSnapshot, Language, NEXTVAL, Routine, Volatility};
+use phantom_catalog::{CatalogSnapshot, Language, NEXTVAL, Routine};
+use phantom_functions::catalog::procedures_named;
 use phantom_ir::bound::{Expr, ExprKind, Query, Rows, SubqueryKind};
-use phantom_types::catalog::procedures_named;
+use phantom_statement::SessionUse;
+use phantom_statement::internal_requests::RowReader;
+use phantom_types::signature::Volatility;
 use phantom_types::{Datum, TypeId};
 
 use super::for_all_nodes;
 use super::shared_state::{SharedState, for_other_sets, view_text};
 use crate::bind::expr::domains::names_in_text;
 use crate::bind::{Binder, inner};
-use phantom_statement::SessionUse;
-use phantom_statement::internal_requests::RowReader;
 
 /// The words of which a volatile routine needs one to change or lock anything by itself.
 const EFFECT_WORDS: [&str; 18] = [

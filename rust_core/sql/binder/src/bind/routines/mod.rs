@@ -61,6 +61,7 @@ mod triggers;
 pub(super) mod variables;
 pub(super) mod zones;
 
+pub(super) use inline::expression_of;
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
@@ -69,20 +70,19 @@ use phantom_ir::bound::{
     COSTLY_CALL, Expr, ExprKind, LOOKUP_COST, Nested, Outer, Query, Rows, Subquery, SubqueryKind,
     Target, call_number, call_position,
 };
+use phantom_optimizer::simplify::{Values, replace};
+use phantom_statement::Body;
+use phantom_statement::routine::staged::{Callable, Input, Staged, Verb};
+use phantom_statement::routine::{Callee, Code, Fields};
 use phantom_types::TypeId;
+pub(super) use resolve::Resolved;
+use table_rows::TableRows;
+use variables::Variables;
 
 use super::expr::composites::named_row;
 use super::scope::Visible;
 use super::{Binder, Bound, BoundStatement, inner};
 use crate::bind::query::populated::{after_checks, listed_fields, reads_json};
-pub(super) use inline::expression_of;
-use phantom_simplify::{Values, replace};
-use phantom_statement::Body;
-use phantom_statement::routine::staged::{Callable, Input, Staged, Verb};
-use phantom_statement::routine::{Callee, Code, Fields};
-pub(super) use resolve::Resolved;
-use table_rows::TableRows;
-use variables::Variables;
 
 /// The state of binding one statement, as far as routines are concerned.
 #[derive(Default)]

@@ -6,29 +6,29 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SelectStmt};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_functions::catalog::ASSIGN_ELEMENT;
 use phantom_ir::bound::{Expr, ExprKind, PARAMETERS_MAX, Query, Target};
-use phantom_types::catalog::ASSIGN_ELEMENT;
-use phantom_types::{Datum, EvalContext, Meter, NO_TYPMOD, TypeId};
+use phantom_memory::Meter;
+use phantom_statement::Prepared;
+use phantom_statement::internal_requests::RowReader;
+use phantom_statement::routine::{Binding, Bound, Environment, NestedUse, Shape, Source, Usage};
+use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
 
-use super::Resolved;
-use super::compact_parameters;
-use super::presence;
 use super::rows::RowValue;
 use super::setting_changes::with_current_identity;
 use super::variables::{VariableValue, Variables};
+use super::{Resolved, compact_parameters, presence};
 use crate::bind::expr::coerce::{self, can_coerce};
 use crate::bind::expr::collation;
 use crate::bind::expr::domains::{domain_of, track_variables};
 use crate::bind::expr::parts::with_part;
-use crate::bind::locking_cursor;
 use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::column;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::constants::Origin;
-use crate::bind::{Binder, Bound as Statement, BoundStatement, Context, execute, explain, inner};
-use phantom_statement::Prepared;
-use phantom_statement::internal_requests::RowReader;
-use phantom_statement::routine::{Binding, Bound, Environment, NestedUse, Shape, Source, Usage};
+use crate::bind::{
+    Binder, Bound as Statement, BoundStatement, Context, execute, explain, inner, locking_cursor,
+};
 
 /// Answers a request of the interpreter.
 ///

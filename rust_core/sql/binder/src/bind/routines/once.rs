@@ -6,19 +6,19 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_catalog::Volatility;
 use phantom_ir::bound::{
     Expr, ExprKind, Nested, Outer, Pure, PureOp, Query, Rows, Subquery, SubqueryKind, Target,
 };
+use phantom_statement::internal_requests::is_internal_request;
+use phantom_statement::{SessionUse, is_asked};
 use phantom_types::NO_TYPMOD;
+use phantom_types::signature::Volatility;
 
 use super::pure::{DEPTH_MAX, depth_of};
 use crate::bind::Binder;
 use crate::bind::expr::collation;
 use crate::bind::query::rows::column;
 use crate::bind::rewrite::substituted;
-use phantom_statement::internal_requests::is_internal_request;
-use phantom_statement::{SessionUse, is_asked};
 
 /// The relation whose columns stand for the subjects.
 const SUBJECTS: u16 = u16::MAX - 2;

@@ -3,8 +3,9 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{CatalogSnapshot, Declared, Mode, Parameter, Routine};
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind};
-use phantom_types::{Datum, TypeId, catalog};
+use phantom_types::{Datum, TypeId};
 
 use super::rows::RowValue;
 use super::shared_names::is_replaced;
@@ -78,7 +79,7 @@ impl Candidate {
         catalog: &CatalogSnapshot,
     ) -> Option<Self> {
         let parameters: Vec<(usize, &Parameter)> = supplied(routine).collect();
-        let inputs = parameters.iter().map(|(_, it)| catalog::Parameter {
+        let inputs = parameters.iter().map(|(_, it)| phantom_types::signature::Parameter {
             name: it.name.as_deref(),
             default: it.default.as_deref(),
             is_variadic: it.mode == Mode::Variadic,

@@ -4,12 +4,18 @@
 //! them after it. Where that could change the result, each call becomes a statement of its own, run at its turn.
 
 use phantom_base::{Result, Set};
-use phantom_catalog::{ChangedSettings, Volatility};
+use phantom_catalog::ChangedSettings;
+use phantom_functions::catalog;
 use phantom_ir::bound::{
     Command, Cte, Derived, Expr, ExprKind, FIRST_VOLATILE_CALL, JoinTree, Nested, Outer, Query,
     Rows, Target, call_number, call_position,
 };
-use phantom_types::{TypeId, catalog};
+use phantom_optimizer::simplify::{draws_ahead_of_a_limit, handed};
+use phantom_statement::SessionUse;
+use phantom_statement::internal_requests::{RowReader, has_unknown_argument, needs_pauses};
+use phantom_statement::routine::staged::Callable;
+use phantom_types::TypeId;
+use phantom_types::signature::Volatility;
 
 use super::inputs::try_operands;
 use super::lazy_sets::{has_expr, is_falsely_stable};
@@ -22,10 +28,6 @@ use crate::bind::dml::insert::queries_of;
 use crate::bind::query::rows::column;
 use crate::bind::rewrite::shared::all_columns;
 use crate::bind::rewrite::{items, substituted, try_inside};
-use phantom_simplify::{draws_ahead_of_a_limit, handed};
-use phantom_statement::SessionUse;
-use phantom_statement::internal_requests::{RowReader, has_unknown_argument, needs_pauses};
-use phantom_statement::routine::staged::Callable;
 
 fn reader_of(binder: &Binder<'_>) -> RowReader {
     if is_step(binder) { RowReader::Step } else { binder.routines.reader }

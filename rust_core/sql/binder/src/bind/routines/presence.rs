@@ -5,8 +5,8 @@
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
+use phantom_functions::catalog::POPULATE_ROW;
 use phantom_ir::bound::{Expr, ExprKind, Rows, SetCall};
-use phantom_types::catalog::POPULATE_ROW;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::inline::either;

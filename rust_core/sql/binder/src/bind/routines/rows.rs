@@ -1,17 +1,19 @@
 //! Expressions whose value is a row, such as `NEW` or `coalesce(NEW, OLD)`. A row is bound field by field.
 
+use pg_query::protobuf::a_const::Val;
 use pg_query::protobuf::node::Node;
-use pg_query::protobuf::{self, a_const::Val};
+use pg_query::protobuf::{self};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_functions::catalog::{POPULATE_ROW, POPULATE_ROWS};
 use phantom_ir::bound::{Expr, ExprKind, SetCall};
-use phantom_types::catalog::{POPULATE_ROW, POPULATE_ROWS};
+use phantom_statement::ResultColumn;
+use phantom_statement::routine::{Fields, field};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::Resolved;
 use super::inline::either;
 use super::table_rows::{TableRows, row_type};
 use super::variables::is_true;
-use crate::bind::Origin;
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::composites::named_row;
@@ -21,9 +23,7 @@ use crate::bind::query::rows::column;
 use crate::bind::scope::{RangeColumn, Visible};
 use crate::bind::stored::domain_rules::as_domain;
 use crate::bind::stored::nested_domains::may_add_checks;
-use crate::bind::{Binder, inner, strings_of, view};
-use phantom_statement::ResultColumn;
-use phantom_statement::routine::{Fields, field};
+use crate::bind::{Binder, Origin, inner, strings_of, view};
 
 /// A row.
 #[derive(Clone, Debug)]

@@ -3,14 +3,13 @@
 use pg_query::protobuf::FuncCall;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_catalog::Declared;
-use phantom_catalog::Routine;
+use phantom_catalog::{Declared, Routine};
+use phantom_functions::catalog;
 use phantom_ir::window_functions;
-use phantom_types::{TypeId, catalog};
+use phantom_types::TypeId;
 
 use crate::bind::Binder;
-use crate::bind::calls::CallSite;
-use crate::bind::calls::builtin;
+use crate::bind::calls::{CallSite, builtin};
 use crate::bind::query::rows::set_named;
 
 /// Whether a name is that of a built-in aggregate, window function or set-returning function.
@@ -30,7 +29,10 @@ pub(super) fn is_built_in(call: &FuncCall, name: &str) -> bool {
 }
 
 /// Whether a user has defined a function like one of an extension, which PostgreSQL has only on request.
-pub(super) fn is_replaced(procedure: &catalog::Signature, routines: &[Arc<Routine>]) -> bool {
+pub(super) fn is_replaced(
+    procedure: &phantom_types::signature::Signature,
+    routines: &[Arc<Routine>],
+) -> bool {
     let types = || procedure.args.iter().map(|ty| ty.0);
     procedure.properties.is_of_extension
         && routines.iter().any(|it| it.inputs().map(|it| it.declared.oid()).eq(types()))

@@ -4,15 +4,14 @@
 //! Bodies are bound only when they run, so this search goes by the words of their texts.
 
 use phantom_base::Set;
-use phantom_catalog::{
-    CatalogSnapshot, ChangedSettings, ColumnDefault, Routine, Table, Volatility,
-};
+use phantom_catalog::{CatalogSnapshot, ChangedSettings, ColumnDefault, Routine, Table};
 use phantom_ir::bound::{Expr, ExprKind, Query, Rows};
+use phantom_statement::SessionUse;
 use phantom_types::Datum;
+use phantom_types::signature::Volatility;
 
 use crate::bind::Binder;
 use crate::bind::expr::domains::names_in_text;
-use phantom_statement::SessionUse;
 
 /// The sequences and tables that some code may use.
 #[derive(Default)]

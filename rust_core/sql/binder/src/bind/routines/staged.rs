@@ -3,6 +3,12 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
 use phantom_ir::bound::{Command, CursorLocks, Query, SessionCalls, Target, call_number};
+use phantom_optimizer::simplify::{drop_unread_columns, fold};
+use phantom_statement::cluster_calls::ClusterCall;
+use phantom_statement::routine::field;
+use phantom_statement::routine::staged::{Callable, Event, Part, Staged, Verb, Watched};
+use phantom_statement::schema::{SchemaChange, Truncate};
+use phantom_statement::{Body, Prepared};
 use phantom_types::TypeId;
 
 use super::inputs::{self, Hoisting};
@@ -13,12 +19,6 @@ use super::{compact_parameters, early_items, pauses};
 use crate::bind::expr::collation;
 use crate::bind::rewrite::policies::merge_plain_checks;
 use crate::bind::{Binder, names, temporary};
-use phantom_simplify::{drop_unread_columns, fold};
-use phantom_statement::cluster_calls::ClusterCall;
-use phantom_statement::routine::field;
-use phantom_statement::routine::staged::{Callable, Event, Part, Staged, Verb, Watched};
-use phantom_statement::schema::{SchemaChange, Truncate};
-use phantom_statement::{Body, Prepared};
 
 /// The calls of a plan under construction.
 pub(super) struct CallList {

@@ -7,9 +7,15 @@
 use pg_query::protobuf::node::Node;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_catalog::{NO_COLOCATION, Volatility};
+use phantom_catalog::NO_COLOCATION;
+use phantom_functions::catalog::asks_catalog;
 use phantom_ir::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, SetCall, Target};
-use phantom_types::catalog::asks_catalog;
+use phantom_optimizer::simplify::fold::{fold_query, is_repeatable};
+use phantom_statement::needs::Extent;
+use phantom_statement::routine::program::{self, Op};
+use phantom_statement::routine::{Callee, Shape};
+use phantom_statement::{SessionUse, is_asked, needs};
+use phantom_types::signature::Volatility;
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, is_temporary};
 
 use super::inline::{Symbolic, expression_of, may_fail, strict, too_complex};
@@ -17,12 +23,6 @@ use super::{for_all_nodes, for_all_queries};
 use crate::bind::rewrite::items;
 use crate::bind::stored::constants::Origin;
 use crate::bind::{Binder, Context};
-use phantom_simplify::fold::{fold_query, is_repeatable};
-use phantom_statement::needs;
-use phantom_statement::needs::Extent;
-use phantom_statement::routine::program::{self, Op};
-use phantom_statement::routine::{Callee, Shape};
-use phantom_statement::{SessionUse, is_asked};
 
 /// The value of a call that a condition makes for each row, as an expression with subqueries.
 pub(super) fn inlined_condition(

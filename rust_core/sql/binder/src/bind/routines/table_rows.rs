@@ -9,15 +9,16 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_catalog::{Declared, FIRST_USER_OID, ViewTable};
+use phantom_catalog::{Declared, ViewTable};
 use phantom_ir::bound::{JoinTree, Rows};
+use phantom_statement::routine::{Fields, fields_of};
+use phantom_types::FIRST_USER_OID;
 
 use super::{Resolved, bound_names};
 use crate::bind::scope::{RangeColumn, Scope};
 use crate::bind::stored::constants::Origin;
 use crate::bind::view::record_read;
 use crate::bind::{Binder, inner};
-use phantom_statement::routine::{Fields, fields_of};
 
 /// The `schema` of such a record. `phantomdb/control/catalog/stored_queries.py` has it too.
 const RETURNED: &str = "()";

@@ -8,6 +8,12 @@ use phantom_base::{Error, Map, Result, Set};
 use phantom_catalog::built_in_routines::vector_columns;
 use phantom_catalog::{CatalogSnapshot, Firing as Enabled, Formula, Table, Timing, Trigger};
 use phantom_ir::bound::{Command, Expr, ExprKind, Insert, Query};
+use phantom_optimizer::simplify::fold::{fold_query, is_repeatable};
+use phantom_optimizer::simplify::{Values, replace};
+use phantom_statement::routine::program::Conflict;
+use phantom_statement::routine::staged::{Event, Firing, KeyAction, Watched};
+use phantom_statement::routine::{Callee, Code, field, fields_of};
+use phantom_statement::schema::StepKind;
 use phantom_types::TypeId;
 
 use super::cascades::{add_cascades, late_checks};
@@ -21,12 +27,6 @@ use crate::bind::expr::domains::matter_to_trigger;
 use crate::bind::stored::constants::bind_stored;
 use crate::bind::stored::generation;
 use crate::bind::{Binder, Context};
-use phantom_simplify::fold::{fold_query, is_repeatable};
-use phantom_simplify::{Values, replace};
-use phantom_statement::routine::program::Conflict;
-use phantom_statement::routine::staged::{Event, Firing, KeyAction, Watched};
-use phantom_statement::routine::{Callee, Code, field, fields_of};
-use phantom_statement::schema::StepKind;
 
 /// The relations that stand for NEW and OLD while a trigger is inlined.
 const NEW: u16 = u16::MAX;

@@ -6,8 +6,10 @@
 use pg_query::protobuf;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_catalog::Collation;
+use phantom_functions::catalog::PACKED_ROWS;
 use phantom_ir::bound::{Expr, ExprKind, JoinTree, Rows, SetCall};
-use phantom_types::catalog::PACKED_ROWS;
+use phantom_statement::routine::Fields;
+use phantom_statement::routine::program::Conflict;
 use phantom_types::{Datum, TypeId};
 
 use super::rows::RowValue;
@@ -15,8 +17,6 @@ use crate::bind::Binder;
 use crate::bind::expr::collation;
 use crate::bind::query::rows::column;
 use crate::bind::scope::{Item, RangeColumn, Scope, Visible};
-use phantom_statement::routine::Fields;
-use phantom_statement::routine::program::Conflict;
 
 /// The value of a variable.
 #[derive(Clone, Debug)]

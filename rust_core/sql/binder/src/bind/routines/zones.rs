@@ -8,13 +8,13 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Result, sqlstate};
 use phantom_catalog::Language;
+use phantom_functions::catalog::default_format;
 use phantom_ir::bound::{Expr, ExprKind, Pure, PureOp};
-use phantom_types::catalog::Volatility;
+use phantom_statement::routine::{Callee, Shape};
+use phantom_types::signature::Volatility;
 use phantom_types::{Datum, KEPT_ROUTINES, KEPT_ZONE, NO_TYPMOD, SessionFormat, TimeZone, TypeId};
 
 use crate::bind::Binder;
-use phantom_statement::routine::Callee;
-use phantom_statement::routine::Shape;
 
 /// The longest name of a zone that fits in an identifier after `KEPT_ZONE`.
 const NAME_BYTES_MAX: usize = 60;
@@ -156,7 +156,7 @@ fn has_default_formats(format: &SessionFormat) -> bool {
             names: format.names.clone(),
             hnsw: format.hnsw,
             time_zone: format.time_zone.clone(),
-            ..SessionFormat::default()
+            ..default_format()
         }
 }
 

@@ -8,9 +8,11 @@ use pg_query::protobuf::SqlValueFunctionOp;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_catalog::REGCLASS_CAST;
+use phantom_functions::catalog::DOMAIN_CAST;
+use phantom_functions::catalog::default_format;
 use phantom_ir::bound::{Expr, ExprKind, shown};
-use phantom_types::catalog::DOMAIN_CAST;
-use phantom_types::{Datum, EvalContext, KEPT_ROUTINES, NO_TYPMOD, SessionFormat, TypeId, format};
+use phantom_parser::editor::Editor;
+use phantom_types::{Datum, EvalContext, KEPT_ROUTINES, NO_TYPMOD, TypeId, format};
 
 use super::defaults::{SELECT, text_of};
 use super::parsed;
@@ -19,7 +21,6 @@ use crate::bind::access::is_step;
 use crate::bind::expr::location_of;
 use crate::bind::routines::bound_names;
 use crate::bind::{Binder, inner, literals};
-use phantom_parser::editor::Editor;
 
 /// The values of the literals that depend on the session, by byte offset. BETWEEN and IN can bind one literal
 /// as several types.
@@ -144,7 +145,7 @@ pub(in crate::bind) fn read_literal(
 /// A text that gives each of a literal's types its value; `None` if none is found.
 fn literal_text(values: &[(TypeId, Datum)], cx: &EvalContext) -> Option<String> {
     let write = |(ty, value): &(TypeId, Datum), is_local: bool| {
-        let mut fixed = SessionFormat::default();
+        let mut fixed = default_format();
         if is_local {
             fixed.time_zone = cx.format.time_zone.clone();
         }

@@ -8,8 +8,8 @@ use pg_query::protobuf::node::Node;
 use pg_query::{DeparseOptions, protobuf};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{Column, ColumnDefault, Identity, Table};
+use phantom_functions::catalog::MAKE_ROW;
 use phantom_ir::bound::{Expr, ExprKind};
-use phantom_types::catalog::MAKE_ROW;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::constants::{bind_stored, stored_default};

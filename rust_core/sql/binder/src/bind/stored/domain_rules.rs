@@ -4,23 +4,21 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_catalog::CatalogSnapshot;
-use phantom_catalog::{Check, Column, Table, UserType};
+use phantom_catalog::{CatalogSnapshot, Check, Column, Table, UserType};
+use phantom_functions::catalog::{DOMAIN_CAST, DOMAIN_TEST};
 use phantom_ir::bound::{Checked, Expr, ExprKind};
-use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, quoted};
 
 use super::{nested_domains, row_scope};
 use crate::bind::access::check_usage;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::collation;
-use crate::bind::inner;
 use crate::bind::names::qualified;
 use crate::bind::query::rows::rewrite;
 use crate::bind::scope::Range;
 use crate::bind::stored::checks::WHERE;
 use crate::bind::stored::constants::bind_stored;
-use crate::bind::{Binder, strings_of};
+use crate::bind::{Binder, inner, strings_of};
 
 /// The value's name while a stored condition is bound. It is a Unicode noncharacter, so no variable has it.
 const VALUE: &str = "\u{FDD1}";

@@ -4,13 +4,13 @@ use pg_query::protobuf::node::Node;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_catalog::{Collation, Formula, Index, Table};
-use phantom_executor::bare;
 use phantom_ir::bound::{Expr, IndexFormulas, Relation, depth};
+use phantom_optimizer::implied::bare;
+use phantom_optimizer::simplify::fold;
 
 use super::row_scope;
 use crate::bind::Binder;
 use crate::bind::stored::constants::bind_stored;
-use phantom_simplify::fold;
 
 /// The clause names that PostgreSQL uses in errors, for index expressions and predicates.
 pub const EXPRESSIONS: &str = "index expressions";

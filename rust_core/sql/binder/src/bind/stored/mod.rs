@@ -10,15 +10,16 @@ pub(in crate::bind) mod nested_domains;
 pub mod row_scope;
 pub mod type_usage;
 
+use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_catalog::{CatalogSnapshot, Table};
 use phantom_ir::bound::{IndexFormulas, Relation};
-use phantom_types::{EvalContext, Meter, VolatileState};
+use phantom_memory::Meter;
+use phantom_settings::{Settings, version_text};
+use phantom_types::{EvalContext, VolatileState};
 
 use crate::bind::{Binder, Context, inner};
-use pg_query::protobuf::node::Node;
-use phantom_settings::{Settings, version_text};
 
 /// Runs `body` with a binder that has the default settings and no role.
 pub(in crate::bind) fn with_binder<T>(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use phantom_base::Result;
 use phantom_ir::bound::{Expr, ExprKind, Pure, PureOp, depth};
-use phantom_types::catalog::Volatility;
+use phantom_types::signature::Volatility;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::constants::is_stored;

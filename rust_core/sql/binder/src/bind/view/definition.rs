@@ -11,8 +11,9 @@ use pg_query::protobuf::RangeVar;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
-use phantom_catalog::{CatalogSnapshot, NO_COLOCATION, Table};
-use phantom_ir::bound::{Event, ROW_KEY};
+use phantom_catalog::{CatalogSnapshot, Event, NO_COLOCATION, Table};
+use phantom_ir::bound::ROW_KEY;
+use phantom_statement::{Body, Planned};
 use phantom_types::{CatalogView, quoted, with_routine_names};
 
 use super::layers::{base_column, unfold};
@@ -20,7 +21,6 @@ use super::notes::Notes;
 use super::print::Printer;
 use crate::bind::prepare;
 use crate::bind::stored::with_binder;
-use phantom_statement::{Body, Planned};
 
 /// The query of a view, as `pg_get_viewdef` returns it; `None` for other relations. Without the `reader`'s search path,
 /// it is one line in which all tables are qualified. `width` is as for `in_lines`.

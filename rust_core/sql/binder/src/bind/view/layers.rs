@@ -2,8 +2,8 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::Table;
-use phantom_ir::bound::{Derived, Event, Expr, ExprKind, JoinTree, Query, Rows};
+use phantom_catalog::{Event, Table};
+use phantom_ir::bound::{Derived, Expr, ExprKind, JoinTree, Query, Rows};
 
 use crate::bind::Binder;
 

@@ -12,24 +12,23 @@ mod print;
 pub(super) mod row_labels;
 pub(super) mod written;
 
+pub use definition::{grouping_keys, is_writable, system_query, used_columns, view_definition};
+use notes::Literal;
+pub(super) use notes::{Notes, note_join};
 use pg_query::protobuf;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_catalog::{FIRST_USER_OID, Hint, NO_COLOCATION, Table, ViewTable};
+use phantom_catalog::{Hint, NO_COLOCATION, Table, ViewTable};
 use phantom_ir::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows};
+use phantom_statement::needs::{Extent, Need};
+use phantom_statement::schema::StepKind;
 use phantom_types::format::depends_on_session;
-use phantom_types::{Datum, Right, TypeId};
+use phantom_types::{Datum, FIRST_USER_OID, Right, TypeId};
 
 use super::Binder;
 use super::access::note_relation;
 use super::query::nested::Selected;
 use super::scope::Scope;
-pub use definition::{grouping_keys, is_writable, system_query, used_columns, view_definition};
-use notes::Literal;
-pub(super) use notes::{Notes, note_join};
-use phantom_statement::needs::Extent;
-use phantom_statement::needs::Need;
-use phantom_statement::schema::StepKind;
 
 /// The maximum number of views in one statement, including nested ones. Without it, a few views
 /// that each read another twice would expand exponentially.

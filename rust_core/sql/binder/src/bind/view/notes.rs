@@ -6,9 +6,9 @@
 
 use pg_query::protobuf;
 use phantom_base::{Map, Set};
+use phantom_functions::catalog::TID_OF_KEY;
 use phantom_ir::bound::{Expr, ExprKind};
 use phantom_types::TypeId;
-use phantom_types::catalog::TID_OF_KEY;
 
 use super::joins::{Joins, Origin, origins_of};
 use crate::bind::scope::{Item, Scope, Visible};

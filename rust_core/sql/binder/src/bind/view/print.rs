@@ -10,9 +10,8 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{ResTarget, SelectStmt};
 use phantom_base::{Error, Map, Result, Set};
 use phantom_catalog::{CatalogSnapshot, Table};
-use phantom_types::{
-    Array, Column, Datum, KEPT_ROUTINES, SessionFormat, TypeId, always_quoted, format, quoted,
-};
+use phantom_functions::catalog::default_format;
+use phantom_types::{Array, Column, Datum, KEPT_ROUTINES, TypeId, always_quoted, format, quoted};
 
 use super::joins::{self, Origin, free_name};
 use super::notes::{Literal, Notes, Reference, Source};
@@ -361,11 +360,7 @@ impl<'a> Printer<'a> {
                 let array =
                     Array::new(TypeId::TEXT_ARRAY, array.dimensions().to_vec(), labels).ok()?;
                 let mut text = String::new();
-                format::write_text(
-                    &Datum::Array(array.into()),
-                    &SessionFormat::default(),
-                    &mut text,
-                );
+                format::write_text(&Datum::Array(array.into()), &default_format(), &mut text);
                 Some(text)
             }
             _ => None,

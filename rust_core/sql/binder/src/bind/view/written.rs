@@ -8,13 +8,12 @@ use std::rc::Rc;
 use pg_query::protobuf;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
-use phantom_catalog::{Column, ColumnDefault, Hint, Identity, Table};
+use phantom_catalog::{Column, ColumnDefault, Event, Hint, Identity, Table};
+use phantom_functions::catalog::TID_OF_KEY;
 use phantom_ir::bound::{
-    Checked, Command, Event, Expr, ExprKind, Insert, JoinTree, Query, Rows, SubqueryKind, Target,
-    Test,
+    Checked, Command, Expr, ExprKind, Insert, JoinTree, Query, Rows, SubqueryKind, Target, Test,
 };
 use phantom_types::Right;
-use phantom_types::catalog::TID_OF_KEY;
 
 use super::layers::{Layer, base_column, unfold, view_of};
 use super::{expand, is_on, option};

@@ -1,13 +1,14 @@
 //! The access methods of indexes, and the options of inverted ones (`docs/internals/inverted.md`).
 
+use std::borrow::Cow;
+
 use minicbor::decode::Error as DecodeError;
 use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, sqlstate};
+use phantom_functions::builtins::extensions::{BLOOM_MARKER, BTREE_GIN_MARKER, BTREE_GIST_MARKER};
+use phantom_functions::inverted::{Class, VERSION};
 use phantom_types::TypeId;
-use phantom_types::functions::extensions::{BLOOM_MARKER, BTREE_GIN_MARKER, BTREE_GIST_MARKER};
-use phantom_types::inverted::{Class, VERSION};
-use std::borrow::Cow;
 
 use super::{Hnsw, Table};
 use crate::objects::{CatalogSnapshot, Index};

@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn a_key_has_numbers_that_tell_its_table() {
-        let table = crate::objects::FIRST_USER_OID;
+        let table = phantom_types::FIRST_USER_OID;
         let (index, constraint) = (index_of(table), constraint_of(table));
         assert_eq!([table_of_index(index), table_of_constraint(constraint)], [Some(table); 2]);
         for other in [table, constraint] {

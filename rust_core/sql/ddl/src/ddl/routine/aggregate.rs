@@ -1,19 +1,21 @@
 //! CREATE AGGREGATE: finds its functions, and writes the body that calls them.
 
-use pg_query::protobuf::{self, DefElem, DefineStmt, TypeName, node::Node};
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, DefElem, DefineStmt, TypeName};
 use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_binder::bind::expr::polymorphic;
+use phantom_binder::bind::{Binder, inner, strings_of};
 use phantom_catalog::{
     Access, Declared, Language, Mode, Parameter, Routine, RoutineHints, UserAggregate,
 };
-use phantom_types::catalog::{self, Volatility};
+use phantom_functions::catalog;
+use phantom_statement::Body;
+use phantom_statement::schema::{RoutineAction, RoutineChange};
+use phantom_types::signature::Volatility;
 use phantom_types::{KEPT_ROUTINES, NO_TYPMOD, TypeId, format, quoted};
 
 use super::options::{elements, value_of};
 use super::{Consulted, change, create, invalid, lookup, signature};
-use phantom_binder::bind::expr::polymorphic;
-use phantom_binder::bind::{Binder, inner, strings_of};
-use phantom_statement::Body;
-use phantom_statement::schema::{RoutineAction, RoutineChange};
 
 /// The transition function or the final function.
 struct Support {

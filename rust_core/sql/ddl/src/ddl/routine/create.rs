@@ -5,21 +5,22 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, CreateFunctionStmt};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::{Access, Declared, Language, Routine, RoutineHints, Table, Volatility};
+use phantom_binder::bind::names::qualified;
+use phantom_binder::bind::stored::defaults::text_of;
+use phantom_binder::bind::{Binder, Context, inner, strings_of};
+use phantom_catalog::{Access, Declared, Language, Routine, RoutineHints, Table};
+use phantom_statement::Body;
+use phantom_statement::routine::BOUND_BODY;
+use phantom_statement::schema::{
+    RoutineAction, RoutineChange, Step, TableName, index_calls, indexed_by,
+};
+use phantom_types::signature::Volatility;
 use phantom_types::{Definition, quoted};
 
 use super::options::{self, elements, value_of};
 use super::standard::{Calls, bound_text};
 use super::{Consulted, change, invalid, signature};
 use crate::ddl::table;
-use phantom_binder::bind::names::qualified;
-use phantom_binder::bind::stored::defaults::text_of;
-use phantom_binder::bind::{Binder, Context, inner, strings_of};
-use phantom_statement::Body;
-use phantom_statement::routine::BOUND_BODY;
-use phantom_statement::schema::{
-    RoutineAction, RoutineChange, Step, TableName, index_calls, indexed_by,
-};
 
 /// The longest body. Every node keeps all bodies in memory.
 const BODY_BYTES_MAX: usize = 512 << 10;

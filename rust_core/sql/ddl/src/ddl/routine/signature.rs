@@ -3,19 +3,18 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, FunctionParameterMode, TypeName};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_catalog::{Declared, FIRST_USER_OID, Mode, Parameter};
-use phantom_types::{NO_TYPMOD, TypeId};
-
-use super::invalid;
 use phantom_binder::bind::access::check_usage;
 use phantom_binder::bind::expr::coerce::{Context, can_coerce};
 use phantom_binder::bind::expr::location_of;
 use phantom_binder::bind::names::qualified;
 use phantom_binder::bind::stored::constants::{has_user_types, stored_default, written_text};
 use phantom_binder::bind::stored::defaults::typed_default;
-use phantom_binder::bind::stored::domain_rules;
-use phantom_binder::bind::stored::formulas;
+use phantom_binder::bind::stored::{domain_rules, formulas};
 use phantom_binder::bind::{Binder, inner, objects, strings_of};
+use phantom_catalog::{Declared, Mode, Parameter};
+use phantom_types::{FIRST_USER_OID, NO_TYPMOD, TypeId};
+
+use super::invalid;
 
 /// PostgreSQL's limit on the input parameters of a routine.
 const INPUTS_MAX: usize = 100;

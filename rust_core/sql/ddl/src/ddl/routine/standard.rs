@@ -82,7 +82,7 @@ pub(super) fn bound_text(
 
     // The text is also dumped, and a restore gives objects other OIDs, so literals keep names.
     let names = context.eval.format.names.clone().along(Some(Vec::new().into()));
-    let qualifying = SessionFormat { names, ..SessionFormat::default() };
+    let qualifying = SessionFormat::new(names);
     for (ty, value) in literals.values_mut().flatten() {
         if ty.element().unwrap_or(*ty).is_registered() {
             let mut name = String::new();

@@ -3,9 +3,10 @@
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
+use phantom_functions::builtins::sets;
+use phantom_functions::catalog::SetProcedure;
 use phantom_ir::bound::Query;
-use phantom_types::catalog::SetProcedure;
-use phantom_types::functions::sets;
+use phantom_ir::program::{Program, Source, narrow};
 use phantom_types::{BATCH_ROWS, Batch, Column, Datum, EvalContext, TypeId};
 
 use super::Invariants;
@@ -13,7 +14,6 @@ use crate::build::{Builder, Inputs};
 use crate::memory::{Memory, Reservation};
 use crate::operator::{Operator, Progress, StepContext};
 use crate::pause::{CallQueue, PendingCalls};
-use crate::program::{Program, Source, narrow};
 use crate::row_store::RowStore;
 
 /// The producer of the rows for one input row.

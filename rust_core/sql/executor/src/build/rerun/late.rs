@@ -7,15 +7,15 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_ir::bound::{Expr, ExprKind, SortKey};
+use phantom_ir::program::{Shape, Source};
+use phantom_optimizer::path::{Finder, RowGoal};
+use phantom_optimizer::plan::{RuntimeFilter, ScanPlan};
 use phantom_types::{Batch, Column, Datum, EvalContext};
 
 use crate::build::Inputs;
 use crate::build::scan::{first_rows_of, open};
 use crate::op::ScanParts;
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::path::{Finder, RowGoal};
-use crate::plan::{RuntimeFilter, ScanPlan};
-use crate::program::{Shape, Source};
 
 /// The operator that runs the subqueries, and then the scan.
 pub(crate) struct LateScan {

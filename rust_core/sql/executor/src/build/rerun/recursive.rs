@@ -6,11 +6,11 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_ir::bound::Query;
+use phantom_ir::key_table::{KeyTable, row_key};
 use phantom_types::{Batch, TypeId};
 
 use super::Invariants;
 use crate::build::{Builder, Inputs};
-use crate::key_table::{KeyTable, row_key};
 use crate::memory::{Memory, Reservation};
 use crate::op::{Append, CteRows};
 use crate::operator::{Operator, Progress, StepContext};

@@ -10,14 +10,14 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_ir::bound::{Query, SubqueryKind};
+use phantom_ir::key_table::{KeyTable, row_key};
+use phantom_ir::program::{Program, defer};
 use phantom_types::{Batch, Column, Datum, TypeId};
 
 use super::{Invariants, Place};
 use crate::build::{Builder, Inputs};
-use crate::key_table::{KeyTable, row_key};
 use crate::memory::{Memory, Reservation};
 use crate::operator::{Operator, Progress, StepContext};
-use crate::program::{Program, defer};
 
 /// The size at which the memoised results are all dropped.
 const MEMO_BYTES: usize = 1 << 20;

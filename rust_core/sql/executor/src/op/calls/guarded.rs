@@ -1,11 +1,11 @@
 //! Runs a call, or a subquery with calls, only for the rows whose expression reaches it.
 
 use phantom_base::Result;
+use phantom_ir::program::{Program, narrow};
 use phantom_types::{Batch, Column, TypeId};
 
 use crate::op::SubqueryValues;
 use crate::operator::{Operator, Progress, StepContext};
-use crate::program::{Program, narrow};
 
 /// Appends the columns that `inner` computes. They are NULL in rows that fail a guard.
 pub(crate) struct Guarded {

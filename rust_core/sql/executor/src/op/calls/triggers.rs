@@ -3,12 +3,12 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_ir::bound::PureTrigger;
+use phantom_ir::program::{Program, narrow};
 use phantom_ir::scalar::fire_pure;
 use phantom_types::{Batch, Column, Datum, EvalContext};
 
 use crate::operator::{Operator, Progress, StepContext};
 use crate::pause::{CallQueue, PendingCalls};
-use crate::program::{Program, narrow};
 
 /// The configuration of a `BeforeRowTriggers`.
 pub(crate) struct TriggerParts {

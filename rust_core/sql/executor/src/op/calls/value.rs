@@ -6,12 +6,12 @@ use std::fmt::Write;
 
 use phantom_base::{Map, Result};
 use phantom_ir::bound::{EVALUATE_ONCE, FIRST_VOLATILE_CALL};
+use phantom_ir::program::Program;
 use phantom_types::{Batch, Column, Datum, SessionFormat, TypeId, format};
 
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
 use crate::pause::{CallQueue, PendingCalls};
-use crate::program::Program;
 
 /// Appends two columns to its input, as a subquery does: the value, and NULL for its error.
 pub(crate) struct CallColumn {
@@ -61,8 +61,7 @@ impl CallColumn {
             Batch::new(self.arguments.iter_mut().map(run).collect::<Result<_>>()?, batch.rows());
         cx.memory.resize(&mut self.held, batch.size_bytes() + arguments.size_bytes())?;
 
-        let exact =
-            SessionFormat { names: cx.eval.format.names.clone(), ..SessionFormat::default() };
+        let exact = SessionFormat::new(cx.eval.format.names.clone());
         let mut calls = Vec::new();
         let mut positions = Map::new();
         let mut request = |arguments| {

@@ -2,11 +2,11 @@
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
+use phantom_ir::program::{Compiler, Program};
 
 use super::insert::{ConflictAction, InsertParts, InsertRows, NewRows};
 use super::modify::{Change, Modify, ModifyParts};
 use crate::operator::{IdleWriter, NextRun, Operator, Writer};
-use crate::program::{Compiler, Program};
 
 impl IdleWriter for ModifyParts {
     fn rewind(&mut self) -> bool {

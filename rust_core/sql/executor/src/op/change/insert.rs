@@ -8,6 +8,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Timestamp};
 use phantom_catalog::{Table, layout_of};
 use phantom_ir::bound::{Checked, Command, Expr, LockStrength, Query, WaitPolicy};
+use phantom_ir::key_table::KeyTable;
+use phantom_ir::program::{Program, narrow};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{BATCH_ROWS, Batch, Datum};
 
@@ -16,13 +18,11 @@ use crate::check::{as_error_of_upsert, check_row, generate};
 use crate::entries::{Entry, EntryWrites, Holder, Indexes, names_no_row};
 use crate::errors::{changed_by_routine, changed_twice, duplicate_key};
 use crate::events::event;
-use crate::key_table::KeyTable;
 use crate::keys::{key_of, updated_key};
 use crate::memory::Reservation;
 use crate::op::derived::values;
 use crate::op::{LoadedRows, SubqueryValues};
 use crate::operator::{IdleWriter, Operator, Progress, RowState, StepContext, TableKey, Writer};
-use crate::program::{Program, narrow};
 use crate::statement_writes::EarlierWrites;
 use crate::storage::{LockedRow, RowWrite, Seen, StoredRow};
 

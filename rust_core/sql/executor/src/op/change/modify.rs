@@ -9,7 +9,10 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Timestamp};
 use phantom_catalog::{Table, layout_of};
 use phantom_ir::bound::Checked;
+use phantom_ir::key_table::KeyTable;
+use phantom_ir::program::Program;
 use phantom_ir::scalar::Scope;
+use phantom_optimizer::path::Place;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Batch, Column, Datum};
 
@@ -18,12 +21,9 @@ use crate::check::check_row;
 use crate::entries::{Entry, EntryWrites, Indexes};
 use crate::errors::duplicate_key;
 use crate::events::event;
-use crate::key_table::KeyTable;
 use crate::keys::updated_key;
 use crate::memory::Reservation;
 use crate::operator::{IdleWriter, Operator, Progress, StepContext, TableKey, Writer};
-use crate::path::Place;
-use crate::program::Program;
 use crate::storage::{RowWrite, Seen};
 
 /// The memory overhead of a write: a node of the map, and the write itself.

@@ -2,11 +2,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result};
+use phantom_ir::program::Program;
 use phantom_types::Batch;
 
 use crate::op::SubqueryValues;
 use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
-use crate::program::Program;
 use crate::storage::RowWrite;
 
 /// Computes RETURNING over the columns that a writer returns.

@@ -3,11 +3,11 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Result, sqlstate};
 use phantom_catalog::Table;
+use phantom_ir::program::{Program, narrow};
 
 use crate::errors::shown_row;
 use crate::op::Project;
 use crate::operator::{Operator, Progress, StepContext, Writer};
-use crate::program::{Program, narrow};
 use crate::storage::RowWrite;
 
 /// WITH CHECK OPTION: fails at the first written row that a view would not show.

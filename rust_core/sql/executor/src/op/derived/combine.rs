@@ -8,10 +8,10 @@
 
 use phantom_base::Result;
 use phantom_ir::bound::SetOperation;
+use phantom_ir::key_table::{KeyTable, row_key};
 use phantom_types::Batch;
 
 use super::Append;
-use crate::key_table::{KeyTable, row_key};
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
 use crate::spill::{Partition, Partitions};

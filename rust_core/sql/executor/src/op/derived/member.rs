@@ -2,12 +2,13 @@
 
 use phantom_base::Result;
 use phantom_base::sync::{Arc, JobMutex};
-use phantom_types::{Batch, Column, Datum, QueryMemory, TypeId};
+use phantom_ir::key_table::{KeyTable, row_key};
+use phantom_ir::program::{Failures, Program, defer};
+use phantom_memory::QueryMemory;
+use phantom_types::{Batch, Column, Datum, TypeId};
 
-use crate::key_table::{KeyTable, row_key};
 use crate::memory::{Memory, Reservation};
 use crate::operator::{Operator, Progress, StepContext};
-use crate::program::{Failures, Program, defer};
 
 /// The values of a query, collected on demand. The set can outlive its readers, so it has its own memory account.
 pub(crate) struct MemberSet(JobMutex<Members>);

@@ -5,7 +5,8 @@
 
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Error, Result};
-use phantom_types::{BATCH_ROWS, Batch, QueryMemory, TypeId};
+use phantom_memory::QueryMemory;
+use phantom_types::{BATCH_ROWS, Batch, TypeId};
 
 use crate::memory::Memory;
 use crate::operator::{Operator, Progress, StepContext};

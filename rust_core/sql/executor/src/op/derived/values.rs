@@ -3,11 +3,11 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_ir::program::{Compiler, Shape};
 use phantom_ir::scalar::{NoColumns, Scope};
 use phantom_types::{BATCH_ROWS, Batch, Datum, TypeId};
 
 use crate::operator::{Operator, Progress, StepContext};
-use crate::program::{Compiler, Shape};
 
 /// The operator of VALUES.
 pub(crate) struct ValueRows {

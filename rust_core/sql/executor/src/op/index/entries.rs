@@ -1,11 +1,11 @@
 //! Collects the keys of the rows that an index, or a union of indexes, points to.
 
 use phantom_base::Result;
+use phantom_optimizer::path::{Path, Place, Ranges};
 
 use super::matches::Matches;
 use crate::op::{Cursor, Returned};
 use crate::operator::StepContext;
-use crate::path::{Path, Place, Ranges};
 
 /// The most bytes of row keys that are kept, for each row that may be looked up.
 const KEY_BYTES: usize = 256;

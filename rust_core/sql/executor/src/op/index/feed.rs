@@ -13,15 +13,15 @@
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
+use phantom_ir::key_table::hash_rows;
+use phantom_optimizer::path::{Direction, GET, Path, Place, Ranges, Span};
+use phantom_optimizer::plan::{FedKeys, Lookup, RuntimeFilter};
 use phantom_types::Column;
 
 use super::PathScan;
-use crate::key_table::hash_rows;
 use crate::memory::Reservation;
 use crate::op::ScanParts;
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::path::{Direction, GET, Path, Place, Ranges, Span};
-use crate::plan::{FedKeys, Lookup, RuntimeFilter};
 
 /// A key costs the filter 16 to 32 bits, for about 0.5 % false positives.
 const KEYS_PER_WORD: usize = 4;

@@ -13,12 +13,12 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_catalog::Table;
+use phantom_functions::inverted::Search;
+use phantom_optimizer::path::{Place, Ranges, Span};
 use phantom_types::codec::key::after_prefix;
-use phantom_types::inverted::Search;
 
 use crate::op::Cursor;
 use crate::operator::StepContext;
-use crate::path::{Place, Ranges, Span};
 use crate::storage::{RowSource, Storage};
 
 /// The entries that an item steps over in each shard before it seeks instead.

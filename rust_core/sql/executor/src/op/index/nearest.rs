@@ -12,13 +12,15 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_catalog::Table;
+use phantom_optimizer::path::{
+    Access, CANDIDATE_COST, LOOKED_UP_MAX, Path, Place, Presorted, Ranges,
+};
 use phantom_types::{BATCH_ROWS, vector_elements};
 
 use super::entries::Entries;
 use crate::memory::Reservation;
 use crate::op::{Cursor, Returned, Scan, ScanParts};
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::path::{Access, CANDIDATE_COST, LOOKED_UP_MAX, Path, Place, Presorted, Ranges};
 use crate::storage::{Neighbours, VectorSearch};
 
 /// A range of the primary key up to this size is read whole.

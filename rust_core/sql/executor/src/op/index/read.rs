@@ -14,13 +14,13 @@ use std::collections::VecDeque;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_catalog::Table;
+use phantom_optimizer::path::{Access, Path, Place, Presorted, Ranges, Span};
 use phantom_types::BATCH_ROWS;
 
 use super::entries::Entries;
 use crate::memory::Reservation;
 use crate::op::{Cursor, KeyFilter, Returned, Scan, ScanParts};
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::path::{Access, Path, Place, Presorted, Ranges, Span};
 use crate::storage::RowSource;
 
 /// Looking up one row takes as long as scanning this many consecutive rows.

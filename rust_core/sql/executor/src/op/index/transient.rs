@@ -9,14 +9,15 @@
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Map, Result};
 use phantom_catalog::Table;
-use phantom_types::{Batch, QueryMemory, ValueRef};
+use phantom_ir::key_table::{KeyTable, row_key};
+use phantom_memory::QueryMemory;
+use phantom_optimizer::path::{Access, GET, Path, Ranges};
+use phantom_types::{Batch, ValueRef};
 
 use super::PathScan;
-use crate::key_table::{KeyTable, row_key};
 use crate::memory::{Memory, Reservation};
 use crate::op::ScanParts;
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::path::{Access, GET, Path, Ranges};
 
 /// The index is built once runs have wasted so many times the cost of its scan.
 const WASTE_BEFORE: f64 = 2.0;

@@ -6,8 +6,8 @@
 
 use std::ops::Range;
 
-use phantom_aggregates::{Function, Groups, States};
 use phantom_base::Result;
+use phantom_functions::aggregates::{Function, Groups, States};
 use phantom_types::{Column, Datum, Selection, TypeId};
 
 use super::WindowComputation;

@@ -5,8 +5,9 @@ use std::ops::Range;
 use std::sync::LazyLock;
 
 use phantom_base::{Error, Result, SqlState};
+use phantom_functions::catalog;
 use phantom_ir::bound::{Exclusion, FrameMode};
-use phantom_types::{Datum, EvalContext, Interval, TypeId, ValueRef, catalog};
+use phantom_types::{Datum, EvalContext, Interval, TypeId, ValueRef};
 
 use super::input::SortedInput;
 use crate::operator::StepContext;
@@ -218,7 +219,7 @@ fn beside(
 }
 
 fn shifted(time: &Datum, operator: &str, interval: &Datum, eval: &EvalContext) -> Result<Datum> {
-    static SHIFTS: LazyLock<Vec<&catalog::Operator>> = LazyLock::new(|| {
+    static SHIFTS: LazyLock<Vec<&phantom_types::postgres::Operator>> = LazyLock::new(|| {
         catalog::OPERATORS
             .iter()
             .filter(|it| it.right == TypeId::INTERVAL && matches!(it.name, "+" | "-"))

@@ -4,11 +4,11 @@ use std::collections::VecDeque;
 
 use phantom_base::Result;
 use phantom_ir::bound::SortKey;
+use phantom_ir::program::Program;
 use phantom_types::{Batch, Column, Nulls, TypeId, Values};
 
 use crate::op::Sort;
 use crate::operator::{Operator, Progress, StepContext};
-use crate::program::Program;
 use crate::row_store::first_of_runs;
 use crate::spill::Spool;
 

@@ -15,9 +15,10 @@ mod input;
 
 use std::ops::Range;
 
-use phantom_aggregates::States;
 use phantom_base::{Error, Result, SqlState};
+use phantom_functions::aggregates::States;
 use phantom_ir::bound::SortKey;
+use phantom_ir::program::Program;
 use phantom_ir::window_functions::WindowFunction as Function;
 use phantom_types::{BATCH_ROWS, Batch, Column, Datum, TypeId};
 
@@ -26,7 +27,6 @@ use self::frame::{FrameRows, Position, RowFrame};
 use self::input::{SortedInput, WithOperands};
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
-use crate::program::Program;
 use crate::spill::Spool;
 
 /// The size of computed values from which they are returned, in bytes.

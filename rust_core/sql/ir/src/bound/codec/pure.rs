@@ -12,12 +12,13 @@ use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
 use phantom_base::SqlState;
 use phantom_base::sync::Arc;
-use phantom_types::catalog::Volatility;
+use phantom_catalog::Event;
+use phantom_types::signature::Volatility;
 use phantom_types::{Datum, TimeZone, TypeId};
 
 use super::reader::Reader;
 use super::writer::Writer;
-use crate::bound::{Event, Expr, ExprKind, Pure, PureOp, PureTrigger};
+use crate::bound::{Expr, ExprKind, Pure, PureOp, PureTrigger};
 
 type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
 

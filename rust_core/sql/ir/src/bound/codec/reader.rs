@@ -3,18 +3,18 @@
 use minicbor::Decoder;
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
+use phantom_functions::aggregates::Phase;
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
 use super::{FORMAT, tag};
-use crate::bound::Survey;
 use crate::bound::depth::{DEPTH_MAX, QUERY_LEVELS};
 use crate::bound::{
-    Aggregate, Analysis, AnalysisMode, Checked, Command, Cte, Dependent, Derived, Expr, ExprKind,
-    Frame, FrameEnd, Grouping, IndexFormulas, Insert, JoinKind, JoinTree, LockStrength, Nested,
-    Outer, Phase, Query, Recursion, Relation, RelationNames, RowLock, Rows, SetCall, SetOperation,
-    SortKey, Subquery, SubqueryKind, Target, Test, Upsert, WaitPolicy, Window, WindowCall,
+    Aggregate, Analysis, AnalysisMode, Checked, Command, Cte, Dependent, Derived, Exclusion, Expr,
+    ExprKind, Frame, FrameEnd, FrameMode, Grouping, IndexFormulas, Insert, JoinKind, JoinTree,
+    LockStrength, Nested, Outer, Query, Recursion, Relation, RelationNames, RowLock, Rows, SetCall,
+    SetOperation, SortKey, Subquery, SubqueryKind, Survey, Target, Test, Upsert, WaitPolicy,
+    Window, WindowCall,
 };
-use crate::bound::{Exclusion, FrameMode};
 
 type Read<T> = Result<T, DecodeError>;
 

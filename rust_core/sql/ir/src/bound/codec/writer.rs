@@ -1,15 +1,14 @@
 //! Writes bound queries.
 
 use minicbor::Encoder;
+use phantom_functions::aggregates::Phase;
 use phantom_types::{Datum, TypeId, format};
 
 use super::{FORMAT, tag};
-use crate::bound::FrameMode;
-use crate::bound::Survey;
 use crate::bound::{
-    Analysis, AnalysisMode, Checked, Command, Derived, Expr, ExprKind, FrameEnd, Grouping,
-    JoinKind, JoinTree, LockStrength, Nested, Phase, Query, Rows, SetOperation, SortKey,
-    SubqueryKind, Target, Test, WaitPolicy, Window,
+    Analysis, AnalysisMode, Checked, Command, Derived, Expr, ExprKind, FrameEnd, FrameMode,
+    Grouping, JoinKind, JoinTree, LockStrength, Nested, Query, Rows, SetOperation, SortKey,
+    SubqueryKind, Survey, Target, Test, WaitPolicy, Window,
 };
 
 type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;

@@ -8,8 +8,10 @@ mod sql_json;
 
 use std::fmt::{self, Write as _};
 
-use phantom_types::catalog::{self, CastHow, Procedure};
-use phantom_types::{Datum, NO_TYPMOD, SessionFormat, TypeId, format, quoted};
+use phantom_functions::catalog;
+use phantom_functions::catalog::{Procedure, default_format};
+use phantom_types::postgres::CastHow;
+use phantom_types::{Datum, NO_TYPMOD, TypeId, format, quoted};
 
 use super::{Expr, ExprKind, Test};
 
@@ -18,7 +20,7 @@ const OF_ELEMENTS: u32 = 9020;
 const OF_ARRAYS: u32 = 9021;
 const SUBSCRIPT: u32 = 9022;
 const SLICE: u32 = 9023;
-const JSONB_SUBSCRIPT: u32 = phantom_types::catalog::JSONB_SUBSCRIPT;
+const JSONB_SUBSCRIPT: u32 = phantom_functions::catalog::JSONB_SUBSCRIPT;
 const ARRAY_CAST: u32 = 9024;
 const ARRAY_LIMIT: u32 = 9025;
 const NOW: u32 = 1299;
@@ -222,7 +224,7 @@ impl Printer<'_> {
         let typmod = if is_unknown { NO_TYPMOD } else { expr.typmod };
         let mut text = String::new();
         if !value.is_null() {
-            format::write_text(value, &SessionFormat::default(), &mut text);
+            format::write_text(value, &default_format(), &mut text);
         }
 
         // A literal needs a cast unless it would be parsed as its own type.
@@ -607,7 +609,7 @@ fn procedure_of(oid: u32) -> Option<&'static Procedure> {
 
 /// Whether a call is a cast of its first argument.
 fn is_cast(oid: u32, of: &Expr, arguments: usize, to: TypeId) -> bool {
-    let does = |row: &catalog::CastRow| row.how == CastHow::Function(oid);
+    let does = |row: &phantom_types::postgres::CastRow| row.how == CastHow::Function(oid);
     match oid {
         ARRAY_CAST | ARRAY_LIMIT => true,
         _ if arguments == 1 => catalog::cast(of.ty, to).is_some_and(does),

@@ -9,9 +9,10 @@ use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_catalog::system::relation;
 use phantom_catalog::system::rows::Rows;
 use phantom_catalog::{CatalogSnapshot, Distribution, SHARD_COUNT_MAX, Table, Term};
+use phantom_functions::size_pretty;
 use phantom_statement::cluster_calls::{PREPARED_XACTS, SUBSCRIPTION_VIEWS};
 use phantom_statement::schema::labels::is_at_home;
-use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, format, quoted, size_pretty};
+use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, format, quoted};
 
 /// The OIDs of all relations here. They are not PostgreSQL's, so only a database with the extension lists them.
 pub const RELATIONS: RangeInclusive<u32> = 9_300..=9_399;

@@ -1,8 +1,8 @@
 //! The owners, privileges and comments of large objects. Only an owner grants, so no grantor is stored.
 
 use phantom_base::{Error, Result, Severity, SqlState, sqlstate};
-use phantom_catalog::{FIRST_USER_OID, PUBLIC_ROLE};
-use phantom_types::{Datum, Right, TypeId};
+use phantom_catalog::PUBLIC_ROLE;
+use phantom_types::{Datum, FIRST_USER_OID, Right, TypeId};
 
 use super::store::Object;
 use crate::built_in::{Pass, array, oid, text};

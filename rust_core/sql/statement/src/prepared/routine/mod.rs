@@ -11,13 +11,13 @@ pub mod view;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, sqlstate};
-use phantom_catalog::Collation;
-use phantom_catalog::{Routine, Table, Volatility};
+use phantom_catalog::{Collation, Routine, Table};
 use phantom_ir::bound::{Expr, ExprKind};
+use phantom_types::signature::Volatility;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
+use program::{Conflict, Program};
 
 use crate::prepared::{Prepared, ResultColumn};
-use program::{Conflict, Program};
 
 /// Begins the source of a routine whose standard body was bound at its creation.
 pub const BOUND_BODY: &str = "/* bound */ ";

@@ -6,9 +6,9 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Set};
+pub use phantom_catalog::Event;
 use phantom_catalog::built_in_routines::vector_columns;
 use phantom_catalog::{Table, Timing, Trigger};
-pub use phantom_ir::bound::Event;
 use phantom_types::{Datum, TypeId};
 
 use super::program::{self, Program};

@@ -8,8 +8,8 @@ use std::ops::Range;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, Severity, sqlstate};
 use phantom_catalog::{BoundValue, PartitionBound, Strategy, Table};
-use phantom_types::{Datum, EvalContext, TypeId, catalog, format, quoted};
-use phantom_types::{Interval, TimeZone};
+use phantom_functions::catalog;
+use phantom_types::{Datum, EvalContext, Interval, TimeZone, TypeId, format, quoted};
 
 use super::{Call, DistributionChange, DistributionFunction, Plan, Target};
 use crate::schema::{Step, object_name};

@@ -5,10 +5,8 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, mutant, sqlstate};
-use phantom_catalog::{
-    CatalogSnapshot, Database, FIRST_DATABASE, FIRST_USER_OID, Namespace, Table, Term,
-};
-use phantom_types::{Datum, NO_TYPMOD, TypeId, format, is_temporary, quoted};
+use phantom_catalog::{CatalogSnapshot, Database, FIRST_DATABASE, Namespace, Table, Term};
+use phantom_types::{Datum, FIRST_USER_OID, NO_TYPMOD, TypeId, format, is_temporary, quoted};
 
 use super::request::Colocation;
 use super::{Call, CallContext, Changed, DistributionFunction, Target};

@@ -45,7 +45,7 @@ pub fn encode_column<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
 }
 
 /// Bytes that compare like a packed value.
-pub(crate) fn packed_key(ty: TypeId, bytes: &[u8]) -> Cow<'_, [u8]> {
+pub fn packed_key(ty: TypeId, bytes: &[u8]) -> Cow<'_, [u8]> {
     match ty {
         TypeId::HSTORE => hstore::comparison_key(bytes).into(),
         TypeId::TSQUERY => phantom_text::query::comparison_key(&query_of(bytes)).into(),

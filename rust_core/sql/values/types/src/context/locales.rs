@@ -55,7 +55,7 @@ impl Locales {
     }
 
     /// The error for a template pattern that needs the data of a setting's locale.
-    pub(crate) fn unsupported(pattern: &str, setting: &str) -> Error {
+    pub fn unsupported(pattern: &str, setting: &str) -> Error {
         Error::unsupported(format!("template pattern \"{pattern}\" with this value of {setting}"))
             .with_hint(format!("Set {setting} to C or en_US.UTF-8."))
     }

@@ -1,19 +1,19 @@
 //! The state that expressions can read: the time of the statement, the settings of the session, and its
 //! view of the catalog (`catalog_view`).
 
-pub(crate) mod catalog_view;
+pub mod catalog_view;
 mod locales;
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
+pub use locales::Locales;
 use phantom_base::{Clock, Error, Map, Random, Result, SecureRandom, Set, sqlstate};
+use phantom_memory::Meter;
 
-use crate::quoting;
 use crate::sequences::{SequenceValues, Sequences, SideEffects};
 use crate::vector::SearchSettings;
-use crate::{CatalogView, DateOrder, DateOutput, IntervalOutput, Meter, TimeZone};
-pub use locales::Locales;
+use crate::{CatalogView, DateOrder, DateOutput, IntervalOutput, TimeZone, quoting};
 
 /// The statement's state that expressions can read.
 #[derive(Clone, Debug)]
@@ -47,18 +47,18 @@ impl EvalContext {
 #[derive(Clone, Debug)]
 pub struct VolatileState {
     random: RefCell<SecureRandom>,
-    pub(crate) sequences: Sequences,
+    pub sequences: Sequences,
     /// The sessions that can be signalled; `None` if signalling is unavailable.
     sessions: Option<Arc<SignalTargets>>,
     /// `phantom.clock()`: the cluster's time in Unix milliseconds.
-    pub(crate) clock_ms: Option<i64>,
+    pub clock_ms: Option<i64>,
     /// `phantom.row_version()`: set while a point plan returns a stored row.
-    pub(crate) row_version: Cell<Option<i64>>,
+    pub row_version: Cell<Option<i64>>,
     /// `phantom.lock_token()`: set by the leader that reads the rows of a point plan.
-    pub(crate) lock_token: Option<i64>,
+    pub lock_token: Option<i64>,
     wall_clock: WallClock,
     /// The time in the last result of `uuidv7()`, which the next one must exceed.
-    pub(crate) uuid_ticks: Cell<i64>,
+    pub uuid_ticks: Cell<i64>,
 }
 
 /// The clock of `clock_timestamp()`, if the evaluation has one.
@@ -135,7 +135,7 @@ impl VolatileState {
     }
 
     /// The clock's time in microseconds since 2000-01-01 UTC.
-    pub(crate) fn wall_time(&self) -> Option<i64> {
+    pub fn wall_time(&self) -> Option<i64> {
         const UNIX_TO_2000_US: i64 = 946_684_800_000_000;
         Some(i64::try_from(self.wall_clock.0.as_ref()?.wall_ns() / 1_000).ok()? - UNIX_TO_2000_US)
     }
@@ -157,7 +157,7 @@ impl VolatileState {
     }
 
     /// Records a signal, and returns whether the session exists.
-    pub(crate) fn signal(&self, pid: u32, ends: bool) -> Result<bool> {
+    pub fn signal(&self, pid: u32, ends: bool) -> Result<bool> {
         let unavailable =
             || Error::unsupported("canceling or terminating a session in this context");
         let sessions = self.sessions.as_ref().ok_or_else(unavailable)?;
@@ -167,7 +167,7 @@ impl VolatileState {
     }
 
     /// The sessions that block `pid`; `None` if session information is unavailable.
-    pub(crate) fn blocking(&self, pid: u32) -> Option<&[u32]> {
+    pub fn blocking(&self, pid: u32) -> Option<&[u32]> {
         let sessions = self.sessions.as_ref()?;
         Some(sessions.blocking.get(&pid).map_or(&[], Vec::as_slice))
     }
@@ -253,13 +253,32 @@ pub struct SessionFormat {
 }
 
 impl SessionFormat {
+    /// The default settings, with a view of the catalog.
+    pub fn new(names: CatalogView) -> Self {
+        Self {
+            date_output: DateOutput::Iso,
+            date_order: DateOrder::Mdy,
+            time_zone: TimeZone::utc(),
+            extra_float_digits: 1,
+            interval_output: IntervalOutput::Postgres,
+            bytea_output: BytesOutput::Hex,
+            quotes_all: false,
+            locales: Locales::C,
+            hnsw: SearchSettings::default(),
+            text: TextSettings::default(),
+            names,
+        }
+    }
+}
+
+impl SessionFormat {
     /// A name as an identifier.
-    pub(crate) fn identifier(&self, name: &str) -> String {
+    pub fn identifier(&self, name: &str) -> String {
         if self.quotes_all { quoting::always_quoted(name) } else { quoting::quoted(name) }
     }
 
     /// Applies `quote_all_identifiers` to SQL that the server has printed.
-    pub(crate) fn requoted(&self, text: String) -> String {
+    pub fn requoted(&self, text: String) -> String {
         if self.quotes_all { quoting::with_all_quoted(&text) } else { text }
     }
 }

@@ -5,14 +5,14 @@
 
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_datetime::{
+    DATE_INFINITY, DATE_NEGATIVE_INFINITY, INSTANT_INFINITY, INSTANT_NEGATIVE_INFINITY,
+    MICROS_PER_DAY, date_in_range, fit_instant, instant_in_range,
+};
 
 use super::packed::forms;
 use super::text::{read_text, validate_utf8, write_text};
 use super::{array, range};
-use crate::datetime::{
-    DATE_INFINITY, DATE_NEGATIVE_INFINITY, INSTANT_INFINITY, INSTANT_NEGATIVE_INFINITY,
-    MICROS_PER_DAY, date_in_range, fit_instant, instant_in_range,
-};
 use crate::format::characters::{NAME_BYTES_MAX, fit_bpchar, fit_varchar};
 use crate::json::{self, Json};
 use crate::lexical::too_short;

@@ -31,7 +31,7 @@ pub(super) fn write_bytes(bytes: &[u8], output: BytesOutput, out: &mut String) {
 }
 
 /// Appends two hex digits per byte.
-pub(crate) fn write_hex(bytes: &[u8], out: &mut String) {
+pub fn write_hex(bytes: &[u8], out: &mut String) {
     out.reserve(bytes.len() * 2);
 
     // An event loop may convert a very large value, so whole blocks take a loop that is vectorized.
@@ -60,7 +60,7 @@ pub(super) fn parse_bytes(text: &str) -> Result<Vec<u8>> {
 }
 
 /// Reads two hex digits per byte, with optional spaces between bytes. Fails with 22023.
-pub(crate) fn read_hex(digits: &str) -> Result<Vec<u8>> {
+pub fn read_hex(digits: &str) -> Result<Vec<u8>> {
     let invalid = |message: String| Error::new(sqlstate::INVALID_PARAMETER_VALUE, message);
     let digit = |c: char| {
         let value = c.to_digit(16).and_then(|value| u8::try_from(value).ok());
@@ -82,7 +82,7 @@ pub(crate) fn read_hex(digits: &str) -> Result<Vec<u8>> {
 }
 
 /// Reads the escape format: plain characters, `\\` and `\377`. Fails with 22P02.
-pub(crate) fn read_escaped(text: &str) -> Result<Vec<u8>> {
+pub fn read_escaped(text: &str) -> Result<Vec<u8>> {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     loop {

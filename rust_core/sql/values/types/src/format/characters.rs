@@ -11,7 +11,7 @@ pub(crate) const NAME_BYTES_MAX: usize = 63;
 
 /// Pads or truncates to `character(n)`. Fails with 22001 if the text is too long, unless
 /// `explicit`.
-pub(crate) fn fit_bpchar(text: &str, typmod: i32, explicit: bool) -> Result<Cow<'_, str>> {
+pub fn fit_bpchar(text: &str, typmod: i32, explicit: bool) -> Result<Cow<'_, str>> {
     let Some(length) = varchar_typmod(typmod) else { return Ok(text.into()) };
     let Some((cut, _)) = text.char_indices().nth(length) else {
         let missing = length - text.chars().count();
@@ -28,7 +28,7 @@ pub(crate) fn fit_bpchar(text: &str, typmod: i32, explicit: bool) -> Result<Cow<
 }
 
 /// Truncates to `varchar(n)`. Fails with 22001 if the text is too long, unless `explicit`.
-pub(crate) fn fit_varchar(text: &str, typmod: i32, explicit: bool) -> Result<&str> {
+pub fn fit_varchar(text: &str, typmod: i32, explicit: bool) -> Result<&str> {
     let Some(length_max) = varchar_typmod(typmod) else { return Ok(text) };
     let Some((cut, _)) = text.char_indices().nth(length_max) else { return Ok(text) };
     if !explicit && text[cut..].bytes().any(|byte| byte != b' ') {
@@ -38,7 +38,7 @@ pub(crate) fn fit_varchar(text: &str, typmod: i32, explicit: bool) -> Result<&st
 }
 
 /// Truncates a text to the length of a `name`.
-pub(crate) fn truncate_name(text: &str) -> &str {
+pub fn truncate_name(text: &str) -> &str {
     let mut end = text.len().min(NAME_BYTES_MAX);
     while !text.is_char_boundary(end) {
         end -= 1;

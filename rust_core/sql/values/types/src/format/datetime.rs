@@ -3,14 +3,13 @@
 use std::fmt::Write as _;
 
 use phantom_base::{Error, Result, sqlstate};
-
-use super::packed::Forms;
-use crate::datetime::LocalOffset;
-use crate::datetime::{
+use phantom_datetime::{
     Civil, DATE_INFINITY, DATE_NEGATIVE_INFINITY, INSTANT_INFINITY, INSTANT_NEGATIVE_INFINITY,
-    MICROS_PER_DAY, MICROS_PER_SECOND, civil_of_instant, fit_instant, iso_day_of_week,
+    LocalOffset, MICROS_PER_DAY, MICROS_PER_SECOND, civil_of_instant, fit_instant, iso_day_of_week,
     read_zoned_time,
 };
+
+use super::packed::Forms;
 use crate::lexical::{TO_STRING, too_short};
 use crate::{DateOrder, DateOutput, Datum, SessionFormat, TypeId};
 
@@ -53,7 +52,7 @@ pub(crate) fn write_timestamp(micros: i64, format: &SessionFormat, out: &mut Str
 }
 
 /// Appends a time of day. The end of the day prints as `24:00:00`.
-pub(crate) fn write_time_of_day(micros: i64, out: &mut String) {
+pub fn write_time_of_day(micros: i64, out: &mut String) {
     let mut civil = Civil::of_micros(micros);
     if micros == MICROS_PER_DAY {
         civil.hour = 24;
@@ -165,7 +164,7 @@ fn write_abbreviation(offset: Option<&LocalOffset>, out: &mut String) {
 /// A `timetz`. It is packed as its microseconds in UTC and its seconds west of Greenwich, which is
 /// PostgreSQL's order. Both are big endian, with the sign bit inverted.
 #[derive(Clone, Copy)]
-pub(crate) struct ZonedTime {
+pub struct ZonedTime {
     /// Microseconds since local midnight.
     pub micros: i64,
     /// Seconds east of Greenwich.

@@ -4,18 +4,17 @@
 mod array;
 pub mod binary;
 mod bytes;
-pub(crate) mod characters;
-pub(crate) mod datetime;
-pub(crate) mod multirange;
+pub mod characters;
+pub mod datetime;
+pub mod multirange;
 pub(crate) mod packed;
-pub(crate) mod range;
+pub mod range;
 pub mod record;
 mod stored;
 mod text;
 
 pub use crate::float::{parse_float, write_float};
 pub use binary::{read_binary, receive, send, write_binary};
-pub(crate) use bytes::{read_escaped, read_hex, write_hex};
+pub use bytes::{read_escaped, read_hex, write_hex};
 pub use stored::{depends_on_session, read_stored, show_stored};
-pub(crate) use text::{parse_char, write_char};
-pub use text::{read_literal, read_text, validate_utf8, write_text};
+pub use text::{parse_char, read_literal, read_text, validate_utf8, write_char, write_text};

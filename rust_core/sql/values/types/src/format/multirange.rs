@@ -10,14 +10,14 @@ use crate::packed::bytes_of;
 use crate::{Datum, NO_TYPMOD, SessionFormat, TypeId};
 
 /// The bounds of ranges that are not empty.
-pub(crate) type Spans = Vec<[Cut; 2]>;
+pub type Spans = Vec<[Cut; 2]>;
 
 fn member(ty: TypeId) -> TypeId {
     ty.member_range().expect("the type is a multirange type")
 }
 
 /// Makes the union of some ranges.
-pub(crate) fn pack(ty: TypeId, mut spans: Spans) -> Result<Datum> {
+pub fn pack(ty: TypeId, mut spans: Spans) -> Result<Datum> {
     spans.sort();
     spans.dedup_by(|next, kept| {
         let touches = next[0] <= kept[1];
@@ -43,7 +43,7 @@ fn split<'a>(reader: &mut Reader<'a>) -> Result<Vec<&'a [u8]>> {
 }
 
 /// The packed ranges of a multirange.
-pub(crate) fn ranges(bytes: &[u8]) -> Vec<&[u8]> {
+pub fn ranges(bytes: &[u8]) -> Vec<&[u8]> {
     split(&mut Reader::new(bytes)).expect("the bytes were checked when they were read")
 }
 
@@ -56,7 +56,7 @@ pub(crate) fn unpack(ty: TypeId, bytes: &[u8]) -> Spans {
 }
 
 /// Like `unpack`, for a datum.
-pub(crate) fn spans_of(value: &Datum) -> Spans {
+pub fn spans_of(value: &Datum) -> Spans {
     let Datum::Packed(ty, bytes) = value else { panic!("expected ranges, got {value:?}") };
     unpack(*ty, bytes)
 }
@@ -69,7 +69,7 @@ pub(super) fn read_binary(ty: TypeId, reader: &mut Reader<'_>) -> Result<Datum> 
     pack(ty, spans)
 }
 
-pub(super) fn write_text(ty: TypeId, bytes: &[u8], format: &SessionFormat, out: &mut String) {
+pub fn write_text(ty: TypeId, bytes: &[u8], format: &SessionFormat, out: &mut String) {
     out.push('{');
     for (at, bytes) in ranges(bytes).into_iter().enumerate() {
         out.extend((at > 0).then_some(','));

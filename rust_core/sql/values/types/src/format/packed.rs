@@ -2,12 +2,13 @@
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_datetime::Today;
+use phantom_memory::Meter;
 use phantom_text::characters::lower;
 use phantom_text::query::{self, Query};
 use phantom_text::vector::{self as lexemes, Vector};
 
 use super::text::validate_utf8;
-use crate::datetime::Today;
 use crate::json::path::Path;
 use crate::lexical::too_short;
 use crate::packed::address::{self, Address};
@@ -17,7 +18,7 @@ use crate::packed::{bits, hstore, ltree, query_of};
 use crate::type_id::builtin_types;
 use crate::vector::half;
 use crate::vector::sparse::{self, Sparse};
-use crate::{Datum, Locales, Meter, TypeId, vector};
+use crate::{Datum, Locales, TypeId, vector};
 
 /// Converts the packed bytes of a type's values. Both readers apply the type modifier.
 pub(crate) struct Forms {

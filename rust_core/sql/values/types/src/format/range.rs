@@ -4,9 +4,9 @@ use std::cmp::Ordering;
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_datetime::{DATE_INFINITY, DATE_NEGATIVE_INFINITY, date_in_range};
 
 use super::record::forms::{field_text, write_field_text};
-use crate::datetime::{DATE_INFINITY, DATE_NEGATIVE_INFINITY, date_in_range};
 use crate::lexical::{is_space, too_short};
 use crate::{Datum, NO_TYPMOD, SessionFormat, TypeId};
 
@@ -18,7 +18,7 @@ const INFINITE: u8 = 8;
 /// A bound, as a cut just before or just after a value. Lower and upper bounds thus have one order, and two ranges
 /// are adjacent if they share a cut.
 #[derive(Clone, Debug)]
-pub(crate) struct Cut {
+pub struct Cut {
     /// NULL stands for all values.
     pub value: Datum,
     pub is_after: bool,
@@ -90,14 +90,14 @@ impl PartialEq for Cut {
 impl Eq for Cut {}
 
 /// The lower and the upper bound; `None` if the range is empty.
-pub(crate) type Bounds = Option<[Cut; 2]>;
+pub type Bounds = Option<[Cut; 2]>;
 
 fn subtype(ty: TypeId) -> TypeId {
     ty.subtype().expect("the type is a range type")
 }
 
 /// Makes a range, and fails with `22000` if its bounds are reversed.
-pub(crate) fn pack(ty: TypeId, bounds: Bounds) -> Result<Datum> {
+pub fn pack(ty: TypeId, bounds: Bounds) -> Result<Datum> {
     let bounds = match bounds {
         Some([lower, upper]) if lower < upper => Some([lower.canonical()?, upper.canonical()?]),
         Some([lower, upper]) if lower.value.compare(&upper.value).is_gt() => {
@@ -123,7 +123,7 @@ pub(crate) fn pack(ty: TypeId, bounds: Bounds) -> Result<Datum> {
     Ok(Datum::packed(ty, out))
 }
 
-pub(crate) fn unpack(ty: TypeId, bytes: &[u8]) -> Bounds {
+pub fn unpack(ty: TypeId, bytes: &[u8]) -> Bounds {
     read_binary(ty, &mut Reader::new(bytes)).expect("the bytes were checked when they were read")
 }
 
@@ -140,7 +140,7 @@ pub(super) fn read_binary(ty: TypeId, reader: &mut Reader<'_>) -> Result<Bounds>
     Ok(if flags & EMPTY == 0 { Some([cut(0)?, cut(1)?]) } else { None })
 }
 
-pub(super) fn write_text(ty: TypeId, bytes: &[u8], format: &SessionFormat, out: &mut String) {
+pub fn write_text(ty: TypeId, bytes: &[u8], format: &SessionFormat, out: &mut String) {
     let Some([lower, upper]) = unpack(ty, bytes) else { return out.push_str("empty") };
     out.push(if lower.is_inclusive(false) { '[' } else { '(' });
     write_field_text(&lower.value, "()[],", format, out);

@@ -6,12 +6,13 @@
 use std::sync::Arc;
 
 use phantom_base::Result;
+use phantom_memory::Meter;
 
 use super::{read_literal, write_text};
 use crate::context::catalog_view;
 use crate::quoting::quoted_length;
 use crate::{
-    Category, DateOrder, Datum, EvalContext, Meter, NO_TYPMOD, SessionFormat, TypeId, VolatileState,
+    Category, DateOrder, Datum, EvalContext, NO_TYPMOD, SessionFormat, TypeId, VolatileState,
 };
 
 /// The start of a partition's bound, whose constants are shown without their types.
@@ -29,11 +30,7 @@ pub fn depends_on_session(ty: TypeId) -> bool {
 /// Like `read_literal`, in UTC and with the default styles.
 pub fn read_stored(ty: TypeId, typmod: i32, text: &str, cx: &EvalContext) -> Result<(Datum, bool)> {
     let read = |date_order| {
-        let format = SessionFormat {
-            date_order,
-            names: cx.format.names.clone(),
-            ..SessionFormat::default()
-        };
+        let format = SessionFormat { date_order, ..SessionFormat::new(cx.format.names.clone()) };
         read_literal(ty, typmod, text, &EvalContext { format: Arc::new(format), ..cx.clone() })
     };
     // Earlier releases stored dates as they were typed, and some are valid only in another order.

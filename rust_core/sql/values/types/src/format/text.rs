@@ -4,15 +4,15 @@ use std::cell::Cell;
 use std::fmt::Write as _;
 
 use phantom_base::{Error, Result, sqlstate};
+use phantom_datetime::{
+    Today, fit_instant, read_date, read_instant, read_interval, read_time, read_timestamp,
+    write_interval,
+};
 
 use super::array;
 use super::bytes::{parse_bytes, parse_lsn, parse_uuid, write_bytes, write_lsn, write_uuid};
 use super::packed::{TextInput, forms};
 use crate::context::catalog_view;
-use crate::datetime::{
-    Today, fit_instant, read_date, read_instant, read_interval, read_time, read_timestamp,
-    write_interval,
-};
 use crate::float::{parse_float, parse_real, write_float, write_real};
 use crate::format::characters::{fit_bpchar, fit_varchar, truncate_name};
 use crate::format::datetime::{write_date, write_instant, write_time_of_day, write_timestamp};
@@ -202,7 +202,7 @@ fn parse_bool(text: &str) -> Result<bool> {
 }
 
 /// Appends a `"char"`: nothing for 0, and an octal escape such as `\377` for a byte outside ASCII.
-pub(crate) fn write_char(value: u8, out: &mut String) {
+pub fn write_char(value: u8, out: &mut String) {
     match value {
         0 => {}
         1..=0x7F => out.push(char::from(value)),
@@ -211,7 +211,7 @@ pub(crate) fn write_char(value: u8, out: &mut String) {
 }
 
 /// Reads a `"char"`: an octal escape, or else the text's first byte.
-pub(crate) fn parse_char(text: &str) -> u8 {
+pub fn parse_char(text: &str) -> u8 {
     match *text.as_bytes() {
         [b'\\', high @ b'0'..=b'7', middle @ b'0'..=b'7', low @ b'0'..=b'7'] => {
             ((high & 7) << 6) | ((middle & 7) << 3) | (low & 7)

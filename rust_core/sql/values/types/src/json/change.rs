@@ -6,7 +6,7 @@ use super::{Json, Members, View, array, index, object};
 
 /// The change to make at the end of a path.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Change<'a> {
+pub enum Change<'a> {
     /// Sets the value, creating a missing one if the flag is true.
     Set(Json<'a>, bool),
     /// Inserts the value before the element, or after it if the flag is true.
@@ -16,7 +16,7 @@ pub(crate) enum Change<'a> {
 }
 
 /// Applies a change at `path`, which must not be empty.
-pub(crate) fn change(whole: Json<'_>, path: &[&str], change: Change<'_>) -> Result<Vec<u8>> {
+pub fn change(whole: Json<'_>, path: &[&str], change: Change<'_>) -> Result<Vec<u8>> {
     let is_empty = matches!(whole.view(), View::Array(items) if items.len() == 0);
     if is_empty && matches!(change, Change::Remove | Change::Set(_, false)) {
         return Ok(whole.bytes().to_vec());
@@ -111,7 +111,7 @@ fn no_scalar(whole: Json<'_>, what: &str) -> Result<()> {
 }
 
 /// `jsonb - text[]`: removes the members with these keys, or the equal strings from an array.
-pub(crate) fn without(whole: Json<'_>, names: &[&str]) -> Result<Vec<u8>> {
+pub fn without(whole: Json<'_>, names: &[&str]) -> Result<Vec<u8>> {
     no_scalar(whole, "delete from")?;
     Ok(match whole.view() {
         View::Object(members) => {
@@ -128,7 +128,7 @@ pub(crate) fn without(whole: Json<'_>, names: &[&str]) -> Result<Vec<u8>> {
 }
 
 /// `jsonb - number`
-pub(crate) fn without_element(whole: Json<'_>, number: i32) -> Result<Vec<u8>> {
+pub fn without_element(whole: Json<'_>, number: i32) -> Result<Vec<u8>> {
     no_scalar(whole, "delete from")?;
     let View::Array(items) = whole.view() else {
         let message = "cannot delete from object using integer index";
@@ -141,13 +141,13 @@ pub(crate) fn without_element(whole: Json<'_>, number: i32) -> Result<Vec<u8>> {
 }
 
 /// `jsonb #- path`
-pub(crate) fn without_path(whole: Json<'_>, path: &[&str]) -> Result<Vec<u8>> {
+pub fn without_path(whole: Json<'_>, path: &[&str]) -> Result<Vec<u8>> {
     no_scalar(whole, "delete path in")?;
     if path.is_empty() { Ok(whole.bytes().to_vec()) } else { change(whole, path, Change::Remove) }
 }
 
 /// `jsonb_strip_nulls`: removes object members that are null, at any depth.
-pub(crate) fn without_nulls(whole: Json<'_>) -> Vec<u8> {
+pub fn without_nulls(whole: Json<'_>) -> Vec<u8> {
     match whole.view() {
         View::Object(members) => {
             let kept = members.iter().filter(|(_, value)| !matches!(value.view(), View::Null));

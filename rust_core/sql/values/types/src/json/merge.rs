@@ -1,13 +1,13 @@
 //! Containment (`@>`) and concatenation (`||`) of `jsonb` values.
 
 use phantom_base::Result;
+use phantom_memory::Meter;
 
 use super::{Json, View, array, object};
-use crate::Meter;
 
 /// Whether `whole` contains `part` structurally. Array elements match in any order, and an array
 /// contains a scalar that is one of its elements.
-pub(crate) fn contains(whole: Json<'_>, part: Json<'_>, meter: &Meter) -> Result<bool> {
+pub fn contains(whole: Json<'_>, part: Json<'_>, meter: &Meter) -> Result<bool> {
     match (whole.view(), part.view()) {
         (View::Array(items), _) if part.is_scalar() => is_among(items.iter(), part, meter),
         _ => within(whole, part, meter),
@@ -57,7 +57,7 @@ fn within(whole: Json<'_>, part: Json<'_>, meter: &Meter) -> Result<bool> {
 
 /// Merges two objects, or concatenates two arrays. Otherwise, a non-array counts as a one-element
 /// array.
-pub(crate) fn concat(left: Json<'_>, right: Json<'_>) -> Vec<u8> {
+pub fn concat(left: Json<'_>, right: Json<'_>) -> Vec<u8> {
     if let (View::Object(left), View::Object(right)) = (left.view(), right.view()) {
         let members = left.iter().chain(right.iter());
         return object(members.map(|(name, value)| (name, value.bytes())).collect());

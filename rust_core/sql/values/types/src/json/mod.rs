@@ -13,7 +13,7 @@
 mod change;
 mod merge;
 mod parse;
-pub(crate) mod path;
+pub mod path;
 mod print;
 
 use std::cmp::Ordering;
@@ -22,10 +22,10 @@ use std::sync::Arc;
 use phantom_base::{Error, sqlstate};
 
 use crate::Numeric;
-pub(crate) use change::{Change, change, without, without_element, without_nulls, without_path};
-pub(crate) use merge::{concat, contains};
-pub(crate) use parse::{Token, Tokens, check, parse, unquoted};
-pub(crate) use print::{write_pretty, write_quoted, write_text};
+pub use change::{Change, change, without, without_element, without_nulls, without_path};
+pub use merge::{concat, contains};
+pub use parse::{Token, Tokens, check, parse, unquoted};
+pub use print::{write_pretty, write_quoted, write_text};
 
 const NULL: u8 = 0;
 const FALSE: u8 = 1;
@@ -36,15 +36,15 @@ const ARRAY: u8 = 5;
 const OBJECT: u8 = 6;
 
 /// The maximum nesting depth of arrays and objects, since readers recurse.
-pub(crate) const DEPTH_MAX: usize = 1_000;
+pub const DEPTH_MAX: usize = 1_000;
 
 /// A `jsonb`, or a part of one.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Json<'a>(&'a [u8]);
+pub struct Json<'a>(&'a [u8]);
 
 /// The decoded top level of a value.
 #[derive(Clone, Debug)]
-pub(crate) enum View<'a> {
+pub enum View<'a> {
     Null,
     Bool(bool),
     String(&'a str),
@@ -55,14 +55,14 @@ pub(crate) enum View<'a> {
 
 /// The elements of an array.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Items<'a> {
+pub struct Items<'a> {
     ends: &'a [u8],
     bytes: &'a [u8],
 }
 
 /// The members of an object.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Members<'a> {
+pub struct Members<'a> {
     names: Items<'a>,
     values: Items<'a>,
 }
@@ -230,12 +230,12 @@ fn first_difference(mut orders: impl Iterator<Item = Ordering>) -> Ordering {
 }
 
 /// Parses a path step as an array index.
-pub(crate) fn index(step: &str) -> Option<i32> {
+pub fn index(step: &str) -> Option<i32> {
     step.trim_start().parse().ok()
 }
 
 /// Encodes a scalar.
-pub(crate) fn scalar(value: &View<'_>) -> Vec<u8> {
+pub fn scalar(value: &View<'_>) -> Vec<u8> {
     match value {
         View::Null => vec![NULL],
         View::Bool(value) => vec![if *value { TRUE } else { FALSE }],
@@ -250,7 +250,7 @@ pub(crate) fn scalar(value: &View<'_>) -> Vec<u8> {
 }
 
 /// An array of these values.
-pub(crate) fn array<T: AsRef<[u8]>>(elements: &[T]) -> Vec<u8> {
+pub fn array<T: AsRef<[u8]>>(elements: &[T]) -> Vec<u8> {
     let mut out = vec![ARRAY];
     out.extend_from_slice(&(elements.len() as u32).to_le_bytes());
     write_ends(elements.iter().map(|element| element.as_ref().len()), &mut out);
@@ -261,7 +261,7 @@ pub(crate) fn array<T: AsRef<[u8]>>(elements: &[T]) -> Vec<u8> {
 }
 
 /// Encodes an object. Of duplicate keys, the last wins.
-pub(crate) fn object<N: AsRef<str>, T: AsRef<[u8]>>(mut members: Vec<(N, T)>) -> Vec<u8> {
+pub fn object<N: AsRef<str>, T: AsRef<[u8]>>(mut members: Vec<(N, T)>) -> Vec<u8> {
     members.reverse();
     members.sort_by(|(a, _), (b, _)| name_order(a.as_ref(), b.as_ref()));
     members.dedup_by(|(later, _), (kept, _)| later.as_ref() == kept.as_ref());
@@ -288,7 +288,7 @@ fn write_ends(lengths: impl Iterator<Item = usize>, out: &mut Vec<u8>) {
 }
 
 /// Whether stored bytes are a well-formed value, at every depth.
-pub(crate) fn is_whole(bytes: &[u8], depth: usize) -> bool {
+pub fn is_whole(bytes: &[u8], depth: usize) -> bool {
     let Some((tag, rest)) = bytes.split_first() else { return false };
     match *tag {
         NULL | FALSE | TRUE => rest.is_empty(),
@@ -328,7 +328,7 @@ fn is_whole_container(tag: u8, bytes: &[u8], depth: usize) -> Option<()> {
     (0..count).all(|at| is_whole(values.at(at), depth + 1)).then_some(())
 }
 
-pub(crate) fn too_deep() -> Error {
+pub fn too_deep() -> Error {
     let message = format!("JSON nests deeper than {DEPTH_MAX}");
     Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
 }

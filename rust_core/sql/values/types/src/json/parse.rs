@@ -8,7 +8,7 @@ use crate::Numeric;
 
 /// A JSON token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Token<'a> {
+pub enum Token<'a> {
     End,
     /// One of `{}[],:`.
     Sign(char),
@@ -21,7 +21,7 @@ pub(crate) enum Token<'a> {
 }
 
 /// The tokenizer.
-pub(crate) struct Tokens<'a> {
+pub struct Tokens<'a> {
     text: &'a str,
     /// The offset at which scanning continues.
     at: usize,
@@ -34,7 +34,7 @@ pub(crate) struct Tokens<'a> {
 /// # Errors
 /// `22P02` for invalid JSON, `22P05` for characters that `text` cannot hold, `54001` if it nests
 /// too deeply.
-pub(crate) fn parse(text: &str) -> Result<Vec<u8>> {
+pub fn parse(text: &str) -> Result<Vec<u8>> {
     let mut tokens = Tokens::new(text);
     let first = tokens.next()?;
     let value = tokens.value(first, 0, true)?;
@@ -46,7 +46,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<u8>> {
 ///
 /// # Errors
 /// As `parse`, except that escapes which `text` cannot hold are allowed.
-pub(crate) fn check(text: &str) -> Result<()> {
+pub fn check(text: &str) -> Result<()> {
     let mut tokens = Tokens::new(text);
     let first = tokens.next()?;
     tokens.value(first, 0, false)?;
@@ -267,7 +267,7 @@ impl<'a> Tokens<'a> {
 ///
 /// # Errors
 /// `22P05` for NUL, `22P02` for an unpaired surrogate.
-pub(crate) fn unquoted(quoted: &str) -> Result<String> {
+pub fn unquoted(quoted: &str) -> Result<String> {
     let inner = &quoted[1..quoted.len() - 1];
     let mut out = String::with_capacity(inner.len());
     let mut characters = inner.chars();

@@ -6,7 +6,7 @@ use super::{Json, View};
 use crate::lexical::TO_STRING;
 
 /// Appends a text in quotation marks.
-pub(crate) fn write_quoted(text: &str, out: &mut String) {
+pub fn write_quoted(text: &str, out: &mut String) {
     out.push('"');
     for c in text.chars() {
         match c {
@@ -25,12 +25,12 @@ pub(crate) fn write_quoted(text: &str, out: &mut String) {
 }
 
 /// Appends a value in one line.
-pub(crate) fn write_text(json: Json<'_>, out: &mut String) {
+pub fn write_text(json: Json<'_>, out: &mut String) {
     write(json, None, out);
 }
 
 /// Appends a value indented over several lines, as `jsonb_pretty` does.
-pub(crate) fn write_pretty(json: Json<'_>, out: &mut String) {
+pub fn write_pretty(json: Json<'_>, out: &mut String) {
     write(json, Some(0), out);
 }
 

@@ -11,11 +11,11 @@ use phantom_base::{Error, Result, sqlstate};
 use crate::lexical::{TO_STRING, invalid_input, too_short};
 use crate::{Datum, TypeId};
 
-pub(crate) const MAC_BYTES: usize = 6;
+pub const MAC_BYTES: usize = 6;
 
 /// An IPv4 or IPv6 address, with the length of its network's mask.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Address {
+pub struct Address {
     /// 32 or 128.
     pub width: u8,
     pub number: u128,
@@ -228,10 +228,10 @@ pub(crate) fn read_mac(text: &str) -> Result<Vec<u8>> {
 }
 
 /// The middle bytes of a `macaddr8` that stands for a `macaddr`.
-pub(crate) const MAC_FILLER: [u8; 2] = [0xff, 0xfe];
+pub const MAC_FILLER: [u8; 2] = [0xff, 0xfe];
 
 /// The `macaddr8` of six octets.
-pub(crate) fn widened_mac(bytes: &[u8]) -> Datum {
+pub fn widened_mac(bytes: &[u8]) -> Datum {
     Datum::packed(TypeId::MACADDR8, [&bytes[..3], &MAC_FILLER, &bytes[3..]].concat())
 }
 

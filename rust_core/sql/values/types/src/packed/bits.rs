@@ -9,19 +9,19 @@ use crate::lexical::too_short;
 use crate::{Datum, TypeId};
 
 /// `string_data_length_mismatch`, which only bit strings raise.
-pub(crate) const LENGTH_MISMATCH: SqlState = SqlState(*b"22026");
+pub const LENGTH_MISMATCH: SqlState = SqlState(*b"22026");
 
 const GROUP_BITS: usize = 7;
 const GROUP: u8 = 0x80;
 
 /// The number of bits of a packed value.
-pub(crate) fn len(packed: &[u8]) -> usize {
+pub fn len(packed: &[u8]) -> usize {
     let (last, groups) = packed.split_last().expect("the bits were validated");
     groups.len() * GROUP_BITS + usize::from(*last) - GROUP_BITS
 }
 
 /// The bytes that hold the bits. Their other bits are the same in all values of one length.
-pub(crate) fn groups(packed: &[u8]) -> &[u8] {
+pub fn groups(packed: &[u8]) -> &[u8] {
     &packed[..packed.len() - 1]
 }
 
@@ -32,14 +32,12 @@ pub(crate) fn is_whole(packed: &[u8]) -> bool {
     })
 }
 
-pub(crate) fn unpack(
-    packed: &[u8],
-) -> impl DoubleEndedIterator<Item = bool> + ExactSizeIterator + Clone {
+pub fn unpack(packed: &[u8]) -> impl DoubleEndedIterator<Item = bool> + ExactSizeIterator + Clone {
     (0..len(packed))
         .map(|at| packed[at / GROUP_BITS] >> (GROUP_BITS - 1 - at % GROUP_BITS) & 1 == 1)
 }
 
-pub(crate) fn pack(bits: impl IntoIterator<Item = bool>) -> Vec<u8> {
+pub fn pack(bits: impl IntoIterator<Item = bool>) -> Vec<u8> {
     let (mut out, mut used) = (Vec::new(), GROUP_BITS);
     for bit in bits {
         if used == GROUP_BITS {
@@ -54,12 +52,12 @@ pub(crate) fn pack(bits: impl IntoIterator<Item = bool>) -> Vec<u8> {
 }
 
 /// The value of type `bit` with these bits.
-pub(crate) fn made(bits: impl IntoIterator<Item = bool>) -> Datum {
+pub fn made(bits: impl IntoIterator<Item = bool>) -> Datum {
     Datum::packed(TypeId::BIT, pack(bits))
 }
 
 /// Applies a type modifier. Only an explicit cast may cut a value, or pad a `bit` with zeros.
-pub(crate) fn fit(packed: &[u8], (ty, typmod): (TypeId, i32), is_explicit: bool) -> Result<Datum> {
+pub fn fit(packed: &[u8], (ty, typmod): (TypeId, i32), is_explicit: bool) -> Result<Datum> {
     let own = len(packed);
     let wanted =
         usize::try_from(typmod).ok().filter(|it| *it < own || *it > own && ty == TypeId::BIT);

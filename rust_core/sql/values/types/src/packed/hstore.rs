@@ -8,7 +8,7 @@ use crate::lexical::{is_space, too_short};
 use crate::{Datum, TypeId};
 
 /// Packs pairs. Of equal keys, the first wins.
-pub(crate) fn pack<K: AsRef<str>, V: AsRef<str>>(
+pub fn pack<K: AsRef<str>, V: AsRef<str>>(
     pairs: impl IntoIterator<Item = (K, Option<V>)>,
 ) -> Datum {
     let scalar = |value: Option<V>| {
@@ -19,7 +19,7 @@ pub(crate) fn pack<K: AsRef<str>, V: AsRef<str>>(
     Datum::packed(TypeId::HSTORE, json::object(members))
 }
 
-pub(crate) fn unpack(bytes: &[u8]) -> impl ExactSizeIterator<Item = (&str, Option<&str>)> {
+pub fn unpack(bytes: &[u8]) -> impl ExactSizeIterator<Item = (&str, Option<&str>)> {
     let View::Object(members) = Json::new(bytes).view() else { panic!("an hstore is an object") };
     members.iter().map(|(key, value)| {
         (key, if let View::String(text) = value.view() { Some(text) } else { None })
@@ -43,11 +43,11 @@ pub(crate) fn is_whole(bytes: &[u8]) -> bool {
     json::is_whole(bytes, 0) && Json::new(bytes).kind() == "object"
 }
 
-pub(crate) fn null_key() -> Error {
+pub fn null_key() -> Error {
     Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "null value not allowed for hstore key")
 }
 
-pub(crate) fn write_text(bytes: &[u8], out: &mut String) {
+pub fn write_text(bytes: &[u8], out: &mut String) {
     let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
     for (at, (key, value)) in unpack(bytes).enumerate() {
         out.extend([

@@ -8,7 +8,7 @@ use crate::lexical::{invalid_input, is_space, too_short};
 use crate::{Datum, TypeId};
 
 /// An unsigned big-endian number.
-pub(crate) fn number(bytes: &[u8]) -> u64 {
+pub fn number(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn read_xid(ty: TypeId, text: &str) -> Datum {
 }
 
 /// The size of a `tid`'s block and offset. In a row's `ctid`, its key and a hash of its values follow them.
-pub(crate) const POSITION_BYTES: usize = 6;
+pub const POSITION_BYTES: usize = 6;
 
 /// The row key in a `ctid`; `None` for any other value.
 pub fn key_of_tid(value: &Datum) -> Option<&[u8]> {
@@ -72,7 +72,7 @@ pub(crate) fn tid_text(bytes: &[u8]) -> String {
 }
 
 /// The transactions below `xmax`, without the running ones. Those are at least `xmin`.
-pub(crate) struct Snapshot {
+pub struct Snapshot {
     pub xmin: u64,
     pub xmax: u64,
     pub running: Vec<u64>,

@@ -11,12 +11,12 @@
 //! `jsonpath` are their text, and ranges are in `format`. `citext`, `halfvec` and ranges compare by `codec::key::sort_key`.
 //! `hstore` and `tsquery` compare by `codec::comparison`. `format::packed` lists the forms of each type.
 
-pub(crate) mod address;
-pub(crate) mod bits;
-pub(crate) mod hstore;
-pub(crate) mod identifiers;
-pub(crate) mod ltree;
-pub(crate) mod money;
+pub mod address;
+pub mod bits;
+pub mod hstore;
+pub mod identifiers;
+pub mod ltree;
+pub mod money;
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use crate::vector::half;
 use crate::{Datum, TypeId};
 
 /// The bytes of a packed value.
-pub(crate) fn bytes_of(value: &Datum) -> &[u8] {
+pub fn bytes_of(value: &Datum) -> &[u8] {
     let Datum::Packed(_, bytes) = value else { panic!("{value:?} is not packed") };
     bytes
 }
@@ -42,11 +42,11 @@ pub fn vector_elements(value: &Datum) -> Option<Arc<[f32]>> {
 }
 
 /// The text of a `citext` or a `jsonpath`.
-pub(crate) fn text_of(value: &Datum) -> &str {
+pub fn text_of(value: &Datum) -> &str {
     std::str::from_utf8(bytes_of(value)).expect("the bytes were checked when they were read")
 }
 
 /// A `tsquery`.
-pub(crate) fn query_of(bytes: &[u8]) -> Query<'_> {
+pub fn query_of(bytes: &[u8]) -> Query<'_> {
     Query::unpack(bytes).expect("the bytes were checked when they were read")
 }

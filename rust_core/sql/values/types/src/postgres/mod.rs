@@ -13,10 +13,10 @@ use crate::TypeId;
 pub(crate) const PG_PROC: &str = include_str!("pg_proc.txt");
 
 /// The name of a setting and its flags on each line.
-pub(crate) const SETTING_FLAGS: &str = include_str!("setting_flags.txt");
+pub const SETTING_FLAGS: &str = include_str!("setting_flags.txt");
 
 /// The rows of `pg_get_catalog_foreign_keys`.
-pub(crate) const FOREIGN_KEYS: &str = include_str!("foreign_keys.txt");
+pub const FOREIGN_KEYS: &str = include_str!("foreign_keys.txt");
 
 /// `domain_in` and `domain_recv`, which read the values of every domain.
 pub const DOMAIN_READERS: [u32; 2] = [2597, 2598];

@@ -1,5 +1,5 @@
 //! The parser of regular expressions. `functions::regex` matches them.
 
 pub(crate) mod ctype;
-pub(crate) mod syntax;
-pub(crate) mod tree;
+pub mod syntax;
+pub mod tree;

@@ -18,7 +18,7 @@ const REPETITIONS_MAX: u32 = 255;
 /// Matching options, from a flags argument or from a prefix such as `(?i)`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
-pub(crate) struct Flags {
+pub struct Flags {
     /// `i`: case-insensitive matching.
     pub ignores_case: bool,
     /// `n`, `p`: neither `.` nor `[^a]` matches a line break.
@@ -74,7 +74,7 @@ impl Flags {
 
 /// A pattern translated into the library's syntax.
 #[derive(Debug)]
-pub(crate) struct Written {
+pub struct Written {
     /// The pattern.
     pub pattern: String,
     pub tree: Node,
@@ -91,7 +91,7 @@ pub(crate) struct Written {
 ///
 /// # Errors
 /// `2201B` for an invalid pattern, `0A000` for an unsupported feature.
-pub(crate) fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
+pub fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
     let (mut rest, ctype) = Ctype::split(pattern);
     if let Some(literal) = rest.strip_prefix("***=") {
         (rest, flags.is_literal) = (literal, true);
@@ -154,7 +154,7 @@ pub(crate) fn invalid(what: &str) -> Error {
     Error::new(sqlstate::INVALID_REGULAR_EXPRESSION, message)
 }
 
-pub(crate) fn too_complex() -> Error {
+pub fn too_complex() -> Error {
     invalid("regular expression is too complex").into_refusal()
 }
 

@@ -2,20 +2,20 @@
 
 /// Which match a subexpression takes if it has several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Preference {
+pub enum Preference {
     Longest,
     Shortest,
 }
 
 /// The bounds of a quantifier.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Count {
+pub struct Count {
     pub least: u32,
     pub most: Option<u32>,
 }
 
 #[derive(Debug)]
-pub(crate) enum Kind {
+pub enum Kind {
     /// A character or a class, in the library's syntax.
     Character(String),
     /// An anchor or a word boundary, in the library's syntax.
@@ -33,7 +33,7 @@ pub(crate) enum Kind {
 
 /// A lookahead or lookbehind constraint.
 #[derive(Debug)]
-pub(crate) struct Around<T> {
+pub struct Around<T> {
     pub operand: T,
     pub is_behind: bool,
     pub is_negated: bool,
@@ -41,7 +41,7 @@ pub(crate) struct Around<T> {
 
 /// A subexpression.
 #[derive(Debug)]
-pub(crate) struct Node {
+pub struct Node {
     pub kind: Kind,
     /// `None` if it has no quantifier or alternation that could choose.
     pub preference: Option<Preference>,

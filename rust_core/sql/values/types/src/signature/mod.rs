@@ -11,8 +11,14 @@ use std::sync::LazyLock;
 
 use phantom_base::release::ReleaseLevel;
 
-use crate::oids::{FIRST_OF_INITDB, FIRST_OF_OURS};
 use crate::{TypeId, postgres};
+
+/// The first OID of procedures that PostgreSQL lacks. PostgreSQL reserves this range for
+/// development and never assigns it.
+pub const FIRST_OF_OURS: u32 = 9000;
+
+/// The first OID that PostgreSQL assigns in initdb. Ours are below it.
+pub const FIRST_OF_INITDB: u32 = 10_000;
 
 /// A procedure's volatility: what its result depends on besides its arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -156,7 +162,7 @@ pub(crate) static OF_POSTGRES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
 });
 
 /// The signatures with a name, of a list that is sorted by name.
-pub(crate) fn named<'a>(sorted: &'a [Signature], name: &str) -> &'a [Signature] {
+pub fn named<'a>(sorted: &'a [Signature], name: &str) -> &'a [Signature] {
     let rest = &sorted[sorted.partition_point(|it| it.name < name)..];
     &rest[..rest.partition_point(|it| it.name == name)]
 }
@@ -253,37 +259,6 @@ impl<B> Builtin<B> {
         };
         let found = found.unwrap_or_else(|| panic!("unknown or invalid signature {}", self.text));
         Signature { properties: self.properties, ..found }
-    }
-}
-
-/// A signature with its implementation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Implemented<B> {
-    /// The signature, whose fields can also be read directly.
-    pub signature: Signature,
-    /// The implementation.
-    pub function: B,
-}
-
-impl<B: Copy> Implemented<B> {
-    /// Resolves definitions, and sorts them by OID.
-    pub fn table(definitions: &[Builtin<B>]) -> Vec<Self> {
-        let resolve = |it: &Builtin<B>| Self { signature: it.resolve(), function: it.body };
-        let mut rows: Vec<Self> = definitions.iter().map(resolve).collect();
-        rows.sort_by_key(|row| row.oid);
-        for pair in rows.windows(2) {
-            assert_ne!(pair[0].oid, pair[1].oid, "function {} is defined twice", pair[0].name);
-        }
-        rows
-    }
-}
-
-impl<B> std::ops::Deref for Implemented<B> {
-    type Target = Signature;
-
-    #[inline]
-    fn deref(&self) -> &Signature {
-        &self.signature
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod arrays;
 mod builtin;
+mod polymorphic;
 mod record;
 pub mod row_array;
 
@@ -41,7 +42,7 @@ const HEADER: i32 = 4;
 const NUMERIC_PRECISION_MAX: i32 = 1000;
 const NUMERIC_SCALE_LIMIT: i32 = 1000;
 /// The largest `n` in `varchar(n)` and `character(n)`.
-pub(crate) const LENGTH_MAX: i32 = 10_485_760;
+pub const LENGTH_MAX: i32 = 10_485_760;
 /// The most dimensions of a `vector`.
 pub(crate) const VECTOR_DIMENSIONS_MAX: usize = 16_000;
 /// The most dimensions of a `sparsevec`.
@@ -380,7 +381,7 @@ fn pack_numeric(precision: i32, scale: i32) -> Result<i32> {
 }
 
 /// The modifier of `numeric(precision, scale)`, without a check of their ranges.
-pub(crate) fn numeric_modifier(precision: i32, scale: i32) -> i32 {
+pub fn numeric_modifier(precision: i32, scale: i32) -> i32 {
     (precision << 16 | scale & 0x7ff) + HEADER
 }
 
@@ -403,7 +404,7 @@ fn pack_length(length: i32, type_name: &str, most: i32) -> Result<i32> {
 }
 
 /// The length of a `varchar` or `character` modifier; `None` if there is no modifier.
-pub(crate) fn varchar_typmod(typmod: i32) -> Option<usize> {
+pub fn varchar_typmod(typmod: i32) -> Option<usize> {
     usize::try_from(typmod.checked_sub(HEADER)?).ok()
 }
 

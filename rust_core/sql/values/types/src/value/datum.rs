@@ -298,7 +298,7 @@ impl Datum {
 }
 
 /// The significant part of a `character(n)`: the text without trailing spaces.
-pub(crate) fn unpadded(text: &str) -> &str {
+pub fn unpadded(text: &str) -> &str {
     text.trim_end_matches(' ')
 }
 

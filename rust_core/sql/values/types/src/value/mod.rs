@@ -1,6 +1,6 @@
 //! Values and columns of values. They are one recursive type: a value may be an array, an array
 //! holds a column, and a column may hold arrays.
 
-pub(crate) mod array;
+pub mod array;
 pub mod batch;
 pub mod datum;

@@ -89,18 +89,18 @@ pub fn inner_product<E: Element>(a: &[f32], b: &[E]) -> f32 {
 }
 
 /// The taxicab distance.
-pub(crate) fn l1(a: &[f32], b: &[f32]) -> f32 {
+pub fn l1(a: &[f32], b: &[f32]) -> f32 {
     sum(a, b, |a, b| (a - b).abs())
 }
 
 /// One minus the cosine of the angle; NaN if a vector is zero.
-pub(crate) fn cosine(a: &[f32], b: &[f32]) -> f64 {
+pub fn cosine(a: &[f32], b: &[f32]) -> f64 {
     let norms = f64::from(inner_product(a, a)) * f64::from(inner_product(b, b));
     1.0 - (f64::from(inner_product(a, b)) / norms.sqrt()).clamp(-1.0, 1.0)
 }
 
 /// The Euclidean length.
-pub(crate) fn norm(vector: &[f32]) -> f64 {
+pub fn norm(vector: &[f32]) -> f64 {
     vector.iter().map(|value| f64::from(*value) * f64::from(*value)).sum::<f64>().sqrt()
 }
 

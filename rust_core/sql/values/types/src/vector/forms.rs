@@ -53,7 +53,7 @@ pub(super) fn read_element(text: &str) -> Option<Result<f32>> {
 }
 
 /// Appends the text form, which no setting changes.
-pub(crate) fn write_text(vector: &[f32], out: &mut String) {
+pub fn write_text(vector: &[f32], out: &mut String) {
     out.push('[');
     for (at, value) in vector.iter().enumerate() {
         if at > 0 {

@@ -67,7 +67,7 @@ pub(super) fn rounded(value: f32) -> f32 {
 }
 
 /// Rounds finite elements. Fails with 22003 if one is too large.
-pub(crate) fn pack(elements: &[f32]) -> Result<Datum> {
+pub fn pack(elements: &[f32]) -> Result<Datum> {
     let mut packed = Vec::with_capacity(2 * elements.len());
     for value in elements {
         let half = narrow(*value).ok_or_else(|| {

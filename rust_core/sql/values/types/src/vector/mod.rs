@@ -8,9 +8,9 @@
 //! A type's modifier is the number of dimensions. Values of `halfvec` and `sparsevec` are `packed`.
 
 pub mod distance;
-pub(crate) mod forms;
+pub mod forms;
 pub mod half;
-pub(crate) mod sparse;
+pub mod sparse;
 
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ fn bad_data(message: impl Into<String>) -> Error {
 }
 
 /// Makes an error about `vector` name another type.
-pub(crate) fn renamed<T>(result: Result<T>, ty: TypeId) -> Result<T> {
+pub fn renamed<T>(result: Result<T>, ty: TypeId) -> Result<T> {
     result.map_err(|error| {
         let message = error.message.replacen("vector", ty.sql_name(), 1);
         Error::new(error.sqlstate, message).with_detail(error.detail.clone())
@@ -61,7 +61,7 @@ pub(crate) fn renamed<T>(result: Result<T>, ty: TypeId) -> Result<T> {
 }
 
 /// Checks that a vector may have this many dimensions. Fails with 22000 or 54000.
-pub(crate) fn check_dimensions(count: usize) -> Result<()> {
+pub fn check_dimensions(count: usize) -> Result<()> {
     if count > DIMENSIONS_MAX {
         let message = format!("vector cannot have more than {DIMENSIONS_MAX} dimensions");
         return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_routine("CheckDim"));
@@ -85,7 +85,7 @@ pub fn check_same(a: usize, b: usize) -> Result<()> {
 }
 
 /// Refuses NaN and the infinities. Fails with 22000.
-pub(crate) fn check_element(value: f32) -> Result<f32> {
+pub fn check_element(value: f32) -> Result<f32> {
     match value {
         _ if value.is_finite() => Ok(value),
         _ if value.is_nan() => Err(bad_data("NaN not allowed in vector")),

@@ -24,7 +24,7 @@ const END: u8 = 2;
 const POSITIVE: u8 = 3;
 
 /// An unpacked value.
-pub(crate) struct Sparse {
+pub struct Sparse {
     pub dimensions: usize,
     /// By ascending index, from 0.
     pub elements: Vec<(u32, f32)>,

@@ -2,15 +2,15 @@
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::Collation;
+use phantom_functions::aggregates::Phase;
+use phantom_functions::catalog::ROW_FIELD;
 use phantom_ir::bound::{
-    Aggregate, Expr, ExprKind, Phase, Query, SetCall, SortKey, Target, Window, listing_aggregates,
+    Aggregate, Expr, ExprKind, Query, SetCall, SortKey, Target, Window, listing_aggregates,
 };
-use phantom_types::Collator;
-use phantom_types::catalog::ROW_FIELD;
+use phantom_text::collator::Collator;
 
-use super::has_own_order;
 use super::operations::nondeterministic;
-use super::{collator_of, common, is_collatable, is_extreme, resolved};
+use super::{collator_of, common, has_own_order, is_collatable, is_extreme, resolved};
 use crate::bind::Binder;
 use crate::bind::calls::builtin::aggregates;
 use crate::bind::scope::RangeColumn;

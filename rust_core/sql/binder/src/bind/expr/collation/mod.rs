@@ -16,12 +16,13 @@ mod operations;
 
 pub(super) use names::visibility;
 pub use names::{find, named};
-
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::{CatalogSnapshot, Collation};
+use phantom_functions::catalog;
 use phantom_ir::bound::{Aggregate, Collate, Expr, ExprKind, JoinTree, Query, SortKey, Target};
-use phantom_types::{Collator, FIRST_USER_OID, TypeId, catalog};
+use phantom_text::collator::Collator;
+use phantom_types::{FIRST_USER_OID, TypeId};
 
 use crate::bind::calls::builtin;
 use crate::bind::{Binder, strings_of};

@@ -2,8 +2,10 @@
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_catalog::Collation;
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind, SetCall};
-use phantom_types::{Collator, Ctype, Datum, TypeId, catalog};
+use phantom_text::collator::Collator;
+use phantom_types::{Ctype, Datum, TypeId};
 
 use super::collator_of;
 

@@ -1,15 +1,13 @@
 //! `JSON_EXISTS`, `JSON_VALUE`, `JSON_QUERY` and `JSON_TABLE`.
 
-use pg_query::protobuf::{self, node::Node};
+use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{
-    JsonBehavior, JsonBehaviorType as Behavior, JsonExprOp, JsonQuotes, JsonTableColumnType,
+    self, JsonBehavior, JsonBehaviorType as Behavior, JsonExprOp, JsonQuotes, JsonTableColumnType,
     JsonWrapper,
 };
-use phantom_base::Set;
-use phantom_base::{Error, Result, sqlstate};
-use phantom_ir::bound::Expr;
-use phantom_ir::bound::{JoinTree, Rows, SetCall};
-use phantom_types::catalog::JSON_TABLE;
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_functions::catalog::JSON_TABLE;
+use phantom_ir::bound::{Expr, JoinTree, Rows, SetCall};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::{

@@ -1,9 +1,15 @@
 //! Translates a routine's program into the instructions of a pure routine.
 
 use phantom_base::{Map, Result, SqlState};
-use phantom_catalog::{NEXTVAL, SETVAL, Volatility};
+use phantom_catalog::{NEXTVAL, SETVAL};
+use phantom_functions::catalog;
 use phantom_ir::bound::{Expr, ExprKind, PureOp, depth};
-use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
+use phantom_optimizer::simplify::fold;
+use phantom_optimizer::simplify::fold::substitute;
+use phantom_statement::routine::program::{Op, Over, Query, Raise, Sql, Target};
+use phantom_statement::routine::{Loaded, Shape};
+use phantom_types::signature::Volatility;
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::{DEPTH_MAX, depth_of, not_pure, variable, volatility_of};
 use crate::bind::Binder;
@@ -14,9 +20,6 @@ use crate::bind::routines::inline::{expression_of, needs_session};
 use crate::bind::routines::rows::RowValue;
 use crate::bind::routines::variables::{VariableValue, Variables};
 use crate::bind::stored::constants::Origin;
-use phantom_simplify::fold::{self, substitute};
-use phantom_statement::routine::program::{Op, Over, Query, Raise, Sql, Target};
-use phantom_statement::routine::{Loaded, Shape};
 
 /// The stable functions whose value no fixed settings pin down.
 const OF_STATEMENT: [&str; 6] =

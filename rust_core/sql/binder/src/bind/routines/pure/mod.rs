@@ -9,21 +9,22 @@
 mod lowering;
 mod trigger;
 
+use lowering::Lowering;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_catalog::{Declared, Language, Routine, Volatility};
+use phantom_catalog::{Declared, Language, Routine};
 use phantom_ir::bound::{Expr, ExprKind, Pure, PureOp};
+use phantom_optimizer::simplify::fold::substitute;
+use phantom_statement::routine::{Callee, Loaded};
+use phantom_types::signature::Volatility;
 use phantom_types::{EvalContext, NO_TYPMOD, TimeZone, TypeId, quoted};
+pub(super) use trigger::pure_trigger;
 
 use super::inline::{always_evaluates, may_fail};
 use crate::bind::expr::collation;
 use crate::bind::expr::domains::domain_of;
 use crate::bind::stored::{checks, domain_rules, generation};
 use crate::bind::{Binder, Context};
-use lowering::Lowering;
-use phantom_simplify::fold::substitute;
-use phantom_statement::routine::{Callee, Loaded};
-pub(super) use trigger::pure_trigger;
 
 /// The limit on the nesting of a body's expression. The bodies that it calls add theirs on the same stack.
 pub(super) const DEPTH_MAX: usize = 40;

@@ -4,8 +4,9 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_catalog::equality::refers_directly;
 use phantom_catalog::{Index, Referential, Table};
+use phantom_functions::encode_key_column;
 use phantom_ir::scalar::{NoColumns, Scope};
-use phantom_types::{Collator, encode_key_column};
+use phantom_text::collator::Collator;
 use phantom_types::{Datum, codec};
 
 use super::columns::encoded;

@@ -4,21 +4,21 @@
 //! compared only with its neighbours in the index. With the others it is compared with the ranges that begin
 //! nearby, or without a range, with its whole group.
 
-use phantom_base::sync::Arc;
-use phantom_types::codec::key::leading_integer;
 use std::ops::{ControlFlow, Range};
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, Timestamp, sqlstate};
 use phantom_catalog::{Exclusion, ExclusionOperator, Table};
+use phantom_functions::{Extent, encode_key_column};
 use phantom_ir::bound::{Expr, LockStrength, WaitPolicy};
 use phantom_ir::scalar::{NoColumns, Scope};
-use phantom_types::encode_key_column;
-use phantom_types::{Datum, EvalContext, Extent, TypeId};
+use phantom_optimizer::path::Span;
+use phantom_types::codec::key::leading_integer;
+use phantom_types::{Datum, EvalContext, TypeId};
 
 use super::written::Rows;
 use crate::entries::{Entry, Holder, Indexes, MaintainedIndex, names_no_row};
 use crate::operator::StepContext;
-use crate::path::Span;
 use crate::statement_writes::EarlierWrites;
 use crate::storage::{LockedRow, Seen};
 

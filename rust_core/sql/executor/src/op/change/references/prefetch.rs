@@ -5,13 +5,13 @@ use std::mem::discriminant;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result};
 use phantom_catalog::Table;
+use phantom_optimizer::path::{Place, Span};
 use phantom_types::Datum;
 
 use super::References;
 use super::due::PendingCheck;
 use super::scan::TableScan;
 use crate::operator::StepContext;
-use crate::path::{Place, Span};
 use crate::storage::Storage;
 
 /// The number of checks that are announced at a time.

@@ -7,16 +7,16 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result};
 use phantom_catalog::{Index, Table};
+use phantom_functions::encode_key_column;
+use phantom_optimizer::path::{Place, Span};
 use phantom_types::Datum;
 use phantom_types::codec::key::NO_COLUMN;
-use phantom_types::encode_key_column;
 
 use super::due::PendingCheck;
 use super::exclusion::{ExclusionIndex, IsLater, Member};
 use super::scan::TableScan;
 use super::{ChangedRow, LockedRows, References, Rows, WRITE_BYTES};
 use crate::operator::StepContext;
-use crate::path::{Place, Span};
 
 /// A pending check that at most one row has a value.
 pub(super) struct UniqueCheck {

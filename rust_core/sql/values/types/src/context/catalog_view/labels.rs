@@ -66,7 +66,7 @@ impl CatalogView {
     }
 
     /// Whether the enum type's unqualified name resolves to it; `None` if it does not exist.
-    pub(crate) fn is_visible_type(&self, ty: TypeId) -> Option<bool> {
+    pub fn is_visible_type(&self, ty: TypeId) -> Option<bool> {
         let (_, name) = self.relations.as_ref()?.user_type_name(ty.0)?;
         let is_hidden = TypeId::from_name(&name).is_some_and(|it| !it.is_of_extension());
         let is_first = self.type_of_user(None, &name) == Some(ty);
@@ -101,7 +101,7 @@ impl CatalogView {
     }
 
     /// Whether the search path leads to the row type of a user's relation; `None` for other objects.
-    pub(crate) fn is_visible_row_type(&self, relation: u32) -> Option<bool> {
+    pub fn is_visible_row_type(&self, relation: u32) -> Option<bool> {
         let (schema, name) = self.relations.as_ref()?.name(relation)?;
         (schema != "pg_catalog" && self.has_row_type(relation))
             .then(|| self.row_type_on_path(&name) == Some(relation))

@@ -4,7 +4,7 @@
 //! Types and functions are resolved here, and relations through the `Relations` in the session's
 //! format. An OID without a name is printed as a number.
 
-pub(crate) mod extensions;
+pub mod extensions;
 mod labels;
 mod read;
 mod request;
@@ -20,7 +20,8 @@ use phantom_base::{Error, Result};
 use crate::quoting::quoted;
 use crate::{Datum, EvalContext, SequenceBounds, TypeId};
 pub use labels::{ENUM_IN, Label, with_type_names};
-pub(crate) use read::{is_missing, read, read_checked};
+pub(crate) use read::read;
+pub use read::{is_missing, read_checked};
 pub use request::{CatalogKey, ColumnFilter, RowRequest};
 pub use right::{MembershipKind, Right};
 pub use routines::{Routine, support_routines};
@@ -279,7 +280,7 @@ pub trait Sizes: Send + Sync {
 
 /// The names of the built-in procedures. Their code depends on this module, so the table that lists
 /// them is passed in.
-pub(crate) trait ProcedureNames: Sync {
+pub trait ProcedureNames: Sync {
     /// The name of a procedure; `None` if it has none or does not exist.
     fn name(&self, oid: u32) -> Option<&'static str>;
 
@@ -294,7 +295,7 @@ pub(crate) trait ProcedureNames: Sync {
     ) -> Option<Routine>;
 }
 
-/// A session's view of the catalog. The default has no catalog and resolves no relations.
+/// A session's view of the catalog. Without `relations` it resolves only built-in objects.
 #[derive(Clone)]
 pub struct CatalogView {
     procedures: &'static dyn ProcedureNames,
@@ -313,7 +314,7 @@ pub struct CatalogView {
 
 impl CatalogView {
     /// A view with the default search path, role and database.
-    pub(crate) fn new(
+    pub fn new(
         procedures: &'static dyn ProcedureNames,
         relations: Option<Arc<dyn Relations>>,
     ) -> Self {
@@ -334,7 +335,7 @@ impl CatalogView {
         Self { sizes: Some(sizes), ..self }
     }
 
-    pub(crate) fn sizes(&self) -> Option<&dyn Sizes> {
+    pub fn sizes(&self) -> Option<&dyn Sizes> {
         self.sizes.as_deref()
     }
 
@@ -423,7 +424,7 @@ impl CatalogView {
     }
 
     /// The OID of the session's temporary schema; 0 if it has none.
-    pub(crate) fn temporary_oid(&self) -> u32 {
+    pub fn temporary_oid(&self) -> u32 {
         self.temporary().and_then(|schema| self.schema(schema)).unwrap_or_default()
     }
 
@@ -486,7 +487,7 @@ impl CatalogView {
     }
 
     /// See `Relations::is_member`.
-    pub(crate) fn is_member(&self, role: u32, other: u32, kind: MembershipKind) -> bool {
+    pub fn is_member(&self, role: u32, other: u32, kind: MembershipKind) -> bool {
         self.relations.as_ref().is_some_and(|it| it.is_member(role, other, kind))
     }
 
@@ -496,16 +497,16 @@ impl CatalogView {
     }
 
     /// A stored index expression of a table without redundant parentheses.
-    pub(crate) fn brief(&self, table: u32, text: &str) -> Option<String> {
+    pub fn brief(&self, table: u32, text: &str) -> Option<String> {
         self.relations.as_ref()?.brief(table, text)
     }
 
-    pub(crate) fn table_facts(&self, table: u32) -> TableFacts {
+    pub fn table_facts(&self, table: u32) -> TableFacts {
         let role = self.role.unwrap_or(FIRST_ROLE);
         self.relations.as_ref().map_or_default(|it| it.table_facts(table, role))
     }
 
-    pub(crate) fn published_tables(&self, publication: &str) -> Option<Vec<u32>> {
+    pub fn published_tables(&self, publication: &str) -> Option<Vec<u32>> {
         self.relations.as_ref()?.published_tables(publication)
     }
 
@@ -537,7 +538,7 @@ impl CatalogView {
     }
 
     /// Whether the current role has a privilege on an object.
-    pub(crate) fn has_right(&self, of: Securable, right: Right) -> bool {
+    pub fn has_right(&self, of: Securable, right: Right) -> bool {
         self.role.is_none()
             || self.rights(None, of).is_some_and(|(held, _)| held & right as u16 != 0)
     }
@@ -573,7 +574,7 @@ impl CatalogView {
     }
 
     /// Whether the relation's unqualified name resolves to it; `None` if it does not exist.
-    pub(crate) fn is_visible(&self, oid: u32) -> Option<bool> {
+    pub fn is_visible(&self, oid: u32) -> Option<bool> {
         if TypeId(oid).is_composite()
             && let Some(is_visible) = self.is_visible_type(TypeId(oid))
         {
@@ -589,7 +590,7 @@ impl CatalogView {
     }
 
     /// Whether a relation takes the writes that a privilege allows, into `column` if there is one.
-    pub(crate) fn is_writable(
+    pub fn is_writable(
         &self,
         relation: u32,
         write: Right,
@@ -602,12 +603,12 @@ impl CatalogView {
     }
 
     /// The number of a relation's column.
-    pub(crate) fn column_number(&self, table: u32, column: &str) -> Option<u16> {
+    pub fn column_number(&self, table: u32, column: &str) -> Option<u16> {
         self.relations.as_ref()?.column_number(table, column)
     }
 
     /// The COMMENT ON text of an object.
-    pub(crate) fn comment(&self, class: Option<&str>, oid: u32, column: i32) -> Option<String> {
+    pub fn comment(&self, class: Option<&str>, oid: u32, column: i32) -> Option<String> {
         self.relations.as_ref()?.comment(class, oid, column)
     }
 
@@ -622,7 +623,7 @@ impl CatalogView {
     }
 
     /// The qualified name of the sequence that a column owns.
-    pub(crate) fn sequence_of(&self, table: u32, column: &str) -> Option<String> {
+    pub fn sequence_of(&self, table: u32, column: &str) -> Option<String> {
         let relations = self.relations.as_ref()?;
         let (schema, name) = relations.name(relations.sequence_of(table, column)?)?;
         Some(format!("{}.{}", quoted(&schema), quoted(&name)))
@@ -644,12 +645,7 @@ impl CatalogView {
     }
 
     /// See `Relations::shard_id`.
-    pub(crate) fn shard_id(
-        &self,
-        table: u32,
-        value: &Datum,
-        eval: &EvalContext,
-    ) -> Result<Option<i64>> {
+    pub fn shard_id(&self, table: u32, value: &Datum, eval: &EvalContext) -> Result<Option<i64>> {
         self.relations.as_ref().map_or(Ok(None), |relations| relations.shard_id(table, value, eval))
     }
 

@@ -74,7 +74,7 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
 }
 
 /// As `read`, for a name that a query computes. The role needs USAGE on a schema that qualifies it.
-pub(crate) fn read_checked(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result<u32> {
+pub fn read_checked(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result<u32> {
     let name = match ty {
         TypeId::REGCLASS | TypeId::REGPROC => text,
         TypeId::REGPROCEDURE | TypeId::REGTYPE => without_suffix(text),
@@ -177,7 +177,7 @@ fn missing_type(text: &str, catalog_view: &CatalogView) -> Error {
 }
 
 /// Whether an error reports a missing object, for which the `to_reg..` functions return NULL.
-pub(crate) fn is_missing(error: &Error) -> bool {
+pub fn is_missing(error: &Error) -> bool {
     [
         sqlstate::UNDEFINED_OBJECT,
         sqlstate::UNDEFINED_TABLE,

@@ -1,8 +1,9 @@
 //! A query's request for the rows of a system relation.
 
 use phantom_base::Set;
+use phantom_memory::QueryMemory;
 
-use crate::{Datum, EvalContext, QueryMemory};
+use crate::{Datum, EvalContext};
 
 /// A value by which rows of system relations are looked up.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -38,7 +38,7 @@ pub fn support_routines() -> impl Iterator<Item = Routine> {
 
 impl CatalogView {
     /// The aggregate with this OID.
-    pub(crate) fn aggregate(&self, oid: u32) -> Option<Routine> {
+    pub fn aggregate(&self, oid: u32) -> Option<Routine> {
         let row = OF_POSTGRES.iter().find(|it| it.oid == oid);
         self.built_ins()
             .find(|it| it.oid == oid)
@@ -59,7 +59,7 @@ impl CatalogView {
     }
 
     /// The function or aggregate with this OID.
-    pub(crate) fn routine(&self, oid: u32) -> Option<Routine> {
+    pub fn routine(&self, oid: u32) -> Option<Routine> {
         self.find_routine(&|known, _| known == oid, &|_| true)
     }
 
@@ -76,7 +76,7 @@ impl CatalogView {
     }
 
     /// The names of some types.
-    pub(crate) fn type_names(&self, oids: &[u32]) -> Vec<String> {
+    pub fn type_names(&self, oids: &[u32]) -> Vec<String> {
         oids.iter().map(|oid| self.any_type_name(*oid).unwrap_or_else(|| oid.to_string())).collect()
     }
 

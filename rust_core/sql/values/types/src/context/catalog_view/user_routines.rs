@@ -104,7 +104,7 @@ impl CatalogView {
     }
 
     /// Whether a routine's unqualified name and its input types resolve to it.
-    pub(crate) fn is_visible_routine(&self, routine: &UserRoutine) -> bool {
+    pub fn is_visible_routine(&self, routine: &UserRoutine) -> bool {
         let is_named = |_, name: &str| name == routine.name;
         let built_in = self.procedures.find(&is_named, &|it| it.arguments == routine.arguments);
         built_in.is_none() && self.user_routines(None, &routine.name).contains(routine)

@@ -11,7 +11,7 @@ use crate::value::array::{Array, DIMENSIONS_MAX, Dimension, count, element_of, t
 use crate::{Column, Datum, SessionFormat, TypeId, ValueRef, format};
 
 /// Appends an array's text.
-pub(crate) fn write_text(array: &Array, format: &SessionFormat, out: &mut String) {
+pub fn write_text(array: &Array, format: &SessionFormat, out: &mut String) {
     if array.ty().is_vector() {
         for row in 0..array.len() {
             if row > 0 {

@@ -15,7 +15,7 @@ fn is_blank(letter: char) -> bool {
 }
 
 /// Appends `(a,"b c",)`.
-pub(crate) fn write_text(bytes: &[u8], format: &SessionFormat, out: &mut String) {
+pub fn write_text(bytes: &[u8], format: &SessionFormat, out: &mut String) {
     out.push('(');
     for (at, (_, value)) in unpack(bytes).iter().enumerate() {
         out.extend((at > 0).then_some(','));
@@ -55,11 +55,7 @@ pub(crate) fn send(bytes: &[u8], format: &SessionFormat, out: &mut Vec<u8>) {
 }
 
 /// The fields of a row value with their names, which are `f1`, `f2`, .. if it has none.
-pub(crate) fn named_fields(
-    ty: TypeId,
-    bytes: &[u8],
-    format: &SessionFormat,
-) -> Vec<(String, Datum)> {
+pub fn named_fields(ty: TypeId, bytes: &[u8], format: &SessionFormat) -> Vec<(String, Datum)> {
     let mut names = match format.names.attributes(ty) {
         Some(attributes) => attributes.into_iter().map(|it| it.name).collect(),
         None => own_names(bytes),
@@ -69,7 +65,7 @@ pub(crate) fn named_fields(
     numbered.map(|(at, (_, it))| (names.next().unwrap_or_else(|| format!("f{at}")), it)).collect()
 }
 
-pub(crate) fn attributes_of(ty: TypeId, cx: &EvalContext) -> Result<Vec<Attribute>> {
+pub fn attributes_of(ty: TypeId, cx: &EvalContext) -> Result<Vec<Attribute>> {
     if ty == TypeId::RECORD {
         let message = "input of anonymous composite types is not implemented";
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
@@ -112,7 +108,7 @@ pub(crate) fn read_text(
 }
 
 /// Splits the text of a row with so many fields. `read` gets the position and the text of each that is not NULL.
-pub(crate) fn read_fields(
+pub fn read_fields(
     text: &str,
     count: usize,
     read: &dyn Fn(usize, &str) -> Result<Datum>,

@@ -9,7 +9,7 @@
 //!
 //! Only an anonymous record may have names, each of which ends with a zero byte.
 
-pub(crate) mod forms;
+pub mod forms;
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, SqlState, sqlstate};
@@ -21,7 +21,7 @@ use crate::{Datum, NO_TYPMOD, TypeId, ValueRef, format};
 pub const DEPTH_MAX: u8 = 8;
 
 /// The fields of a row value, still encoded.
-pub(crate) struct Encoded<'a> {
+pub struct Encoded<'a> {
     pub fields: Vec<(TypeId, Option<&'a [u8]>)>,
     names: &'a [u8],
 }
@@ -116,7 +116,7 @@ pub fn unpack_as(bytes: &[u8], types: impl ExactSizeIterator<Item = TypeId>) -> 
 }
 
 /// Decodes a field of a composite value, for code that relies on the type of its attribute.
-pub(crate) fn decode_as(field: (TypeId, Option<&[u8]>), ty: TypeId) -> Result<Datum> {
+pub fn decode_as(field: (TypeId, Option<&[u8]>), ty: TypeId) -> Result<Datum> {
     if field.1.is_some() && field.0 != ty && !(field.0.is_text() && ty.is_text()) {
         return Err(altered_type());
     }
@@ -124,7 +124,7 @@ pub(crate) fn decode_as(field: (TypeId, Option<&[u8]>), ty: TypeId) -> Result<Da
 }
 
 /// The error for a value that has outlived a change of its composite type, as a variable's can.
-pub(crate) fn altered_type() -> Error {
+pub fn altered_type() -> Error {
     let message = "row type of datum tuple was altered after the datum's creation";
     Error::new(SqlState(*b"22P07"), message)
 }
@@ -146,7 +146,7 @@ pub(crate) fn checked(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
 }
 
 /// A row value with each field replaced by another value of its type and depth.
-pub(crate) fn map_fields(ty: TypeId, bytes: &[u8], map: impl Fn(TypeId, Datum) -> Datum) -> Datum {
+pub fn map_fields(ty: TypeId, bytes: &[u8], map: impl Fn(TypeId, Datum) -> Datum) -> Datum {
     let (types, values): (Vec<_>, Vec<_>) =
         unpack(bytes).into_iter().map(|(ty, it)| (ty, map(ty, it))).unzip();
     let names = own_names(bytes);

@@ -7,14 +7,14 @@ mod tokens;
 use phantom_base::{Error, sqlstate};
 
 /// A parsed path.
-pub(crate) struct Path {
+pub struct Path {
     /// Whether a missing key or a value of the wrong kind is an error, and arrays are not unwrapped.
     pub is_strict: bool,
     pub expr: Expr,
 }
 
 /// An expression, which yields any number of items, or a predicate.
-pub(crate) enum Expr {
+pub enum Expr {
     /// An encoded scalar.
     Literal(Vec<u8>),
     /// `$`
@@ -37,7 +37,7 @@ pub(crate) enum Expr {
 }
 
 /// A step from one item to any number of others.
-pub(crate) enum Step {
+pub enum Step {
     Member(String),
     /// `.*`
     Members,
@@ -55,7 +55,7 @@ pub(crate) enum Step {
 }
 
 /// The level `last` of `.**`.
-pub(crate) const LAST_LEVEL: u32 = u32::MAX;
+pub const LAST_LEVEL: u32 = u32::MAX;
 
 const METHODS: [&str; 7] = ["type", "size", "abs", "floor", "ceiling", "double", "keyvalue"];
 

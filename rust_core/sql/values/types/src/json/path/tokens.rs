@@ -13,7 +13,7 @@ const SYMBOLS: [&str; 30] = [
 ];
 
 #[derive(PartialEq)]
-pub(super) enum Token {
+pub enum Token {
     Symbol(&'static str),
     Word(String),
     String(String),
@@ -23,7 +23,7 @@ pub(super) enum Token {
 }
 
 /// A reader that is one token ahead.
-pub(super) struct Tokens<'a> {
+pub struct Tokens<'a> {
     pub next: Token,
     /// The text of `next`.
     pub near: &'a str,

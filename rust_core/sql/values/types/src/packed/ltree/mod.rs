@@ -1,28 +1,28 @@
 //! The types of the extension `ltree`: paths of labels, and two languages that match them.
 //! A value is packed as its canonical text.
 
-pub(crate) mod pattern;
-pub(crate) mod search;
+pub mod pattern;
+pub mod search;
 mod words;
 
 use phantom_base::Result;
 
 use crate::{Datum, TypeId};
 use words::Scanner;
-pub(crate) use words::check_length;
+pub use words::check_length;
 
 /// The labels of a path.
-pub(crate) fn labels(path: &str) -> Vec<&str> {
+pub fn labels(path: &str) -> Vec<&str> {
     path.split_terminator('.').collect()
 }
 
 /// Whether a path is another one, or one of its ancestors.
-pub(crate) fn is_ancestor(path: &str, of: &str) -> bool {
+pub fn is_ancestor(path: &str, of: &str) -> bool {
     path.is_empty() || of.strip_prefix(path).is_some_and(|it| it.is_empty() || it.starts_with('.'))
 }
 
 /// Reads an `ltree`, an `lquery` or an `ltxtquery`.
-pub(crate) fn read_text(ty: TypeId, text: &str) -> Result<Datum> {
+pub fn read_text(ty: TypeId, text: &str) -> Result<Datum> {
     let canonical = match ty {
         TypeId::LQUERY => pattern::Pattern::parse(text)?.to_string(),
         TypeId::LTXTQUERY => search::Search::parse(text)?.to_string(),

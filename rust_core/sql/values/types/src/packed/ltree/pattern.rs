@@ -3,11 +3,12 @@
 use std::fmt;
 
 use phantom_base::{Error, Result, sqlstate};
+use phantom_memory::Meter;
 
 use super::words::{LABELS_MAX, Scanner, Word};
-use crate::{Meter, TypeId};
+use crate::TypeId;
 
-pub(crate) struct Pattern<'a>(Vec<Level<'a>>);
+pub struct Pattern<'a>(Vec<Level<'a>>);
 
 struct Level<'a> {
     /// The alternatives. `*` has none, and is negated.

@@ -3,14 +3,15 @@
 use std::fmt;
 
 use phantom_base::{Error, Result, sqlstate};
+use phantom_memory::Meter;
 
 use super::words::{Scanner, Word};
-use crate::{Meter, TypeId};
+use crate::TypeId;
 
 /// The most operators, and the most parentheses, since all walks recurse.
 const OPERATORS_MAX: usize = 250;
 
-pub(crate) enum Search<'a> {
+pub enum Search<'a> {
     Word(Word<'a>),
     Not(Box<Self>),
     And(Box<[Self; 2]>),

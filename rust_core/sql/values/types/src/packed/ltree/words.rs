@@ -3,16 +3,17 @@
 use std::fmt;
 
 use phantom_base::{Error, Result, SqlState, sqlstate};
+use phantom_memory::Meter;
 use phantom_text::characters::lower;
 use phantom_text::unicode::is_alphabetic;
 
-use crate::{Meter, TypeId};
+use crate::TypeId;
 
 pub(super) const LABELS_MAX: usize = 65_535;
 const LABEL_CHARACTERS_MAX: usize = 255;
 
 /// Checks the number of levels of a value.
-pub(crate) fn check_length(what: &str, count: usize) -> Result<()> {
+pub fn check_length(what: &str, count: usize) -> Result<()> {
     if count <= LABELS_MAX {
         return Ok(());
     }
@@ -98,7 +99,7 @@ impl<'a> Scanner<'a> {
 const MODIFIERS: &str = "%@*";
 
 /// A label with modifiers.
-pub(crate) struct Word<'a> {
+pub struct Word<'a> {
     pub text: &'a str,
     pub modifiers: &'a str,
 }

@@ -56,7 +56,7 @@ impl Array {
     }
 
     /// The subscripts of an assignment, none of which may be NULL.
-    pub(crate) fn assigned_subscripts(subscripts: &[Datum]) -> Result<Vec<i32>> {
+    pub fn assigned_subscripts(subscripts: &[Datum]) -> Result<Vec<i32>> {
         let message = "array subscript in assignment must not be null";
         let number = |subscript: &Datum| match subscript {
             Datum::Int4(at) => Ok(*at),

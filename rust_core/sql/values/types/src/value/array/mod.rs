@@ -156,7 +156,7 @@ pub(crate) fn element_of(ty: TypeId) -> TypeId {
 ///
 /// # Errors
 /// As `Array::new`.
-pub(crate) fn count(dimensions: &[Dimension]) -> Result<usize> {
+pub fn count(dimensions: &[Dimension]) -> Result<usize> {
     let mut elements: usize = usize::from(!dimensions.is_empty());
     for Dimension { length, lower } in dimensions {
         let length = usize::try_from(*length).map_err(|_| too_many())?;
@@ -176,7 +176,7 @@ fn too_many() -> Error {
     Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_routine("ArrayGetNItemsSafe")
 }
 
-pub(crate) fn too_deep(dimensions: usize) -> Error {
+pub fn too_deep(dimensions: usize) -> Error {
     let message = format!(
         "number of array dimensions ({dimensions}) exceeds the maximum allowed ({DIMENSIONS_MAX})"
     );
@@ -186,7 +186,7 @@ pub(crate) fn too_deep(dimensions: usize) -> Error {
 impl Array {
     /// Calls `f` for each element, with the number of braces that open before it and close after
     /// it.
-    pub(crate) fn each_with_braces(&self, mut f: impl FnMut(usize, usize, usize)) {
+    pub fn each_with_braces(&self, mut f: impl FnMut(usize, usize, usize)) {
         // The number of elements inside a pair of braces at each depth, outermost first.
         let mut sizes = vec![1; self.dimensions.len()];
         for at in (0..sizes.len()).rev() {

@@ -1,0 +1,88 @@
+//! Random numbers in a range, or with a normal distribution.
+
+use std::fmt::Write as _;
+
+use phantom_base::{Error, Result, sqlstate};
+use phantom_types::lexical::TO_STRING;
+use phantom_types::{EvalContext, Numeric};
+
+use crate::builtins::definition::{Function, function};
+use crate::builtins::lanes::{Decimal, Float8, Int4, Int8, by_row};
+
+/// A uniform number from 0 to `most`.
+pub(super) fn up_to(most: u64, cx: &EvalContext) -> u64 {
+    loop {
+        let drawn = cx.draws.next_u64().checked_shr(most.leading_zeros()).unwrap_or(0);
+        if drawn <= most {
+            return drawn;
+        }
+    }
+}
+
+fn reversed_bounds() -> Error {
+    let message = "lower bound must be less than or equal to upper bound";
+    Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+}
+
+fn integer(least: i64, most: i64, cx: &EvalContext) -> Result<i64> {
+    if least > most {
+        return Err(reversed_bounds());
+    }
+    Ok(least.wrapping_add_unsigned(up_to(most.abs_diff(least), cx)))
+}
+
+fn decimal(least: &Numeric, most: &Numeric, cx: &EvalContext) -> Result<Numeric> {
+    if let Some((side, bound)) =
+        [("lower", least), ("upper", most)].iter().find(|it| !it.1.is_finite())
+    {
+        let kind = if bound.is_nan() { "NaN" } else { "infinity" };
+        return Err(Error::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("{side} bound cannot be {kind}"),
+        ));
+    }
+    let width = most.subtract(least)?;
+    if width.signum() < 0 {
+        return Err(reversed_bounds());
+    }
+
+    // Draw each digit. The first significant one is bounded, so that over half of the draws fit.
+    let limit = width.to_string();
+    loop {
+        cx.meter.spend(limit.len() * 50)?;
+        let mut drawn = String::new();
+        let mut is_leading = true;
+        for letter in limit.chars() {
+            let Some(digit) = letter.to_digit(10) else {
+                drawn.push(letter);
+                continue;
+            };
+            write!(drawn, "{}", up_to(if is_leading { digit.into() } else { 9 }, cx))
+                .expect(TO_STRING);
+            is_leading &= digit == 0;
+        }
+        if drawn <= limit {
+            return least.add(&Numeric::parse(&drawn)?);
+        }
+    }
+}
+
+by_row! {
+    INT4(Int4, Int4) -> Int4 = |least, most; cx| Ok(integer(least.into(), most.into(), cx)? as i32);
+    INT8(Int8, Int8) -> Int8 = |least, most; cx| integer(least, most, cx);
+    NUMERIC(Decimal, Decimal) -> Decimal = |least, most; cx| decimal(least, most, cx);
+    // The Box-Muller transform.
+    NORMAL(Float8, Float8) -> Float8 = |mean, deviation; cx| {
+        let uniform = || (cx.draws.next_u64() as f64 + 1.0) / u64::MAX as f64;
+        let radius = (-2.0 * uniform().ln()).sqrt();
+        Ok(mean + deviation * radius * (std::f64::consts::TAU * uniform()).sin())
+    };
+}
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("random(min int4, max int4) -> int4 volatile", INT4).oid(9243).yielding(),
+    function("random(min int8, max int8) -> int8 volatile", INT8).oid(9244).yielding(),
+    function("random(min numeric, max numeric) -> numeric volatile", NUMERIC).oid(9245).yielding(),
+    function("random_normal(mean float8 = 0, stddev float8 = 1) -> float8 volatile", NORMAL).oid(9246).yielding(),
+];

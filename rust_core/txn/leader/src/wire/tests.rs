@@ -1,0 +1,160 @@
+//! Messages survive a round trip through their encoding, and damaged ones are refused.
+
+use crate::leader::work::{
+    Advisory, AdvisoryAsk, Apply, ApplyAction, Call, Expected, Finish, Grant, Held, Level, NewRow,
+    Query, RowPut, ShardWork, SortedRows, TableLocks, TableStep, Work,
+};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Random, SeededRandom, Term, sqlstate};
+use phantom_functions::catalog::default_format;
+use phantom_groups::entry::BoundTable;
+use phantom_mvcc::{Mode, Overlay, Own};
+use phantom_types::{Datum, EvalContext};
+
+use super::*;
+
+fn run() -> ToLeader {
+    let eval = EvalContext {
+        transaction_time: 5,
+        statement_time: 6,
+        format: Arc::new(default_format()),
+        database: Arc::from("postgres"),
+        server_version: Arc::from("x"),
+        meter: phantom_memory::Meter::default(),
+        draws: phantom_types::VolatileState::default(),
+    };
+    let call = Call::Remote {
+        hash: 1 << 100,
+        tree: Some(Arc::from([1, 2, 3].as_slice())),
+        parameters: encode_values(&[Datum::Int4(5), Datum::Null]),
+    };
+    let work = Work::Query(Box::new(Query::new(call, eval, true)));
+    ToLeader::Run(Fragment { flow: 7, ..Fragment::autocommit(GroupId(2), [3; 16], 9, work) })
+}
+
+fn own(row: Option<&[u8]>) -> Own {
+    Own { row: row.map(Arc::from), seen: Timestamp(4) }
+}
+
+/// Advisory lock messages of a session that already holds some.
+fn advisory() -> [ToLeader; 6] {
+    let left = vec![(vec![1], None), (vec![2], Some(Mode::Share))];
+    let take = AdvisoryAsk::Take { key: vec![1], mode: Mode::Update, waits: true };
+    let run = |beside, ask| {
+        let work = Work::Advisory(Advisory { beside, ask });
+        let held =
+            Held { group: GroupId(2), txn: [5; 16], grant: Grant { term: Term(3), owner: 4 } };
+        let fragment = Fragment::autocommit(GroupId(2), [3; 16], 9, work);
+        let pid = u32::from(fragment.txn[0]);
+        ToLeader::Run(Fragment { finish: Finish::Keep, pid, held: Some(held), ..fragment })
+    };
+    let leave = run(Some([4; 16]), AdvisoryAsk::Leave(left.clone()));
+    let (keys, step) = (vec![vec![1], vec![2]], TableStep::Drain(Timestamp(6)));
+    [
+        run(None, take),
+        run(None, AdvisoryAsk::Tables(TableLocks { keys, mode: Mode::Update, step })),
+        leave,
+        ToLeader::Leave(GroupId(2), [3; 16], left),
+        ToLeader::Undo(GroupId(2), [3; 16], 9),
+        ToLeader::Confirm(9),
+    ]
+}
+
+/// A part of a transaction, its commit, and a part whose leader has its rows.
+fn parts() -> [ToLeader; 4] {
+    let mut overlay = Overlay::default();
+    overlay.write(vec![1], Some(Arc::from([2, 3].as_slice())), Timestamp(4));
+    overlay.write(vec![2], None, Timestamp(5));
+    let ToLeader::Run(run) = run() else { unreachable!("it runs something") };
+    let part = Fragment {
+        level: Level::Serializable,
+        read_ts: Some(Timestamp(6)),
+        finish: Finish::Keep,
+        overlay: Arc::new(overlay),
+        grant: Some(Grant { term: Term(3), owner: 1 << 61 }),
+        ..run
+    };
+    let work = Work::Commit(vec![BoundTable { oid: 7, version: 1 }]);
+    let commit = Fragment { finish: Finish::Commit, work, ..part.clone() };
+    let known = Fragment { overlay: Arc::default(), known: Some(2), ..part.clone() };
+    let intents = Arc::from([5, 6]);
+    let known = Fragment { lock_timeout_ms: 5, grant: None, intents, ..known };
+    let put = RowPut { relation: 9, key: vec![1], value: None, expected: Expected::Unused };
+    let key = Fragment { work: Work::WriteRows(vec![put]), ..part.clone() };
+    [part, commit, known, key].map(ToLeader::Run)
+}
+
+/// A part of a bulk load with these keys.
+fn load(keys: [&[u8]; 2]) -> ToLeader {
+    let mut rows = SortedRows::default();
+    for key in keys {
+        rows.push(&[], NewRow { key, row: b"row", is_unique: true });
+    }
+    let apply =
+        Apply { then: ApplyAction::WriteIntents, inserts: Some(rows.into()), ..Apply::default() };
+    let work = Work::Shard(ShardWork::Apply(apply.into(), true));
+    ToLeader::Run(Fragment::autocommit(GroupId(2), [3; 16], 9, work))
+}
+
+#[test]
+fn the_rows_of_a_load_must_be_sorted() {
+    assert!(decode_to_leader(&encode_to_leader(&load([b"b", b"a"]), true)).is_err());
+}
+
+#[test]
+fn messages_round_trip() {
+    let error = Error::new(sqlstate::UNIQUE_VIOLATION, "taken").with_table("s", "t");
+    let end = ToLeader::End(GroupId(2), [3; 16]);
+    let others = [run(), ToLeader::Credit(1, 2), ToLeader::Cancel(3), end, load([b"a", b"b"])];
+    for message in others.into_iter().chain(parts()).chain(advisory()) {
+        let bytes = encode_to_leader(&message, true);
+        assert_eq!(encode_to_leader(&decode_to_leader(&bytes).expect("valid"), true), bytes);
+    }
+    for reply in [
+        Reply::Rows(Rows::Remote { count: 2, bytes: vec![1, 2] }),
+        Reply::Finished { count: 2, commit: Timestamp(3) },
+        Reply::Sequences(SideEffects {
+            drawn: vec![(7, -2)],
+            set: vec![(8, 9, true)],
+            ..SideEffects::default()
+        }),
+        Reply::Failed(error),
+        Reply::NotLeader(NodeId(2)),
+        Reply::NeedPlan,
+        Reply::Uncommitted(Box::new(UncommittedResult {
+            count: 2,
+            read_ts: Timestamp(3),
+            writes: vec![(vec![1], own(Some(&[2]))), (vec![2], own(None))],
+            grant: Some(Grant { term: Term(3), owner: 4 }),
+            intents: vec![Timestamp(5), Timestamp(6)],
+        })),
+        Reply::SystemRows(vec![vec![(vec![1], 2)], vec![]]),
+    ] {
+        let bytes = encode_reply(1, &reply);
+        let (flow, read) = decode_reply(&bytes).expect("valid");
+        assert_eq!(encode_reply(flow, &read), bytes);
+    }
+}
+
+#[test]
+fn damaged_bytes_are_refused_without_a_panic() {
+    let sent = parts().into_iter().chain([run()]).chain(advisory());
+    let sent: Vec<_> = sent.map(|it| encode_to_leader(&it, true)).collect();
+    let mut random = SeededRandom::new(1);
+    for _ in 0..60_000 {
+        let mut damaged = sent[random.below(7) as usize].clone();
+        let at = random.below(damaged.len() as u64) as usize;
+        damaged[at] = random.next_u64() as u8;
+        damaged.truncate(random.below(damaged.len() as u64 + 1) as usize);
+        let _ = decode_to_leader(&damaged);
+        let _ = decode_reply(&damaged);
+    }
+}
+
+#[test]
+fn a_report_of_progress_keeps_its_bytes() {
+    let counts = crate::leader::work::RowCounts { group: 2, scanned: 3, written: 4 };
+    let bytes = encode_reply(1, &Reply::Progress(counts));
+    assert_eq!(bytes, b"\x83\x18\x29\x01\x83\x02\x03\x04");
+    assert!(matches!(decode_reply(&bytes), Ok((1, Reply::Progress(read))) if read == counts));
+}
