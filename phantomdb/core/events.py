@@ -2,7 +2,7 @@
 
 An event arrives as a tuple that begins with its kind (`rust_core/py/src/reactor.rs`). Events of the
 core carry CBOR inside that tuple (`encode_event`, `encode_disk` and `encode_clock` in
-`rust_core/server/node/src/control.rs`, `encode` in `rust_core/server/node/src/session/slow.rs`).
+`rust_core/server/node/src/control.rs`, `encode` in `rust_core/server/session/src/driver/slow.rs`).
 Both sides ship in one wheel, so an unknown kind is a bug.
 """
 

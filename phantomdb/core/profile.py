@@ -1,6 +1,6 @@
 """The control plane's description of its node, used by the core for health checks and sessions.
 
-The core decodes these fields by position (`rust_core/server/node/src/health/mod.rs`).
+The core decodes these fields by position (`rust_core/server/session/src/health/mod.rs`).
 """
 
 from collections.abc import Sequence

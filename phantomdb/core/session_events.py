@@ -1,4 +1,4 @@
-"""Requests from sessions to the control plane (`rust_core/server/node/src/session/decisions`).
+"""Requests from sessions to the control plane (`rust_core/server/session/src/driver/decisions`).
 
 Each request has a number, `event`, which its reply must repeat.
 """
@@ -57,7 +57,7 @@ class CompileWanted:
 
 @dataclass(frozen=True, slots=True)
 class TwoPhaseWanted:
-    """A step of two-phase commit (`rust_core/server/node/src/session/transaction/two_phase.rs`).
+    """A step of two-phase commit (`rust_core/server/session/src/driver/transaction/two_phase.rs`).
 
     It is answered like a call. `role` and `database` are OIDs.
     """
@@ -75,7 +75,7 @@ class TwoPhaseWanted:
 
 @dataclass(frozen=True, slots=True)
 class ReplicationWanted:
-    """The messages of a replication client (`rust_core/server/wire/src/pg/replication.rs`).
+    """The messages of a replication client (`rust_core/server/session/src/pg/replication.rs`).
 
     They are one command, or any that have arrived during a stream. The core has checked the role.
     """

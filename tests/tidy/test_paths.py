@@ -4,7 +4,7 @@ A path stands in backticks and begins with a folder of ours. Functions stand in 
 in the same parentheses or with "in" between:
 
     `rust_core/replication/raft/src/machine/mod.rs` (`Machine::propose`, `Machine::ready`)
-    `Gateway::reply` in `rust_core/txn/src/gateway/flows.rs`
+    `Gateway::reply` in `rust_core/txn/gateway/src/gateway/flows.rs`
     (`rust_core/storage/mvcc/src/reader.rs`, `Reader::new`)
 """
 

@@ -1,4 +1,4 @@
-"""The row of a retention hold, as `rust_core/txn/src/catalog/holds.rs` reads it."""
+"""The row of a retention hold, as `rust_core/txn/leader/src/catalog/holds.rs` reads it."""
 
 import json
 import struct

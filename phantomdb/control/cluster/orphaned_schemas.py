@@ -3,7 +3,7 @@
 A schema's name identifies its node, incarnation and session. Each node drops its own orphans,
 including those from before a restart. The rows' leader drops those of a node that was removed or
 stays unreachable. If that node is in fact alive, its sessions end before they can run another
-statement (`rust_core/server/node/src/session/temporary.rs`).
+statement (`rust_core/server/session/src/driver/temporary.rs`).
 """
 
 from collections.abc import Callable, Collection

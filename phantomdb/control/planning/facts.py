@@ -13,7 +13,7 @@ def key_class(type_: int) -> int:
     return _KEY_CLASSES.get(type_, type_)
 
 
-#: The function that computes a value's sort key (`rust_core/sql/values/types/src/oids.rs`).
+#: The function that computes a value's sort key (`rust_core/sql/functions/src/oids.rs`).
 _SORT_KEY = 9710
 
 

@@ -1,6 +1,6 @@
 """The planner as the core calls it: a statement's facts in, a distributed plan out, both as CBOR.
 
-`rust_core/txn/src/distsql/fragments/plan.rs` has the formats.
+`rust_core/txn/distsql/src/jobs/fragments/plan.rs` has the formats.
 """
 
 import cbor2

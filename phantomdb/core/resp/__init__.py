@@ -1,7 +1,7 @@
 """The Redis listener, as the control plane uses it.
 
 The core parses frames, keeps replies in order, and answers the most frequent commands itself
-(`rust_core/server/wire/src/resp`). All other commands arrive as events.
+(`rust_core/server/protocol/src/resp`). All other commands arrive as events.
 """
 
 from phantomdb.core.resp.events import (

@@ -2,7 +2,7 @@
 
 Statements take the same path as a client's, so routing, failover and privileges apply to them.
 They are prepared on first use. The encoding is in
-`rust_core/server/node/src/session/own/control.rs`.
+`rust_core/server/session/src/driver/own/control.rs`.
 """
 
 from collections.abc import Sequence

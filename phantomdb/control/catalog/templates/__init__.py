@@ -1,7 +1,7 @@
 """CREATE DATABASE .. TEMPLATE.
 
 OIDs are unique in the cluster, so each object's copy gets new ones. The core copies rows and index
-entries byte for byte (`rust_core/server/node/src/session/decisions/templates.rs`).
+entries byte for byte (`rust_core/server/session/src/driver/decisions/templates.rs`).
 
 ```text
 copy         the change

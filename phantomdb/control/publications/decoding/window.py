@@ -128,7 +128,7 @@ class _Window:
             yield entry_of(table, at, None, row)
 
     def _notes(self, after: int, upto: int) -> Iterator[tuple[int, list[Any]]]:
-        """Yield the rows of `rust_core/server/node/src/session/internal_requests/messages.rs`."""
+        """Yield the rows of `rust_core/server/session/src/driver/internal_requests/messages.rs`."""
         rows = self._source.system_rows(LOGICAL_MESSAGES, after, upto)
         return ((at, cbor2.loads(row)[1:]) for at, _, row in rows if row)
 

@@ -13,7 +13,7 @@ use phantom_reactor::traffic::{Command, RespCommand, Sharing};
 use crate::resp::{Resp, mode_of};
 
 const WRITES: &str = "writing to a Vec cannot fail";
-/// The operations on sessions (`rust_core/server/node/src/session/own/control.rs`).
+/// The operations on sessions (`rust_core/server/session/src/driver/own/control.rs`).
 const OPEN: u8 = 0;
 const CLOSE: u8 = 2;
 

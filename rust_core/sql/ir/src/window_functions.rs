@@ -1,4 +1,4 @@
-//! Window-only functions, under PostgreSQL's OIDs. Aggregates are in `phantom_aggregates`.
+//! Window-only functions, under PostgreSQL's OIDs. Aggregates are in `phantom_functions`.
 
 use std::sync::LazyLock;
 

@@ -33,6 +33,7 @@ pub(crate) const UNKNOWN_GROUP_ROWS: f64 = 10.0;
 /// An estimated number of rows.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Estimate {
+    /// The expected number of rows.
     pub rows: f64,
     /// Whether it relies on assumed selectivities, not only on statistics.
     pub is_guess: bool,
@@ -49,6 +50,7 @@ impl Estimate {
         Self { rows: self.rows * part, ..self }
     }
 
+    /// Applies a selectivity that no statistics support.
     pub fn times_guess(self, part: f64) -> Self {
         Self { rows: self.rows * part, is_guess: true }
     }

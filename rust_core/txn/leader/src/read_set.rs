@@ -57,12 +57,14 @@ impl State {
 }
 
 impl ReadSet {
+    /// Records the read of one key.
     pub fn add_key(&self, key: &[u8]) {
         if !mutant!("fetched_rows_not_read") {
             self.0.lock().new.add_key(key);
         }
     }
 
+    /// Records the reads of ranges of keys.
     pub fn add(&self, spans: impl IntoIterator<Item = Span>) {
         self.0.lock().new.extend(spans);
     }

@@ -1,7 +1,10 @@
 //! The encoding of the replies that this module writes itself.
 
+/// The reply of a command that has succeeded.
 pub const OK: &[u8] = b"+OK\r\n";
+/// The reply to PING.
 pub const PONG: &[u8] = b"+PONG\r\n";
+/// The error of a command on a key of another type.
 pub const WRONG_TYPE: &[u8] =
     b"-WRONGTYPE Operation against a key holding the wrong kind of value\r\n";
 

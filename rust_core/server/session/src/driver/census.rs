@@ -22,13 +22,16 @@ pub(super) const READ_ALL_STATS: u32 = 3375;
 /// A session that has logged in. Nodes send this to each other.
 #[derive(Decode, Encode)]
 pub struct CountedSession {
+    /// The process ID that clients see.
     #[n(0)]
     pub pid: u32,
     /// The OID of the role that it has logged in as.
     #[n(1)]
     pub role: u32,
+    /// The name of the session's database.
     #[n(2)]
     pub database: String,
+    /// The progress of the session's COPY or index build.
     #[n(3)]
     pub progress: Option<Progress>,
     #[n(4)]
@@ -148,6 +151,7 @@ pub enum CensusQuestion {
 #[derive(Default)]
 pub struct Census {
     scope: CensusScope,
+    /// The sessions that have been reported so far.
     pub sessions: Vec<CountedSession>,
     /// The answer to `CensusQuestion::Rivals`.
     pub rivals: usize,

@@ -166,6 +166,7 @@ pub struct Sessions {
     node: u32,
     front: FrontId,
     directory: Arc<Directory>,
+    /// The polls of all sessions that are under way.
     pub censuses: census::Censuses,
     limit: usize,
     catalog: Catalog,
@@ -192,16 +193,19 @@ pub struct Sessions {
     deadlines: Set<(Nanos, SessionId)>,
     /// The times at which sleeping sessions wake.
     wakes: Set<(Nanos, SessionId)>,
+    /// Cancel requests and signals that are on their way.
     pub signals: Signals,
     terminations: Terminations,
     /// The sessions that finish a commit after their connections have closed.
     disconnected: Set<SessionId>,
+    /// The replication connections.
     pub senders: senders::Senders,
     listeners: Listeners,
     /// The source of relation sizes.
     sizes: Arc<dyn Sizes>,
     /// The node's start time, in microseconds since 2000-01-01 UTC.
     started: Option<i64>,
+    /// Counts and times of statements.
     pub metrics: StatementMetrics,
     /// The clock for the timings of EXPLAIN ANALYZE.
     clock: Option<Arc<dyn Clock>>,
@@ -215,6 +219,7 @@ pub struct Sessions {
     own: own::OwnSessions,
     /// The agreed wall time in Unix milliseconds, for statements that read no table.
     pub clock_ms: u64,
+    /// The schemas of the sessions' temporary tables.
     pub temporary: TemporarySchemas,
     /// Whether this node is a standby rather than the primary.
     is_standby: bool,

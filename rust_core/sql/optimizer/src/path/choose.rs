@@ -49,10 +49,13 @@ const UNIONS_MAX: usize = 4;
 /// The scan of one table, for which a path is needed.
 #[derive(Clone, Copy)]
 pub struct Finder<'a> {
+    /// The scanned table.
     pub table: &'a Arc<Table>,
+    /// The scan's relation number in the statement.
     pub relation: u16,
     /// A subquery in them stands for a value that is not known yet.
     pub conditions: &'a [&'a Expr],
+    /// Estimates the selectivity of conditions.
     pub with: &'a Estimator<'a>,
 }
 

@@ -42,12 +42,16 @@ pub enum Direction {
     AnyOne,
     /// The cheapest order.
     Any,
+    /// In ascending order of keys.
     Forward,
+    /// In descending order of keys.
     Backward,
     /// Keys with equal leading columns, which have the types `group`, form a group. The groups come
     /// in one direction, and the keys of each in the other.
     Mixed {
+        /// Whether the groups come in descending order.
         is_backward: bool,
+        /// The types of the leading columns.
         group: Arc<[TypeId]>,
     },
 }
@@ -57,9 +61,11 @@ pub enum Direction {
 pub struct Ranges {
     /// The table, or the relation of the index.
     pub relation: Arc<Table>,
+    /// Whether `relation` is an index.
     pub is_index: bool,
     /// Disjoint, in the order of reading.
     pub places: Vec<Place>,
+    /// The order in which keys are read.
     pub direction: Direction,
     /// The search of an inverted index. `places` then has one span, of the rows' keys.
     pub search: Option<Arc<Search>>,
@@ -81,6 +87,7 @@ pub struct Path {
 /// The paths of a scan, in the order in which they are tried. The last reads the table to the end.
 #[derive(Clone, Debug)]
 pub struct Access {
+    /// The scan returns the rows that any of these paths finds.
     pub paths: Vec<Path>,
     /// The expected cost; 1 is the time to scan one row.
     pub cost: f64,

@@ -105,6 +105,7 @@ impl Presorted {
         if self.0.is_withdrawn.load(Ordering::Relaxed) { 0 } else { keys }
     }
 
+    /// Reports by how many leading sort keys the scan's rows are ordered.
     pub fn set(&self, keys: usize) {
         self.0.keys.store(keys, Ordering::Relaxed);
     }
@@ -119,6 +120,7 @@ impl Presorted {
         self.0.rows.fetch_add(rows, Ordering::Relaxed);
     }
 
+    /// The number of rows that have reached the sort.
     pub fn rows(&self) -> usize {
         self.0.rows.load(Ordering::Relaxed)
     }

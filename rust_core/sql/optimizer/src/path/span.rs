@@ -26,6 +26,7 @@ impl Span {
         Self { start: prefix.to_vec(), end: codec::key::after_prefix(prefix) }
     }
 
+    /// Whether no key lies in the span.
     pub fn is_empty(&self) -> bool {
         self.ends_by(&self.start)
     }

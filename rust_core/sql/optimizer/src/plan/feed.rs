@@ -43,9 +43,11 @@ const RECORDED_KEYS_MAX: f64 = 4096.0;
 /// The keys of a built side.
 #[derive(Debug, Default)]
 pub struct FedKeys {
+    /// The hash of each key.
     pub hashes: Vec<u64>,
     /// Encoded key prefixes for the look-up, unless they are too many.
     pub prefixes: Option<Vec<Vec<u8>>>,
+    /// The total size of `prefixes`.
     pub prefix_bytes: usize,
     /// Whether look-ups are used even if a scan is cheaper, because its other rows would cause serialization failures.
     pub avoids_scan: bool,

@@ -26,6 +26,7 @@ const FED_ROWS_MIN: f64 = 500.0;
 pub struct Lookup {
     /// The table, or the relation of one of its indexes.
     pub relation: Arc<Table>,
+    /// Whether `relation` is an index.
     pub is_index: bool,
     /// The values of the leading key columns.
     pub parts: Vec<KeyPart>,

@@ -65,20 +65,30 @@ pub enum Plan<'q> {
     Each {
         /// Whether an input row without a match is kept, padded with NULLs.
         keeps_unmatched: bool,
+        /// The rows to the left of the item.
         input: Box<Plan<'q>>,
+        /// The LATERAL item, which runs for each input row.
         derived: &'q Derived,
         /// The join conditions.
         conditions: Vec<&'q Expr>,
     },
     /// A filter.
-    Filter { input: Box<Plan<'q>>, conditions: Vec<&'q Expr> },
+    Filter {
+        /// The rows to test.
+        input: Box<Plan<'q>>,
+        /// A row passes if all of these are true.
+        conditions: Vec<&'q Expr>,
+    },
 }
 
 /// A hash join, a lookup join, or a nested loop if it has no keys.
 #[derive(Debug)]
 pub struct Join<'q> {
+    /// The kind of join.
     pub kind: JoinKind,
+    /// The left input.
     pub left: Plan<'q>,
+    /// The right input.
     pub right: Plan<'q>,
     /// The equated expressions, left side first.
     pub keys: Vec<(&'q Expr, &'q Expr)>,
@@ -107,6 +117,7 @@ impl<'q> Plan<'q> {
         }
     }
 
+    /// The scan, if the plan is only that.
     pub fn as_scan_mut(&mut self) -> Option<&mut ScanPlan<'q>> {
         match self {
             Self::Scan(scan) => Some(scan),

@@ -12,6 +12,7 @@ use crate::path::{Access, Finder, Nearest, Ranges, RowGoal};
 /// Rows of a table under conditions on it alone.
 #[derive(Debug)]
 pub struct ScanPlan<'q> {
+    /// The scan's relation number in the statement.
     pub relation: u16,
     /// The conditions that the scan checks, in evaluation order.
     pub conditions: Vec<&'q Expr>,
@@ -20,6 +21,7 @@ pub struct ScanPlan<'q> {
     pub late: Vec<&'q Expr>,
     /// The rows that are needed first, unless all are.
     pub wanted: Option<RowGoal<'q>>,
+    /// How the rows are found.
     pub access: Access,
     /// The search that replaces the access paths.
     pub nearest: Option<Nearest<'q>>,

@@ -7,6 +7,7 @@ pub(crate) fn is_reserved(name: &str) -> bool {
     [COLUMN_NAMES, FUNCTION_NAMES, RESERVED].iter().any(|words| words.contains(&word))
 }
 
+/// The categories of keywords: the code and description that `pg_get_keywords` shows, and the words.
 pub const CATEGORIES: [(u8, &str, &str); 4] = [
     (b'U', "unreserved", UNRESERVED),
     (b'C', "unreserved (cannot be function or type name)", COLUMN_NAMES),

@@ -42,7 +42,9 @@ pub struct Delivery {
 pub struct EncodedBatch {
     /// Empty if the rows are for a peer.
     pub types: Vec<TypeId>,
+    /// The number of rows.
     pub count: u64,
+    /// The encoded rows.
     pub bytes: Vec<u8>,
 }
 

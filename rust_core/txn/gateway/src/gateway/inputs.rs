@@ -42,7 +42,9 @@ pub enum Owner {
 /// A task's id on its gateway: the job, and a number that the node uses once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TaskId {
+    /// The job that the task belongs to.
     pub job: u64,
+    /// The task's own number.
     pub number: u64,
 }
 

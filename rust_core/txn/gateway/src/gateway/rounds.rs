@@ -12,6 +12,7 @@ use super::SpanResult;
 /// The share of a round that one request takes to a leader.
 #[derive(Debug, Default)]
 pub struct RoundPart {
+    /// The rows, in the order of their keys.
     pub rows: SortedRows,
     /// The locks on the parents of foreign keys.
     pub parents: Vec<RowLock>,

@@ -43,6 +43,7 @@ impl KeyCounts {
         *self.0.lock() = leaders.map(|it| (it.group, it.load.keys.clone())).collect();
     }
 
+    /// The latest count of a group's keys, if there is one.
     pub fn of(&self, group: GroupId) -> Option<KeyCount> {
         self.0.lock().get(&group).cloned()
     }

@@ -35,6 +35,7 @@ const PLANS: Bounds = Bounds { count: 4_096, bytes: 8 << 20, largest: PLAN_BYTES
 /// State common to all groups of a node.
 pub struct Shared {
     node: NodeId,
+    /// The node's storage engine.
     pub engine: Arc<Engine>,
     /// The garbage collection horizon of row versions.
     pub horizon: Arc<Horizon>,

@@ -56,6 +56,7 @@ use super::work::{read_tables, write_tables};
 const WHEN_TAKEN: [WaitPolicy; 4] =
     [WaitPolicy::Wait, WaitPolicy::Skip, WaitPolicy::Fail, WaitPolicy::Pass];
 
+/// Encodes a request to a shard's leader.
 pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
     match work {
         ShardWork::Fence(fence) => {
@@ -119,6 +120,7 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
     }
 }
 
+/// Decodes a request to a shard's leader.
 pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
     let fields = counted(input)?;
     Ok(match (input.u8()?, fields) {

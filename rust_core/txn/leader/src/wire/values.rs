@@ -116,6 +116,7 @@ fn style_codes(format: &SessionFormat) -> [u8; 3] {
     [output, order, interval]
 }
 
+/// Decodes the context in which a peer's statement is evaluated.
 pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
     let fields = counted(input)?;
     if ![6, 8, 9, 10, 11, 12, 13].contains(&fields) {
@@ -245,6 +246,7 @@ fn read_hnsw(input: &mut Decoder<'_>) -> Read<SearchSettings> {
 /// Marks a refusal between nodes. It stands in the place of the routine's name, where every release accepts any text.
 const REFUSAL_ROUTINE: &str = "phantom_refusal";
 
+/// Encodes an error for a peer.
 pub fn write_error(error: &Error, out: &mut Out<'_>) -> Written {
     let severity = match error.severity {
         Severity::Notice => 0,
@@ -273,6 +275,7 @@ pub fn write_error(error: &Error, out: &mut Out<'_>) -> Written {
     Ok(())
 }
 
+/// Decodes a peer's error.
 pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
     // The source location is optional.
     let (has_place, has_context) = match counted(input)? {

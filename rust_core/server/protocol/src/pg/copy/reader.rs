@@ -35,8 +35,15 @@ pub struct Position {
 
 /// The result of `Reader::skip`.
 pub enum Skipped<'a> {
-    /// A row with its line end, the position before it, and the line on which it ends.
-    Row { start: Position, bytes: &'a [u8], last_line: u64 },
+    /// A row that was not parsed.
+    Row {
+        /// The position before the row.
+        start: Position,
+        /// The row with its line end.
+        bytes: &'a [u8],
+        /// The line on which the row ends.
+        last_line: u64,
+    },
     /// More input is needed.
     Incomplete,
     /// The end of the data or an error follows, which `Reader::next` reports.

@@ -31,6 +31,7 @@ pub struct GenericPlan {
     pub width: usize,
     /// The returned columns, which have the first slots.
     pub shape: Shape,
+    /// When the loops may end early.
     pub stop: Stop,
 }
 
@@ -48,10 +49,15 @@ pub enum Stop {
 /// The reading of one table for each row of the loops around it.
 #[derive(Debug)]
 pub struct Loop {
+    /// The kind of the join with the outer loops.
     pub kind: JoinKind,
+    /// The scan's relation number in the statement.
     pub relation: u16,
+    /// The scanned table.
     pub table: Arc<Table>,
+    /// The layout of the table's rows.
     pub layout: RowLayout,
+    /// The keys that the loop reads for each outer row.
     pub keys: LoopKeys,
     /// The conditions under which a row matches, in evaluation order.
     pub conditions: Vec<Expr>,

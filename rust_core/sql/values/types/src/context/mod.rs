@@ -47,6 +47,7 @@ impl EvalContext {
 #[derive(Clone, Debug)]
 pub struct VolatileState {
     random: RefCell<SecureRandom>,
+    /// The values that `nextval` may take, and those that it has taken.
     pub sequences: Sequences,
     /// The sessions that can be signalled; `None` if signalling is unavailable.
     sessions: Option<Arc<SignalTargets>>,

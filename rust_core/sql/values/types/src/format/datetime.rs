@@ -197,6 +197,7 @@ impl ZonedTime {
         Self { micros: fit_instant(self.micros, typmod), ..self }
     }
 
+    /// The stored form, whose bytes sort as the times do.
     pub fn pack(self) -> Datum {
         let utc = (self.utc_micros() ^ i64::MIN).to_be_bytes();
         let west = (-self.offset_s as i32 ^ i32::MIN).to_be_bytes();

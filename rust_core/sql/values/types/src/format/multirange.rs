@@ -69,6 +69,7 @@ pub(super) fn read_binary(ty: TypeId, reader: &mut Reader<'_>) -> Result<Datum> 
     pack(ty, spans)
 }
 
+/// Writes a stored multirange as PostgreSQL's `multirange_out` does.
 pub fn write_text(ty: TypeId, bytes: &[u8], format: &SessionFormat, out: &mut String) {
     out.push('{');
     for (at, bytes) in ranges(bytes).into_iter().enumerate() {

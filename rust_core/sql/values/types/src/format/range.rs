@@ -21,14 +21,17 @@ const INFINITE: u8 = 8;
 pub struct Cut {
     /// NULL stands for all values.
     pub value: Datum,
+    /// Whether the cut is just after the value.
     pub is_after: bool,
 }
 
 impl Cut {
+    /// The cut of a lower or upper bound. A NULL value is an infinite bound.
     pub fn new(value: Datum, is_upper: bool, is_inclusive: bool) -> Self {
         Self { is_after: if value.is_null() { is_upper } else { is_upper == is_inclusive }, value }
     }
 
+    /// Whether the range contains the value, if this cut is its lower or upper bound.
     pub fn is_inclusive(&self, is_upper: bool) -> bool {
         !self.value.is_null() && self.is_after == is_upper
     }
@@ -123,6 +126,7 @@ pub fn pack(ty: TypeId, bounds: Bounds) -> Result<Datum> {
     Ok(Datum::packed(ty, out))
 }
 
+/// The bounds of a stored range.
 pub fn unpack(ty: TypeId, bytes: &[u8]) -> Bounds {
     read_binary(ty, &mut Reader::new(bytes)).expect("the bytes were checked when they were read")
 }
@@ -140,6 +144,7 @@ pub(super) fn read_binary(ty: TypeId, reader: &mut Reader<'_>) -> Result<Bounds>
     Ok(if flags & EMPTY == 0 { Some([cut(0)?, cut(1)?]) } else { None })
 }
 
+/// Writes a stored range as PostgreSQL's `range_out` does.
 pub fn write_text(ty: TypeId, bytes: &[u8], format: &SessionFormat, out: &mut String) {
     let Some([lower, upper]) = unpack(ty, bytes) else { return out.push_str("empty") };
     out.push(if lower.is_inclusive(false) { '[' } else { '(' });

@@ -45,11 +45,17 @@ pub struct Json<'a>(&'a [u8]);
 /// The decoded top level of a value.
 #[derive(Clone, Debug)]
 pub enum View<'a> {
+    /// `null`
     Null,
+    /// `true` or `false`
     Bool(bool),
+    /// A string, without its escapes.
     String(&'a str),
+    /// A number.
     Number(Numeric),
+    /// An array.
     Array(Items<'a>),
+    /// An object.
     Object(Members<'a>),
 }
 
@@ -75,6 +81,7 @@ fn number(bytes: &[u8], at: usize) -> usize {
 }
 
 impl<'a> Items<'a> {
+    /// The number of elements.
     pub fn len(self) -> usize {
         self.ends.len() / 4
     }
@@ -90,12 +97,14 @@ impl<'a> Items<'a> {
         (at < self.len()).then(|| Json(self.at(at)))
     }
 
+    /// The elements, in order.
     pub fn iter(self) -> impl ExactSizeIterator<Item = Json<'a>> {
         (0..self.len()).map(move |at| Json(self.at(at)))
     }
 }
 
 impl<'a> Members<'a> {
+    /// The number of members.
     pub fn len(self) -> usize {
         self.names.len()
     }
@@ -104,6 +113,7 @@ impl<'a> Members<'a> {
         std::str::from_utf8(self.names.at(at)).expect(WHOLE)
     }
 
+    /// The names and values of the members, in their stored order.
     pub fn iter(self) -> impl ExactSizeIterator<Item = (&'a str, Json<'a>)> {
         (0..self.len()).map(move |at| (self.name(at), Json(self.values.at(at))))
     }
@@ -134,14 +144,17 @@ impl<'a> Json<'a> {
         Self(bytes)
     }
 
+    /// The stored form.
     pub fn bytes(self) -> &'a [u8] {
         self.0
     }
 
+    /// A copy of the stored form.
     pub fn to_owned(self) -> Arc<[u8]> {
         self.0.into()
     }
 
+    /// The kind and the contents of the outermost value.
     pub fn view(self) -> View<'a> {
         let (tag, rest) = self.0.split_first().expect(WHOLE);
         match *tag {
@@ -328,6 +341,7 @@ fn is_whole_container(tag: u8, bytes: &[u8], depth: usize) -> Option<()> {
     (0..count).all(|at| is_whole(values.at(at), depth + 1)).then_some(())
 }
 
+/// The error of a document that nests too deeply.
 pub fn too_deep() -> Error {
     let message = format!("JSON nests deeper than {DEPTH_MAX}");
     Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)

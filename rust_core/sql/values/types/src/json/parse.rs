@@ -9,14 +9,19 @@ use crate::Numeric;
 /// A JSON token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Token<'a> {
+    /// The end of the text.
     End,
     /// One of `{}[],:`.
     Sign(char),
     /// With its quotation marks.
     String(&'a str),
+    /// A number, as it is written.
     Number(&'a str),
+    /// `null`
     Null,
+    /// `true`
     True,
+    /// `false`
     False,
 }
 
@@ -58,6 +63,7 @@ fn is_space(byte: u8) -> bool {
 }
 
 impl<'a> Tokens<'a> {
+    /// Starts at the beginning of a text.
     pub fn new(text: &'a str) -> Self {
         Self { text, at: 0, start: 0 }
     }

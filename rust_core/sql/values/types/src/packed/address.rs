@@ -11,6 +11,7 @@ use phantom_base::{Error, Result, sqlstate};
 use crate::lexical::{TO_STRING, invalid_input, too_short};
 use crate::{Datum, TypeId};
 
+/// The size of a `macaddr`.
 pub const MAC_BYTES: usize = 6;
 
 /// An IPv4 or IPv6 address, with the length of its network's mask.
@@ -18,7 +19,9 @@ pub const MAC_BYTES: usize = 6;
 pub struct Address {
     /// 32 or 128.
     pub width: u8,
+    /// The bits of the address.
     pub number: u128,
+    /// The length of the network's prefix, in bits.
     pub mask: u8,
 }
 
@@ -32,6 +35,7 @@ fn decimal(digits: &str) -> Option<u8> {
 }
 
 impl Address {
+    /// Reads the stored form; `None` if it is malformed.
     pub fn unpack(packed: &[u8]) -> Option<Self> {
         let (&width, rest) = packed.split_first()?;
         let (&mask, address) = rest.get(usize::from(width / 8)..)?.split_first()?;
@@ -44,6 +48,7 @@ impl Address {
         Self::unpack(packed).expect("the bytes were checked when they were read")
     }
 
+    /// The stored form, as an `inet` or a `cidr`.
     pub fn pack(self, ty: TypeId) -> Datum {
         Datum::packed(ty, [self.network_key(), self.octets()].concat())
     }
@@ -67,10 +72,12 @@ impl Address {
         self.all_bits().checked_shr(self.mask.into()).unwrap_or(0)
     }
 
+    /// The address with all host bits cleared.
     pub fn network(self) -> Self {
         Self { number: self.number & !self.host_bits(), ..self }
     }
 
+    /// The address with all host bits set.
     pub fn broadcast(self) -> Self {
         Self { number: self.number | self.host_bits(), ..self }
     }
@@ -151,6 +158,7 @@ impl Address {
         Some(Self { width: 32, number: number_of(&octets), mask })
     }
 
+    /// Parses the text of an `inet` or a `cidr`.
     pub fn read_text(ty: TypeId, text: &str) -> Result<Self> {
         let read = || {
             let (host, mask) = match text.split_once('/') {
@@ -180,6 +188,7 @@ impl Address {
         out.extend(self.octets());
     }
 
+    /// Reads PostgreSQL's binary form of an `inet` or a `cidr`.
     pub fn read_binary(ty: TypeId, bytes: &[u8]) -> Result<Self> {
         let (&[family, mask, _, length], octets) =
             bytes.split_first_chunk().ok_or_else(too_short)?;

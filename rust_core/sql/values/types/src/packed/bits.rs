@@ -32,11 +32,13 @@ pub(crate) fn is_whole(packed: &[u8]) -> bool {
     })
 }
 
+/// The bits of a stored bit string.
 pub fn unpack(packed: &[u8]) -> impl DoubleEndedIterator<Item = bool> + ExactSizeIterator + Clone {
     (0..len(packed))
         .map(|at| packed[at / GROUP_BITS] >> (GROUP_BITS - 1 - at % GROUP_BITS) & 1 == 1)
 }
 
+/// The stored form of a bit string.
 pub fn pack(bits: impl IntoIterator<Item = bool>) -> Vec<u8> {
     let (mut out, mut used) = (Vec::new(), GROUP_BITS);
     for bit in bits {

@@ -19,6 +19,7 @@ pub fn pack<K: AsRef<str>, V: AsRef<str>>(
     Datum::packed(TypeId::HSTORE, json::object(members))
 }
 
+/// The keys and values of a stored `hstore`.
 pub fn unpack(bytes: &[u8]) -> impl ExactSizeIterator<Item = (&str, Option<&str>)> {
     let View::Object(members) = Json::new(bytes).view() else { panic!("an hstore is an object") };
     members.iter().map(|(key, value)| {
@@ -43,10 +44,12 @@ pub(crate) fn is_whole(bytes: &[u8]) -> bool {
     json::is_whole(bytes, 0) && Json::new(bytes).kind() == "object"
 }
 
+/// The error of a key that is NULL.
 pub fn null_key() -> Error {
     Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "null value not allowed for hstore key")
 }
 
+/// Writes a stored `hstore` as PostgreSQL's `hstore_out` does.
 pub fn write_text(bytes: &[u8], out: &mut String) {
     let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
     for (at, (key, value)) in unpack(bytes).enumerate() {

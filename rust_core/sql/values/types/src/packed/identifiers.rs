@@ -73,8 +73,11 @@ pub(crate) fn tid_text(bytes: &[u8]) -> String {
 
 /// The transactions below `xmax`, without the running ones. Those are at least `xmin`.
 pub struct Snapshot {
+    /// All transactions before this one had ended.
     pub xmin: u64,
+    /// No transaction from this one on had ended.
     pub xmax: u64,
+    /// The transactions between the two that were in progress.
     pub running: Vec<u64>,
 }
 
@@ -91,6 +94,7 @@ impl Snapshot {
         is_valid.then_some(Self { xmin, xmax, running })
     }
 
+    /// Reads PostgreSQL's binary form, which is also the stored one.
     pub fn read_binary(bytes: &[u8]) -> Result<Self> {
         const RUNNING_MAX: u64 = (1 << 27) - 4;
         let invalid = || {
@@ -113,10 +117,12 @@ impl Snapshot {
         }
     }
 
+    /// Reads a stored snapshot.
     pub fn of(bytes: &[u8]) -> Self {
         Self::read_binary(bytes).expect("the bytes were checked when they were read")
     }
 
+    /// The stored form, as a `pg_snapshot` or a `txid_snapshot`.
     pub fn pack(&self, ty: TypeId) -> Datum {
         let mut out = (self.running.len() as u32).to_be_bytes().to_vec();
         for id in [self.xmin, self.xmax].iter().chain(&self.running) {
@@ -140,6 +146,7 @@ impl Snapshot {
         read().ok_or_else(|| invalid_input(TypeId::PG_SNAPSHOT, text))
     }
 
+    /// The text form, `xmin:xmax:running,..`.
     pub fn text(&self) -> String {
         let running: Vec<String> = self.running.iter().map(u64::to_string).collect();
         format!("{}:{}:{}", self.xmin, self.xmax, running.join(","))

@@ -77,6 +77,7 @@ impl Flags {
 pub struct Written {
     /// The pattern.
     pub pattern: String,
+    /// The parsed expression.
     pub tree: Node,
     /// The lookaround constraints. Each follows those inside it.
     pub arounds: Vec<Around<Node>>,
@@ -84,6 +85,7 @@ pub struct Written {
     pub flags: Flags,
     /// The number of capture groups.
     pub groups: usize,
+    /// The locale that classifies characters.
     pub ctype: Ctype,
 }
 
@@ -154,6 +156,7 @@ pub(crate) fn invalid(what: &str) -> Error {
     Error::new(sqlstate::INVALID_REGULAR_EXPRESSION, message)
 }
 
+/// The error of an expression that is past a limit on its size.
 pub fn too_complex() -> Error {
     invalid("regular expression is too complex").into_refusal()
 }

@@ -3,17 +3,22 @@
 /// Which match a subexpression takes if it has several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Preference {
+    /// The longest match, as with `*`.
     Longest,
+    /// The shortest match, as with `*?`.
     Shortest,
 }
 
 /// The bounds of a quantifier.
 #[derive(Clone, Copy, Debug)]
 pub struct Count {
+    /// The least number of repetitions.
     pub least: u32,
+    /// The greatest number; `None` is unbounded.
     pub most: Option<u32>,
 }
 
+/// The operator of a subexpression, with its operands.
 #[derive(Debug)]
 pub enum Kind {
     /// A character or a class, in the library's syntax.
@@ -26,22 +31,29 @@ pub enum Kind {
     Reference(usize),
     /// A capture group and its number.
     Group(usize, Box<Node>),
+    /// Subexpressions that match one after another.
     Sequence(Vec<Node>),
+    /// Subexpressions of which one must match.
     Alternation(Vec<Node>),
+    /// A subexpression with a quantifier.
     Repetition(Count, Box<Node>),
 }
 
 /// A lookahead or lookbehind constraint.
 #[derive(Debug)]
 pub struct Around<T> {
+    /// The expression that must match beside the position.
     pub operand: T,
+    /// Whether the match must end at the position, instead of starting there.
     pub is_behind: bool,
+    /// Whether the expression must not match.
     pub is_negated: bool,
 }
 
 /// A subexpression.
 #[derive(Debug)]
 pub struct Node {
+    /// The operator and its operands.
     pub kind: Kind,
     /// `None` if it has no quantifier or alternation that could choose.
     pub preference: Option<Preference>,
@@ -49,6 +61,7 @@ pub struct Node {
     pub is_mixed: bool,
     /// Whether it has groups, or references to some.
     pub has_groups: bool,
+    /// Whether it has back references.
     pub has_references: bool,
 }
 
@@ -80,6 +93,7 @@ impl Node {
         self.is_mixed || self.preference.zip(other).is_some_and(|(own, other)| own != other)
     }
 
+    /// Whether it prefers the shortest match.
     pub fn is_shortest(&self) -> bool {
         self.preference == Some(Preference::Shortest)
     }

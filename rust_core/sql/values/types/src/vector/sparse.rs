@@ -25,6 +25,7 @@ const POSITIVE: u8 = 3;
 
 /// An unpacked value.
 pub struct Sparse {
+    /// The number of dimensions, those with zeros included.
     pub dimensions: usize,
     /// By ascending index, from 0.
     pub elements: Vec<(u32, f32)>,
@@ -67,10 +68,12 @@ impl Sparse {
         Ok(Self { dimensions, elements })
     }
 
+    /// Converts a dense vector.
     pub fn of_dense(elements: &[f32]) -> Self {
         Self { dimensions: elements.len(), elements: (0..).zip(elements.iter().copied()).collect() }
     }
 
+    /// Reads the stored form.
     pub fn unpack(packed: &[u8]) -> Self {
         let (entries, end) = packed.as_chunks::<9>();
         let word = |bytes: &[u8]| bytes.first_chunk().map_or(0, |it| u32::from_be_bytes(*it));

@@ -59,6 +59,7 @@ pub struct Running {
     pub(super) part_bytes: usize,
     /// Whether it hands index entries over as runs.
     pub(super) is_build: bool,
+    /// Whether the statement's gateway is on this node.
     pub is_local: bool,
     /// Whether it runs in a shard, where no leader compares its parents in reference tables.
     pub(super) is_pinned: bool,

@@ -335,6 +335,7 @@ impl CatalogView {
         Self { sizes: Some(sizes), ..self }
     }
 
+    /// The source of the sizes of relations, if the statement has one.
     pub fn sizes(&self) -> Option<&dyn Sizes> {
         self.sizes.as_deref()
     }
@@ -501,11 +502,13 @@ impl CatalogView {
         self.relations.as_ref()?.brief(table, text)
     }
 
+    /// The facts of a table, as the current role may see them.
     pub fn table_facts(&self, table: u32) -> TableFacts {
         let role = self.role.unwrap_or(FIRST_ROLE);
         self.relations.as_ref().map_or_default(|it| it.table_facts(table, role))
     }
 
+    /// The OIDs of a publication's tables; `None` if it does not exist.
     pub fn published_tables(&self, publication: &str) -> Option<Vec<u32>> {
         self.relations.as_ref()?.published_tables(publication)
     }

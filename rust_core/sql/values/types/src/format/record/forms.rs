@@ -65,6 +65,7 @@ pub fn named_fields(ty: TypeId, bytes: &[u8], format: &SessionFormat) -> Vec<(St
     numbered.map(|(at, (_, it))| (names.next().unwrap_or_else(|| format!("f{at}")), it)).collect()
 }
 
+/// The attributes of a composite type whose values are being read.
 pub fn attributes_of(ty: TypeId, cx: &EvalContext) -> Result<Vec<Attribute>> {
     if ty == TypeId::RECORD {
         let message = "input of anonymous composite types is not implemented";

@@ -22,6 +22,7 @@ pub const DEPTH_MAX: u8 = 8;
 
 /// The fields of a row value, still encoded.
 pub struct Encoded<'a> {
+    /// The type and the bytes of each field; `None` is NULL.
     pub fields: Vec<(TypeId, Option<&'a [u8]>)>,
     names: &'a [u8],
 }
@@ -34,6 +35,7 @@ impl<'a> Encoded<'a> {
         Some(Self { fields, names: reader.rest() })
     }
 
+    /// Splits a stored row value into its fields.
     pub fn of(bytes: &'a [u8]) -> Self {
         Self::read(bytes).expect("a row value was checked when it was made")
     }

@@ -10,6 +10,7 @@ use phantom_base::{Error, sqlstate};
 pub struct Path {
     /// Whether a missing key or a value of the wrong kind is an error, and arrays are not unwrapped.
     pub is_strict: bool,
+    /// The expression or predicate of the path.
     pub expr: Expr,
 }
 
@@ -23,14 +24,19 @@ pub enum Expr {
     Current,
     /// `last`
     Last,
+    /// `$name`
     Variable(String),
+    /// A value, and the accessors that follow it.
     Chain(Box<Expr>, Vec<Step>),
     /// Unary `+` or `-`.
     Sign(&'static str, Box<Expr>),
     /// An operator for which `priority` has a value.
     Binary(&'static str, Box<[Expr; 2]>),
+    /// `!(predicate)`
     Not(Box<Expr>),
+    /// `(predicate) is unknown`
     IsUnknown(Box<Expr>),
+    /// `exists(path)`
     Exists(Box<Expr>),
     /// `like_regex`, with its pattern and flags.
     Like(Box<Expr>, String, String),
@@ -38,6 +44,7 @@ pub enum Expr {
 
 /// A step from one item to any number of others.
 pub enum Step {
+    /// `.name`
     Member(String),
     /// `.*`
     Members,
@@ -47,6 +54,7 @@ pub enum Step {
     Elements,
     /// `.**{first to last}`
     Descendants(u32, u32),
+    /// `?(predicate)`
     Filter(Expr),
     /// One of `METHODS`.
     Method(&'static str),

@@ -23,6 +23,7 @@ struct Parser<'a> {
 }
 
 impl Path {
+    /// Parses the text of a `jsonpath`.
     pub fn parse(text: &str) -> Result<Self> {
         Self::read(text, false)
     }

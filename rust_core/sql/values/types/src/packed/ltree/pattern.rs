@@ -8,6 +8,7 @@ use phantom_memory::Meter;
 use super::words::{LABELS_MAX, Scanner, Word};
 use crate::TypeId;
 
+/// A parsed `lquery`.
 pub struct Pattern<'a>(Vec<Level<'a>>);
 
 struct Level<'a> {
@@ -79,6 +80,7 @@ fn limit(scanner: &mut Scanner<'_>, side: &str, least: usize) -> Result<Option<u
 }
 
 impl<'a> Pattern<'a> {
+    /// Parses the text of an `lquery`.
     pub fn parse(text: &'a str) -> Result<Self> {
         Scanner::new(TypeId::LQUERY, text).levels(Level::parse).map(Self)
     }
@@ -94,6 +96,7 @@ impl<'a> Pattern<'a> {
         fixed.collect::<Vec<_>>().join(".")
     }
 
+    /// Whether the pattern matches a path of these labels.
     pub fn matches(&self, labels: &[&str], meter: &Meter) -> Result<bool> {
         let mut positions = vec![0];
         for level in &self.0 {

@@ -11,10 +11,15 @@ use crate::TypeId;
 /// The most operators, and the most parentheses, since all walks recurse.
 const OPERATORS_MAX: usize = 250;
 
+/// A parsed `ltxtquery`.
 pub enum Search<'a> {
+    /// A word that some label must match.
     Word(Word<'a>),
+    /// `!query`
     Not(Box<Self>),
+    /// `query & query`
     And(Box<[Self; 2]>),
+    /// `query | query`
     Or(Box<[Self; 2]>),
 }
 
@@ -24,6 +29,7 @@ fn skip(scanner: &mut Scanner<'_>, sign: char) -> bool {
 }
 
 impl<'a> Search<'a> {
+    /// Parses the text of an `ltxtquery`.
     pub fn parse(text: &'a str) -> Result<Self> {
         if text.matches(['!', '&', '|']).count().max(text.matches('(').count()) > OPERATORS_MAX {
             let message = format!("an ltxtquery can have at most {OPERATORS_MAX} operators");
@@ -61,6 +67,7 @@ impl<'a> Search<'a> {
         if skip(scanner, ')') { Ok(inner) } else { Err(scanner.error()) }
     }
 
+    /// Whether the query matches a path of these labels.
     pub fn matches(&self, labels: &[&str], meter: &Meter) -> Result<bool> {
         Ok(match self {
             Self::Word(word) => {

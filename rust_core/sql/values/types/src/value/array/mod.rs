@@ -176,6 +176,7 @@ fn too_many() -> Error {
     Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_routine("ArrayGetNItemsSafe")
 }
 
+/// The error of an array with too many dimensions.
 pub fn too_deep(dimensions: usize) -> Error {
     let message = format!(
         "number of array dimensions ({dimensions}) exceeds the maximum allowed ({DIMENSIONS_MAX})"
