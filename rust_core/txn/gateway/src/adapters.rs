@@ -4,7 +4,6 @@ use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Set, Term, Timestamp};
 use phantom_groups::features::FEATURES;
 use phantom_groups::frame::Section;
 use phantom_groups::{Replication, Routes};
-use phantom_leader::Replica;
 
 use crate::cluster::Cluster;
 use crate::gateway::{self, SILENCE_NS};
