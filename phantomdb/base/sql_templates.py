@@ -11,9 +11,10 @@ A value that occurs twice is two parameters. `Template(text)` makes a fragment o
 """
 
 import math
-from collections.abc import Iterable, Sequence
-from functools import lru_cache
+from collections.abc import Callable, Iterable, Sequence
+from functools import lru_cache, wraps
 from string.templatelib import Interpolation, Template
+from typing import cast
 
 from phantomdb.base.quoting import quote_identifier, quote_literal
 
@@ -42,6 +43,23 @@ def render_text(template: Template) -> str:
     if parameters:
         raise TypeError(f"this statement can have no parameters: {text}")
     return text
+
+
+def cached_text[**P](build: Callable[P, Template]) -> Callable[P, str]:
+    """Make a function return the text of its template, and render that once for all equal calls.
+
+    This is for hot paths. The template has `$1` for each parameter, and the caller passes them.
+    """
+
+    def rendered(*args: P.args, **kwargs: P.kwargs) -> str:
+        return render_text(build(*args, **kwargs))
+
+    return wraps(build)(cast("Callable[P, str]", lru_cache(_CACHED_TEXTS_MAX)(rendered)))
+
+
+def placeholders(first: int, count: int) -> Template:
+    """Return a list of consecutive parameters for `cached_text`, such as `$3, $4`."""
+    return Template(", ".join(f"${number}" for number in range(first, first + count)))
 
 
 def join(separator: str, fragments: Iterable[Template]) -> Template:

@@ -66,7 +66,7 @@ RespEvent = RespOpened | RespCommands | RespEnded | RespClosed | RespBindings
 
 
 def _bindings(number: int, tables: list[tuple[Any, ...]]) -> RespBindings:
-    fields: list[tuple[Any, ...]] = [(*table[:-1], tuple(table[-1])) for table in tables]
+    fields: list[tuple[Any, ...]] = [(*row[:-1], tuple(map(tuple, row[-1]))) for row in tables]
     return RespBindings(number, tuple(Binding(*it) for it in fields))
 
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 import trio
 
+from phantomdb.base.periodic import every
 from phantomdb.control.cluster.trends import Trends
 from phantomdb.core import Node
 from phantomdb.core.distributions import Distributions
@@ -63,11 +64,14 @@ class _Counters:
 async def record(node: Node, health: Health, trends: Trends) -> None:
     """Measure the figures until cancelled."""
     before = _Counters(trio.current_time(), node.stats(), node.distributions())
-    while True:
-        await trio.sleep(INTERVAL_S)
+
+    def measure() -> None:
+        nonlocal before
         after = _Counters(trio.current_time(), node.stats(), node.distributions())
         trends.add(_of_counters(before, after) | _of_cluster(health.cluster()))
         before = after
+
+    await every("measure the console's figures", INTERVAL_S, measure, sleeps_first=True)
 
 
 def _of_counters(before: _Counters, after: _Counters) -> dict[str, float | None]:

@@ -10,7 +10,7 @@ from typing import Any
 import trio
 
 from phantomdb.base.groups import ROWS_GROUP
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import render_text
 from phantomdb.control.cluster.availability.roster import AWAY
 from phantomdb.control.cluster.trends import SPANS
 from phantomdb.server.admin.engine_metrics import LEVELS
@@ -68,16 +68,16 @@ class Page:
             yield from advisor.of_cluster()
             for name, (_, find) in _STATUS.items():
                 yield from find(advisor, status[name]) if status[name] else ()
-            yield from advisor.of_subscriptions(sources.subscriptions)
-            yield from advisor.of_slots(sources.slots)
-            yield from advisor.of_cache(sources.cache_stats)
+            yield from advisor.of_subscriptions(sources.visit.subscriptions)
+            yield from advisor.of_slots(sources.visit.slots)
+            yield from advisor.of_cache(sources.visit.cache_stats)
             yield from status.get("problems", ())
 
         return status | {
             "title": status.get("title", self.title),
             "refresh_s": self.refresh_s,
             "pages": {name: page.title for name, page in PAGES.items() if not page.parent},
-            "page": self.parent or sources.page,
+            "page": self.parent or sources.visit.page,
             "now": sources.node.now(),
             "role": sources.role,
             "cluster": cluster,
@@ -104,15 +104,15 @@ async def _overview(sources: Sources, advisor: Advisor) -> Json:
     }
     found = await gather(reads)
     problems = [*advisor.of_activity(found["activity"]["sessions"] if found["activity"] else [])]
-    problems += advisor.of_backups(sources.backup_ages_s)
+    problems += advisor.of_backups(sources.visit.backup_ages_s)
     for database, sagas in (await _STUCK_SAGAS.attempt(sources) or {}).items():
         problems += advisor.of_sagas(sagas, database)
     return _shares(sources) | {
         "decisions": found["decisions"],
         "problems": problems,
-        "charts": charts.overview(sources.samples()),
-        "stats": sources.stats,
-        "job": sources.job(),
+        "charts": charts.overview(sources.visit.samples),
+        "stats": sources.visit.stats,
+        "job": sources.visit.job,
     }
 
 
@@ -130,7 +130,7 @@ async def _trends(sources: Sources) -> Json:
     blocks = [it for it in blocks if chosen in ("", it["node"])]
 
     now_s, drawn = sources.node.now().timestamp(), []
-    for name, figure in FIGURES[sources.page].items() if blocks else ():
+    for name, figure in FIGURES[sources.visit.page].items() if blocks else ():
         drawn.append(history.chart(name, figure, blocks, SPANS[span], now_s))
         await trio.lowlevel.checkpoint()  # This process also serves Redis and search.
     return {"trends": found and drawn, "span": span, "spans": SPANS, "names": names, "node": chosen}
@@ -146,7 +146,7 @@ async def _history(sources: Sources, _: Advisor) -> Json:
 
 
 async def _storage(sources: Sources, _: Advisor) -> Json:
-    stats = sources.stats
+    stats = sources.visit.stats
     levels = [
         {"level": level, "files": files, "size_bytes": stats[f"level_bytes_{level}"]}
         for level in range(LEVELS)
@@ -162,8 +162,8 @@ async def _replication(sources: Sources, _: Advisor) -> Json:
     groups = sorted(sources.cluster["groups"], key=urgency, reverse=True)
     return await _trends(sources) | {
         "groups": groups,
-        "subscriptions": sources.subscriptions,
-        "slots": sources.slots,
+        "subscriptions": sources.visit.subscriptions,
+        "slots": sources.visit.slots,
     }
 
 
@@ -175,7 +175,7 @@ async def _shards(sources: Sources, _: Advisor) -> Json:
         if it.column
     }
     is_up = {it["name"]: it["state"] not in AWAY for it in sources.cluster["members"]}
-    job, parts = sources.job(), shard_map.paged(sources.groups(), len(is_up))
+    job, parts = sources.visit.job, shard_map.paged(sources.groups(), len(is_up))
     moves = job["moves"] if job and job["state"] == "running" else []
     numbers = {str(at): at for at in range(1, len(parts) + 1)}
     part = numbers.get(sources.parameters.get("part", ""), 1)
@@ -227,7 +227,7 @@ async def _sessions(sources: Sources, advisor: Advisor) -> Json:
     sessions = found["activity"] and found["activity"]["sessions"]
     return found | {
         "sessions": sessions,
-        "may_cancel": sources.may_cancel,
+        "may_cancel": sources.visit.may_cancel,
         "problems": advisor.of_activity(sessions or []),
     }
 
@@ -237,18 +237,19 @@ async def _balancing(sources: Sources, _: Advisor) -> Json:
         "plan": partial(sources.route, "/v1/scale/plan"),
         "decisions": partial(sources.route, "/v1/decisions"),
     }
-    return await gather(reads) | {"job": sources.job(), "groups": sources.cluster["groups"]}
+    return await gather(reads) | {"job": sources.visit.job, "groups": sources.cluster["groups"]}
 
 
 async def _sagas(sources: Sources, advisor: Advisor) -> Json:
     choice, sagas = await _in_database(sources, queries.sagas)
-    role = quote_identifier(sources.role)
-    grant = f"GRANT USAGE ON SCHEMA phantom_saga TO {role}; "
-    grant += f"GRANT SELECT ON phantom_saga.saga TO {role}"
+    grant = render_text(
+        t"GRANT USAGE ON SCHEMA phantom_saga TO {sources.role:i}; "
+        t"GRANT SELECT ON phantom_saga.saga TO {sources.role:i}"
+    )
     return choice | {
         "sagas": sagas,
         "grant": advisor.psql(grant, choice["database"]),
-        "problems": advisor.of_sagas(sagas["open"] if sagas else [], choice["database"]),
+        "problems": advisor.of_sagas(sagas.open if sagas else [], choice["database"]),
     }
 
 
@@ -256,11 +257,14 @@ async def _search(sources: Sources, advisor: Advisor) -> Json:
     reads = {"indexes": surfaces.indexes, "cache": surfaces.cache}
     found = await gather({name: partial(read, sources) for name, read in reads.items()})
     problems = advisor.of_indexes(found["indexes"] or [])
-    return found | {"counts": sources.cache_stats, "problems": problems}
+    return found | {"counts": sources.visit.cache_stats, "problems": problems}
 
 
 async def _backups(sources: Sources, advisor: Advisor) -> Json:
-    return {"ages_s": sources.backup_ages_s, "problems": advisor.of_backups(sources.backup_ages_s)}
+    return {
+        "ages_s": sources.visit.backup_ages_s,
+        "problems": advisor.of_backups(sources.visit.backup_ages_s),
+    }
 
 
 #: By their paths below `/ui`. Pages that scan tables refresh less often.
@@ -285,5 +289,5 @@ PAGES = {
 
 async def render(sources: Sources) -> bytes:
     """Return the page that was requested."""
-    page = PAGES[sources.page]
+    page = PAGES[sources.visit.page]
     return rendering.render(page.template, await page.values(sources))

@@ -15,7 +15,7 @@ _ARITHMETIC = ("+", "-", "*", "/", "%")
 _INDETERMINATE, _AMBIGUOUS, _UNDEFINED, _UNGROUPED = "42P18", "42725", "42883", "42803"
 
 
-class Template:
+class NormalizedStatement:
     """A statement's text as tokens, each with the blanks before it."""
 
     def __init__(self, text: str) -> None:

@@ -226,7 +226,7 @@ class Advisor:
                 steps = [("Check the other cluster", other)]
                 yield Problem("warning", f"The link {name} {how}", link["reason"], steps)
 
-    def of_subscriptions(self, subscriptions: Sequence[Json]) -> Iterator[Problem]:
+    def of_subscriptions(self, subscriptions: Sequence[Mapping[str, Any]]) -> Iterator[Problem]:
         """Yield the subscriptions that have stopped by themselves."""
         detail = "Its source keeps all changes meanwhile, which fills the disk there."
         query = "SELECT subname, error FROM phantom_subscription_status"
@@ -238,7 +238,7 @@ class Advisor:
             elif it["state"] == "retrying":
                 yield Problem("warning", title, detail, steps)
 
-    def of_slots(self, slots: Sequence[Json]) -> Iterator[Problem]:
+    def of_slots(self, slots: Sequence[Mapping[str, Any]]) -> Iterator[Problem]:
         """Yield a stopped decoder, and the slots that are lost or have used half of their room."""
         if problem := self._cluster.get("decoder_problem"):
             detail = f"No slot gets new changes: {problem}. The primary's log has the cause."

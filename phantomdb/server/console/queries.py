@@ -3,6 +3,7 @@
 Each list has at most `ROWS_MAX` rows. Columns are cast, because users can alter these tables.
 """
 
+from dataclasses import dataclass, field
 from functools import partial
 
 from phantomdb.server.console.sources import Json, Sources
@@ -16,14 +17,13 @@ _DATABASES_SEARCHED = 20
 _DATABASES = """
     SELECT datname::text AS name FROM pg_database
     WHERE datallowconn AND has_database_privilege(oid, 'CONNECT') ORDER BY 1 LIMIT $1"""
-_TABLES = """
+_TABLES = t"""
     SELECT c.oid::int8, nspname::text AS schema, relname::text AS name, reltuples::float8 AS rows,
            pg_total_relation_size(c.oid) AS size_bytes, pg_get_userbyid(relowner)::text AS owner,
            count(*) OVER () AS total
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
     WHERE relkind = 'r' AND nspname <> 'information_schema' AND left(nspname, 3) <> 'pg_'
-    ORDER BY size_bytes DESC, 2, 3 LIMIT $1"""
-_TABLE = f"SELECT * FROM ({_TABLES.replace('LIMIT $1', '')}) t WHERE oid::text = $1"
+    ORDER BY size_bytes DESC, 2, 3"""
 _COLUMNS = """
     SELECT attname::text AS name, format_type(atttypid, atttypmod) AS type,
            attnotnull AS is_required, pg_get_expr(adbin, adrelid) AS default
@@ -48,14 +48,25 @@ _SAGA_RIGHTS = """
 _SAGA_COUNTS = """
     SELECT name::text, state::text, count(*) FROM phantom_saga.saga
     GROUP BY 1, 2 ORDER BY 1, 2 LIMIT $1"""
-_SAGAS = f"""
+_SAGAS = t"""
     SELECT id::text, name::text, version::int, key::text, state::text, position::int,
-           failures::int, worker::text, left(error::text, {_TEXT_MAX}) AS error,
+           failures::int, worker::text, left(error::text, {_TEXT_MAX:l}) AS error,
            extract(epoch FROM now() - started_at)::float8 AS age_s,
            extract(epoch FROM now() - wake_at)::float8 AS overdue_s
-    FROM phantom_saga.saga WHERE state NOT IN ('done', 'compensated')
-    ORDER BY state <> 'stuck', started_at LIMIT $1"""
-_STUCK_SAGAS = _SAGAS.replace("NOT IN ('done', 'compensated')", "= 'stuck'")
+    FROM phantom_saga.saga"""
+_OPEN_SAGAS = t"""{_SAGAS:q} WHERE state NOT IN ('done', 'compensated')
+    ORDER BY state <> 'stuck', started_at LIMIT {ROWS_MAX}"""
+_STUCK_SAGAS = t"{_SAGAS:q} WHERE state = 'stuck' ORDER BY started_at LIMIT {ROWS_MAX}"
+
+
+@dataclass(slots=True)
+class SagaSummary:
+    """The sagas of one database."""
+
+    may_read: bool = True
+    #: By name and state.
+    counts: dict[str, dict[str, int]] = field(default_factory=dict)
+    open: list[Json] = field(default_factory=list)
 
 
 async def databases(sources: Sources) -> list[str]:
@@ -65,7 +76,7 @@ async def databases(sources: Sources) -> list[str]:
 
 async def tables(sources: Sources, database: str) -> list[Json]:
     """Return a database's largest tables. `placed` is `None` for a local one."""
-    rows = await sources.rows(_TABLES, ROWS_MAX, database=database)
+    rows = await sources.rows(t"{_TABLES:q} LIMIT {ROWS_MAX}", database=database)
     placed = {it.oid: it for it in await sources.placed_tables()}
     return [row | {"placed": placed.get(row["oid"])} for row in rows]
 
@@ -73,7 +84,8 @@ async def tables(sources: Sources, database: str) -> list[Json]:
 async def table(sources: Sources, database: str) -> Json | None:
     """Return the table whose OID is the parameter `oid`, with its columns, indexes and shards."""
     read = partial(sources.rows, database=database)
-    for found in await read(_TABLE, sources.parameters.get("oid", "")):
+    wanted = sources.parameters.get("oid", "")
+    for found in await read(t"SELECT * FROM ({_TABLES:q}) t WHERE oid::text = {wanted}"):
         oid, groups = found["oid"], {it.id: it for it in sources.groups()}
         placed = next((it for it in await sources.placed_tables() if it.oid == oid), None)
         shards = await read(_SHARDS, oid) if placed and placed.column else []
@@ -90,16 +102,16 @@ async def locks(sources: Sources) -> list[Json]:
     return await sources.rows(_LOCKS, ROWS_MAX)
 
 
-async def sagas(sources: Sources, database: str) -> Json:
-    """Return the counts of sagas by name and state, and the unfinished ones."""
-    found: Json = {"may_read": True, "counts": {}, "open": []}
+async def sagas(sources: Sources, database: str) -> SagaSummary:
+    """Return the counts of sagas, and the unfinished ones."""
+    summary = SagaSummary()
     for rights in await sources.rows(_SAGA_RIGHTS, database=database):
         if not rights["may_read"]:
-            return found | rights
+            return SagaSummary(may_read=False)
         for row in await sources.rows(_SAGA_COUNTS, ROWS_MAX, database=database):
-            found["counts"].setdefault(row["name"], {})[row["state"]] = row["count"]
-        found["open"] = await sources.rows(_SAGAS, ROWS_MAX, database=database)
-    return found
+            summary.counts.setdefault(row["name"], {})[row["state"]] = row["count"]
+        summary.open = await sources.rows(_OPEN_SAGAS, database=database)
+    return summary
 
 
 async def stuck_sagas(sources: Sources) -> dict[str, list[Json]]:
@@ -107,5 +119,5 @@ async def stuck_sagas(sources: Sources) -> dict[str, list[Json]]:
     found = {}
     for database in (await databases(sources))[:_DATABASES_SEARCHED]:
         if any(it["may_read"] for it in await sources.rows(_SAGA_RIGHTS, database=database)):
-            found[database] = await sources.rows(_STUCK_SAGAS, ROWS_MAX, database=database)
+            found[database] = await sources.rows(_STUCK_SAGAS, database=database)
     return found

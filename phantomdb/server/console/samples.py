@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 import trio
 
+from phantomdb.base.periodic import every
 from phantomdb.core import Node
 from phantomdb.core.distributions import Distributions, Histogram
 
@@ -66,8 +67,11 @@ class Samples:
     async def run(self, node: Node) -> None:
         """Sample until cancelled."""
         before, before_s = node.distributions(), trio.current_time()
-        while True:
-            await trio.sleep(INTERVAL_S)
+
+        def take_sample() -> None:
+            nonlocal before, before_s
             after, now_s = node.distributions(), trio.current_time()
             self.recent.append(between(before, after, now_s, now_s - before_s))
             before, before_s = after, now_s
+
+        await every("sample statements", INTERVAL_S, take_sample, sleeps_first=True)

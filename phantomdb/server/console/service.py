@@ -12,7 +12,7 @@ with the first request, so that a node starts without it.
 import json
 import logging
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import astuple, dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 
 import trio
@@ -41,7 +41,7 @@ from phantomdb.server.admin.reported import ReportedCopy
 from phantomdb.server.admin.sessions import CANCEL
 from phantomdb.server.console import figures
 from phantomdb.server.console.samples import Samples
-from phantomdb.server.console.sources import NEEDS_QUORUM
+from phantomdb.server.console.sources import NEEDS_QUORUM, Visit
 lazy from phantomdb.server.console import rendering
 
 logger = logging.getLogger("phantomdb.console.service")
@@ -88,7 +88,7 @@ class NodeFacts:
     refresh_stats: Callable[[], Awaitable[None]]
     #: Returns the counts of the Redis listener; none if the node has no such listener.
     cache_stats: Callable[[], dict[str, int]]
-    #: Renders a page in the serving process, given the result of `_describe`, and `_route`.
+    #: Renders a page in the serving process, given the fields of a `Visit`, and `_route`.
     render: Callable[
         [Mapping[str, object], Callable[[str, str], Awaitable[bytes]]], Awaitable[bytes]
     ]
@@ -150,7 +150,7 @@ class Console:
             raise NotAllowed(f'role "{caller.role}" is not a member of {wanted}', hint=hint)
         await self._facts.refresh_stats()
         call = Call(request, caller, services)
-        visit = _describe(name, call, self._facts, self._samples)
+        visit = asdict(_describe(name, call, self._facts, self._samples))
         return Response(200, await self._facts.render(visit, partial(_route, call)), _HTML)
 
 
@@ -167,37 +167,36 @@ def _from_own_page(request: HttpRequest) -> HttpRequest:
     return replace(request, headers=[it for it in request.headers if it[0] != "origin"])
 
 
-def _describe(page: str, call: Call, facts: NodeFacts, samples: Samples) -> dict[str, object]:
-    """Return what `Sources` needs to know of the request and the cluster, as plain values."""
+def _describe(page: str, call: Call, facts: NodeFacts, samples: Samples) -> Visit:
     survey = call.services.rebalancing.survey
     job, placements = survey.store.state.job, survey.store.placements
     name_of = survey.membership.nodes.name_of
     cluster = bytes(patroni.cluster(facts.health).body)
     reported = facts.reported.now()
-    return {
-        "page": page,
-        "role": call.caller.role,
-        "is_trusted": call.caller.login == "trust",
-        "is_superuser": call.caller.is_superuser,
-        "may_cancel": call.caller.power >= ROUTES[CANCEL][0],
-        "query": call.request.query,
-        "cluster": cluster,
-        "has_quorum": _has_quorum(survey),
-        "job": display.describe_job(survey, job) if job else None,
-        "placed": {
+    return Visit(
+        page=page,
+        query=call.request.query,
+        role=call.caller.role,
+        is_trusted=call.caller.login == "trust",
+        is_superuser=call.caller.is_superuser,
+        may_cancel=call.caller.power >= ROUTES[CANCEL][0],
+        has_quorum=_has_quorum(survey),
+        cluster=cluster,
+        placements={
             group: (
                 placements[group].family if group in placements else SYSTEM_GROUP,
                 [name_of(node) for node in survey.holders(group)],
             )
-            for group in (it["id"] for it in json.loads(cluster)["groups"])
+            for group in (described["id"] for described in json.loads(cluster)["groups"])
         },
-        "samples": [astuple(it) for it in samples.recent] if not page else [],
-        "backup_ages_s": reported.backup_ages_s if reported else None,
-        "subscriptions": reported.subscriptions if reported else [],
-        "slots": reported.slots if reported else [],
-        "stats": call.services.node.stats(),
-        "cache_stats": facts.cache_stats(),
-    }
+        job=display.describe_job(survey, job) if job else None,
+        samples=[] if page else list(samples.recent),
+        backup_ages_s=reported.backup_ages_s if reported else None,
+        subscriptions=reported.subscriptions if reported else [],
+        slots=reported.slots if reported else [],
+        stats=call.services.node.stats(),
+        cache_stats=facts.cache_stats(),
+    )
 
 
 async def _route(call: Call, path: str, query: str) -> bytes:

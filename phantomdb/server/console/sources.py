@@ -9,9 +9,11 @@ import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache, partial
-from typing import Any, cast
+from string.templatelib import Template
+from typing import Any
 from urllib.parse import parse_qsl
 
+import msgspec
 import trio
 
 from phantomdb.base.errors import NoLeader, PhantomError
@@ -30,8 +32,8 @@ FACT_S = 3.0
 FIRST_DATABASE = "postgres"
 NEEDS_QUORUM = "this needs a majority of the nodes"
 APPLICATION = "phantomdb console"
-_NAME = f"SET application_name = '{APPLICATION}'"
-_PATH = "SET search_path = pg_catalog"
+_NAME = t"SET application_name = {APPLICATION:l}"
+_PATH = t"SET search_path = pg_catalog"
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +55,35 @@ class PlacedTable:
     name: str
     column: str | None
     groups: Sequence[int]
+
+
+@dataclass(frozen=True, slots=True)
+class Visit:
+    """A request for a page, with the facts that the control plane sends along."""
+
+    page: str
+    query: str
+    role: str
+    #: Whether the caller has needed no login.
+    is_trusted: bool
+    is_superuser: bool
+    may_cancel: bool
+    has_quorum: bool
+    #: The body of `/cluster`.
+    cluster: bytes
+    #: By group: its family, and the names of the nodes that have copies.
+    placements: dict[int, tuple[int, list[str]]]
+    #: The running or last job as this node last read it, which needs no quorum.
+    job: Json | None
+    #: The node's recent samples, for the overview only.
+    samples: list[Sample]
+    #: The age of the newest backup of each kind; `None` until the node has read the reports.
+    backup_ages_s: Mapping[str, float] | None
+    subscriptions: Sequence[Mapping[str, Any]]
+    slots: Sequence[Mapping[str, Any]]
+    stats: dict[str, int]
+    #: The counts of the Redis listener; none if the node has no such listener.
+    cache_stats: dict[str, int]
 
 
 async def attempt[T](read: Callable[[], Awaitable[T]]) -> T | Missing:
@@ -107,28 +138,18 @@ class Sources:
         topology: Topology,
         route: Callable[[str, str], Awaitable[bytes]],
     ) -> None:
-        """`visit` and `route` come from `service`, in the control plane."""
-        self._visit = visit
+        """`visit` has the fields of a `Visit`. It and `route` come from the control plane."""
+        self.visit = msgspec.convert(visit, Visit)
         self._route = route
         self.node = node
         self.topology = topology
-        self.page: str = visit["page"]
-        self.role: str = visit["role"]
-        self.may_cancel: bool = visit["may_cancel"]
-        self.parameters = dict(parse_qsl(visit["query"]))
-        #: The body of `/cluster`.
-        self.cluster: Json = json.loads(visit["cluster"])
-        #: The counts of the Redis listener; none if the node has no such listener.
-        self.cache_stats: dict[str, int] = visit["cache_stats"]
-        self.stats: dict[str, int] = visit["stats"]
-        #: The age of the newest backup of each kind; `None` until the node has read the reports.
-        self.backup_ages_s: dict[str, float] | None = visit["backup_ages_s"]
-        self.subscriptions: list[Json] = visit["subscriptions"]
-        self.slots: list[Json] = visit["slots"]
+        self.role = self.visit.role
+        self.parameters = dict(parse_qsl(self.visit.query))
+        self.cluster: Json = json.loads(self.visit.cluster)
 
     def require_quorum(self) -> None:
         """Raise `NoLeader` at once, instead of waiting for the system group or the catalog."""
-        if not self._visit["has_quorum"]:
+        if not self.visit.has_quorum:
             raise NoLeader(NEEDS_QUORUM)
 
     async def route(self, path: str, query: str = "") -> Any:
@@ -136,32 +157,28 @@ class Sources:
         return json.loads(await self._route(path, query))
 
     async def rows(
-        self, text: str, *parameters: Parameter, database: str = "", has_default_path: bool = False
+        self,
+        query: str | Template,
+        *parameters: Parameter,
+        database: str = "",
+        has_default_path: bool = False,
     ) -> list[Json]:
         """Return the rows of a query, each by column name."""
         self.require_quorum()
-        role = "" if self._visit["is_trusted"] else self.role
-        if not self._visit["is_superuser"]:
+        role = "" if self.visit.is_trusted else self.role
+        if not self.visit.is_superuser:
             await require_connect(self.node, role, database)
         with await self.node.connect(role, FACT_S, database=database) as session:
-            await session.execute_many([(_NAME, ())] + [(_PATH, ())] * (not has_default_path))
-            result = await session.execute(text, *parameters)
+            await session.execute_many([_NAME] if has_default_path else [_NAME, _PATH])
+            result = await session.execute(query, *parameters)
         return [dict(zip(result.columns, row, strict=True)) for row in result.rows]
-
-    def job(self) -> Json | None:
-        """Return the running or last job as this node last read it, which needs no quorum."""
-        return cast("Json | None", self._visit["job"])
-
-    def samples(self) -> list[Sample]:
-        """Return the node's recent samples."""
-        return [Sample(*it) for it in self._visit["samples"]]
 
     def groups(self) -> Sequence[Group]:
         """Return all groups, with their leaders and the nodes that have copies."""
-        placed = self._visit["placed"]
+        leaders = {group["id"]: group["leader"] for group in self.cluster["groups"]}
         return [
-            Group(it["id"], placed[it["id"]][0], it["leader"], placed[it["id"]][1])
-            for it in self.cluster["groups"]
+            Group(number, family, leaders[number], holders)
+            for number, (family, holders) in self.visit.placements.items()
         ]
 
     async def placed_tables(self) -> list[PlacedTable]:

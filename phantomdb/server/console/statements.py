@@ -1,9 +1,12 @@
 """The facts about statements: their counters in the whole cluster, and their plans."""
 
 import re
+from string.templatelib import Template
 
 from phantomdb.base.errors import PhantomError, Refused
-from phantomdb.server.console.parameters import Template
+from phantomdb.base.retries import retrying
+from phantomdb.base.sql_templates import render_text
+from phantomdb.server.console.parameters import NormalizedStatement
 from phantomdb.server.console.queries import ROWS_MAX
 from phantomdb.server.console.sources import Json, Sources
 
@@ -15,14 +18,13 @@ ORDERS = {
     "read": ("Rows read", "rows_read"),
     "errors": ("Errors", "errors"),
 }
-_STATEMENTS = """
+_STATEMENTS = t"""
     SELECT queryid, userid::int8, dbid::int8, pg_get_userbyid(userid)::text AS role,
            (SELECT datname::text FROM pg_database WHERE oid = dbid) AS database, query AS text,
            calls, errors, rows, rows_read, total_exec_time / 1000 AS total_s,
            mean_exec_time / 1000 AS mean_s, min_exec_time / 1000 AS min_s,
            max_exec_time / 1000 AS max_s, sum(total_exec_time / 1000) OVER () AS all_s
     FROM pg_stat_statements"""
-_ONE = f"SELECT * FROM ({_STATEMENTS}) s WHERE concat_ws('.', dbid, userid, queryid) = $1"
 _HAS_PLAN = re.compile(r"[( ]*(select|insert|update|delete|with|values|table)\b", re.IGNORECASE)
 #: The most guesses about a statement's parameters.
 _GUESSES_MAX = 20
@@ -32,12 +34,14 @@ _CUT_TEXT_BYTES_MIN = 3_996
 
 async def listed(sources: Sources, order: str) -> list[Json]:
     """Return the first statements in one of `ORDERS`."""
-    return await sources.rows(f"{_STATEMENTS} ORDER BY {ORDERS[order][1]} DESC LIMIT $1", ROWS_MAX)
+    _, column = ORDERS[order]
+    return await sources.rows(t"{_STATEMENTS:q} ORDER BY {column:i} DESC LIMIT {ROWS_MAX}")
 
 
 async def one(sources: Sources, key: str) -> Json | None:
     """Return the statement with the key `database.role.queryid`."""
-    return next(iter(await sources.rows(_ONE, key)), None)
+    query = t"SELECT * FROM ({_STATEMENTS:q}) s WHERE concat_ws('.', dbid, userid, queryid) = {key}"
+    return next(iter(await sources.rows(query)), None)
 
 
 async def plan(sources: Sources, statement: Json) -> list[str]:
@@ -49,17 +53,16 @@ async def plan(sources: Sources, statement: Json) -> list[str]:
     if len(statement["text"].encode()) >= _CUT_TEXT_BYTES_MIN:
         # Its beginning may be valid SQL with another plan.
         raise Refused("its text is too long to be kept whole")
-    template, guesses = Template(statement["text"]), 0
-    while True:
+    guess = NormalizedStatement(statement["text"])
+
+    def has_next_guess(error: PhantomError) -> bool:
+        return guess.adapt(error.sqlstate, error.message)
+
+    async for attempt in retrying(has_next_guess, attempts=1 + _GUESSES_MAX, pause_s=0):
         # The options are explicit, so that the user's text cannot add any.
-        text, nulls = f"EXPLAIN (ANALYZE false) {template.text}", [None] * template.count
-        try:
+        text = render_text(t"EXPLAIN (ANALYZE false) {Template(guess.text):q}")
+        with attempt:
             rows = await sources.rows(
-                text, *nulls, database=statement["database"], has_default_path=True
+                text, *[None] * guess.count, database=statement["database"], has_default_path=True
             )
-        except PhantomError as error:
-            guesses += 1
-            if guesses > _GUESSES_MAX or not template.adapt(error.sqlstate, error.message):
-                raise
-        else:
-            return [line for row in rows for line in row.values()]
+    return [line for row in rows for line in row.values()]

@@ -30,7 +30,7 @@ REFRESH_S = 10.0
 
 
 class Maintenance:
-    """Each `async` method is one round of a task that the service repeats."""
+    """The rounds of the tasks that the service repeats."""
 
     def __init__(self, resp: Resp, pool: Pool, store: Store, peers: Peers) -> None:
         self._resp = resp
@@ -53,11 +53,6 @@ class Maintenance:
         self._apply()
         await self._store.tables.read_shards()
 
-    async def refresh(self) -> None:
-        """Read the settings again."""
-        await trio.sleep(REFRESH_S)
-        await self.load()
-
     async def change(self, values: dict[str, str]) -> None:
         """Store settings, and apply them on all nodes."""
         await self.settings.write(values)
@@ -65,7 +60,7 @@ class Maintenance:
         pairs = self.settings.values.items()
         await self._peers.ask("settings", [part.encode() for pair in pairs for part in pair])
 
-    async def report(self) -> None:
+    def report(self) -> None:
         """Send the bytes written since the last report, and whether writes are refused."""
         written_bytes = self._store.counts.bytes_written + self._resp.counters()["bytes_written"]
         new_bytes, self._reported_bytes = written_bytes - self._reported_bytes, written_bytes
@@ -73,7 +68,6 @@ class Maintenance:
         self._peers.notify(
             "report", [new_bytes, int(self._peers.is_first()), int(self._store.is_full)]
         )
-        await self._wait(LIMITED_S)
 
     async def evict(self) -> None:
         """Enforce the limit, if that is this node's job."""
@@ -82,27 +76,32 @@ class Maintenance:
             self._configure(is_full=is_full)
         else:
             self._evictor.invalidate()
-        await self._wait(FULL_S if self._store.is_full else LIMITED_S)
 
     async def sweep_keys(self) -> None:
         """Delete expired keys, if that is this node's job."""
-        await trio.sleep(SWEEP_S)
         for number in await self._swept():
             is_awaited = "expired" in self._store.published_events
             await self._sweeper.sweep_keys(number, is_awaited=is_awaited)
 
     async def sweep_items(self) -> None:
         """Delete orphaned items, if that is this node's job."""
-        await trio.sleep(SWEEP_S)
         for number in await self._swept():
             await self._sweeper.sweep_items(number)
 
     async def _swept(self) -> list[int]:
         return await self._store.tables.databases() if self._peers.is_first() else []
 
-    async def _wait(self, limited_s: float) -> None:
-        with trio.move_on_after(limited_s if self.settings.limit.size_bytes else UNLIMITED_S):
-            await self._changed.wait()
+    def report_interval_s(self) -> float:
+        """Return the pause before the next `report`."""
+        return LIMITED_S if self.settings.limit.size_bytes else UNLIMITED_S
+
+    def eviction_interval_s(self) -> float:
+        """Return the pause before the next `evict`."""
+        return FULL_S if self._store.is_full else self.report_interval_s()
+
+    async def wait_for_change(self) -> None:
+        """Return once the settings have been applied again."""
+        await self._changed.wait()
 
     def _tracks_uses(self) -> bool:
         return self.settings.values["maxmemory-policy"].endswith(("lru", "lfu"))

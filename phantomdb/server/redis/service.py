@@ -9,6 +9,8 @@ from functools import partial
 import trio
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.periodic import RETRY_S, every
+from phantomdb.base.troubles import Troubles
 from phantomdb.base.world import Random
 from phantomdb.core import Node
 from phantomdb.core.remote import SharedCommands
@@ -29,7 +31,7 @@ from phantomdb.server.redis.clients.shared import SharedClient, shared_commands
 from phantomdb.server.redis.clients.state import Client, Server
 from phantomdb.server.redis.commands import execute
 from phantomdb.server.redis.commands.table import Args
-from phantomdb.server.redis.maintenance import REFRESH_S, Maintenance
+from phantomdb.server.redis.maintenance import REFRESH_S, SWEEP_S, Maintenance
 from phantomdb.server.redis.peers import Peers
 from phantomdb.server.redis.replies import ReplyError, encode, encode_scalar
 from phantomdb.server.redis.scripts import evaluation
@@ -48,8 +50,6 @@ from phantomdb.server.redis.tracking.invalidator import Invalidator
 
 logger = logging.getLogger("phantomdb.caching.service")
 
-#: The pause after a background task has failed.
-RETRY_S = 1.0
 #: The interval at which the roles of open connections are read again.
 ROLES_S = 1.0
 #: The interval at which a node announces its address, and looks for a new primary.
@@ -114,21 +114,26 @@ class CacheService:
 
     async def run(self, task_status: trio.TaskStatus[None]) -> None:
         """Run until cancelled. Has started after one attempt to create and read the settings."""
-        maintenance = self._server.maintenance
+        server, maintenance = self._server, self._server.maintenance
         async with trio.open_nursery() as self._nursery:
-            self._server.runner.start(self._nursery)
-            await _has_run("read the cache's settings", maintenance.load)
-            for what, step in (
-                ("read the cache's settings", maintenance.refresh),
-                ("report the cache's writes", maintenance.report),
-                ("evict keys", maintenance.evict),
-                ("delete expired keys", maintenance.sweep_keys),
-                ("delete orphaned items", maintenance.sweep_items),
-                ("read the roles of Redis clients", self._refresh_roles),
-                ("invalidate tracked keys", self._server.invalidator.poll),
-                ("announce the Redis listener", self._announce),
+            server.runner.start(self._nursery)
+            with Troubles(logger).logged("read the cache's settings"):
+                await maintenance.load()
+
+            for what, interval_s, step in (
+                ("read the cache's settings", REFRESH_S, maintenance.load),
+                ("delete expired keys", SWEEP_S, maintenance.sweep_keys),
+                ("delete orphaned items", SWEEP_S, maintenance.sweep_items),
+                ("read the roles of Redis clients", ROLES_S, self._refresh_roles),
             ):
-                self._nursery.start_soon(self._repeat, what, step)
+                self._repeat(what, interval_s, step, sleeps_first=True)
+            on_change = partial(self._repeat, wake=maintenance.wait_for_change)
+            on_change(
+                "report the cache's writes", maintenance.report_interval_s, maintenance.report
+            )
+            on_change("evict keys", maintenance.eviction_interval_s, maintenance.evict)
+            self._repeat("announce the Redis listener", ANNOUNCE_S, server.topology.announce)
+            self._repeat("invalidate tracked keys", 0, server.invalidator.poll)  # It paces itself.
             task_status.started()
 
     def use_secondaries(
@@ -145,11 +150,7 @@ class CacheService:
         """Replace `run` in a process that only takes shared commands."""
         self._nursery = nursery
         self._server.runner.start(nursery)
-        nursery.start_soon(self._repeat, "read the shards of keys", self._read_shards)
-
-    async def _read_shards(self) -> None:
-        await self._server.store.tables.read_shards()
-        await trio.sleep(REFRESH_S)
+        self._repeat("read the shards of keys", REFRESH_S, self._server.store.tables.read_shards)
 
     def take_shared(self, event: SharedCommands, catalog_version: int) -> None:
         """Start a batch in a secondary process, without waiting."""
@@ -243,7 +244,6 @@ class CacheService:
 
     async def _refresh_roles(self) -> None:
         """Apply revocations, and close the connections that a role may no longer have."""
-        await trio.sleep(ROLES_S)
         found: dict[tuple[int, str], KnownRole | None] = {}
         for client in list(self._server.clients.values()):
             login = client.login
@@ -256,10 +256,6 @@ class CacheService:
                 login.known = known
             if client.login is login and (not known or client.has_lost_channels()):
                 client.kill()
-
-    async def _announce(self) -> None:
-        self._server.topology.announce()
-        await trio.sleep(ANNOUNCE_S)
 
     def _publish_switch(self, former: Listener, new: Listener) -> None:
         """Tell clients of Sentinel about a new primary."""
@@ -280,22 +276,25 @@ class CacheService:
             if "E" in channels:
                 publish(b"__keyevent@%d__:%b" % (number, name), key)
 
-    async def _repeat(self, what: str, step: Callable[[], Awaitable[None]]) -> None:
-        has_failed = False
-        while True:
-            has_failed = not await _has_run(what, step, is_quiet=has_failed)
-            if has_failed:
+    def _repeat(
+        self,
+        what: str,
+        interval_s: float | Callable[[], float],
+        step: Callable[[], Awaitable[None] | None],
+        *,
+        wake: Callable[[], Awaitable[None]] = trio.sleep_forever,
+        sleeps_first: bool = False,
+    ) -> None:
+        """Start a periodic task. A dropped table may cause its failure, so tables are looked up."""
+
+        async def run_step() -> None:
+            try:
+                if (running := step()) is not None:
+                    await running
+            except PhantomError:
                 self._server.store.tables.forget()
-                await trio.sleep(RETRY_S)
+                raise
 
-
-async def _has_run(
-    what: str, step: Callable[[], Awaitable[None]], *, is_quiet: bool = False
-) -> bool:
-    try:
-        await step()
-    except PhantomError as error:
-        if not is_quiet:
-            logger.warning("cannot %s yet: %s: %s", what, error.sqlstate, error.message)
-        return False
-    return True
+        assert self._nursery is not None, "tasks start in `run` or `start_secondary`"
+        task = partial(every, wake=wake, sleeps_first=sleeps_first, retry_s=RETRY_S, logger=logger)
+        self._nursery.start_soon(task, what, interval_s, run_step, name=what)

@@ -4,7 +4,14 @@ import math
 
 import pytest
 
-from phantomdb.base.sql_templates import identifiers, join, render, render_text
+from phantomdb.base.sql_templates import (
+    cached_text,
+    identifiers,
+    join,
+    placeholders,
+    render,
+    render_text,
+)
 
 
 def test_the_text_is_the_same_for_all_values():
@@ -53,3 +60,16 @@ def test_the_parameters_of_fragments_are_numbered_in_order():
 def test_a_misused_interpolation_is_refused(template):
     with pytest.raises(TypeError):
         render_text(template)
+
+
+def test_a_cached_text_is_built_once_for_equal_arguments():
+    built = []
+
+    @cached_text
+    def select(table, count):
+        built.append(table)
+        return t"SELECT FROM {table:i} WHERE id IN ({placeholders(2, count):q})"
+
+    assert select("a", 2) is select("a", 2)
+    assert select("b", 2) == 'SELECT FROM "b" WHERE id IN ($2, $3)'
+    assert built == ["a", "b"]

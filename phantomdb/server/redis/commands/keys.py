@@ -1,8 +1,10 @@
 """Commands on keys of any type, and on whole databases."""
 
+from string.templatelib import Template
 from typing import cast
 
 from phantomdb.base.budget import charge
+from phantomdb.base.sql_templates import cached_text
 from phantomdb.core.pacing import Slices
 from phantomdb.core.sql.pool import integer_rows
 from phantomdb.server.redis.commands.arguments import (
@@ -28,7 +30,7 @@ from phantomdb.server.redis.limits import INT_MAX, INT_MIN, KEYS_MAX
 from phantomdb.server.redis.patterns import matcher
 from phantomdb.server.redis.replies import OK, Reply, ReplyError, shown
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, PAGE_ROWS, Kind
+from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, PAGE_ROWS, Kind, keys_table
 from phantomdb.server.redis.store.transaction import Access
 
 TABLE = Table[Keyspace]("keyspace")
@@ -227,10 +229,15 @@ async def _usage(db: Keyspace, args: Args) -> Reply:
     return db[args[1]].size_bytes if db[args[1]].exists else None
 
 
+@cached_text
+def _select_page(number: int) -> Template:
+    table = keys_table(number)
+    return t"SELECT id, kind FROM {table:q} WHERE id >= $1 AND {LIVE:q} ORDER BY id LIMIT $2"
+
+
 async def _listed(db: Keyspace, start: bytes, limit: int) -> _Listed:
     await db.sync()
-    text = f"SELECT id, kind FROM {db.table} WHERE id >= $1 AND {LIVE} ORDER BY id LIMIT $2"
-    return cast("_Listed", (await db.transaction.query(text, start, limit)).rows)
+    return cast("_Listed", (await db.transaction.query(_select_page(db.number), start, limit)).rows)
 
 
 async def _visible(db: Keyspace, rows: _Listed, options: ScanOptions) -> Args:
@@ -285,11 +292,15 @@ async def _randomkey(db: Keyspace, _args: Args) -> Reply:
     return None
 
 
+@cached_text
+def _count_keys(number: int) -> Template:
+    return t"SELECT count(*) FROM {keys_table(number):q} WHERE {LIVE:q}"
+
+
 @TABLE.add("dbsize", 1, READ, NO_KEY)
 async def _dbsize(db: Keyspace, _args: Args) -> Reply:
     await db.sync()
-    counted = await db.transaction.query(f"SELECT count(*) FROM {db.table} WHERE {LIVE}")
-    return integer_rows(counted)[0][0]
+    return integer_rows(await db.transaction.query(_count_keys(db.number)))[0][0]
 
 
 @TABLE.add("flushdb", -1, WRITE, NO_KEY, is_all=False)

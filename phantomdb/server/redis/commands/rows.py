@@ -7,16 +7,18 @@ parameters, which SQL parses as their column's type.
 
 import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from string.templatelib import Template
 from typing import cast
 
 from phantomdb.base.budget import charge
 from phantomdb.base.errors import PhantomError
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.sql_templates import cached_text, identifiers, join, placeholders
+from phantomdb.core.resp import Binding
 from phantomdb.server.redis.commands.arguments import check_values, integer
 from phantomdb.server.redis.commands.strings import parse_options
 from phantomdb.server.redis.commands.table import Args, wrong_arity
 from phantomdb.server.redis.replies import OK, Reply, ReplyError, from_sql, shown
-from phantomdb.server.redis.store.bindings import as_text, select_json, table_of
+from phantomdb.server.redis.store.bindings import as_text, from_row, select_json, table_of
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.transaction import Access, Restart, is_own_fault
 
@@ -33,6 +35,56 @@ class _Number(str):
     __slots__ = ()
 
 
+# In these statements `$1` is the primary key, and the values of `columns` follow it.
+
+
+@cached_text
+def _select_texts(binding: Binding) -> Template:
+    texts = join(", ", (t"{name:i}::text" for name, _ in binding.columns))
+    return t"SELECT {texts:q} {from_row(binding):q}"
+
+
+@cached_text
+def _test_json_nulls(binding: Binding, *columns: str) -> Template:
+    tests = join(", ", (t"({name:i}::jsonb = 'null')::text" for name in columns))
+    return t"SELECT {tests:q} {from_row(binding):q} FOR UPDATE"
+
+
+@cached_text
+def _update_row(binding: Binding, *columns: str) -> Template:
+    if not columns:
+        return t"SELECT 1 {from_row(binding):q}"
+    where = t"WHERE {binding.key_column:i} = $1"
+    return t"UPDATE {table_of(binding):q} SET {_assignments(columns):q} {where:q} RETURNING 1"
+
+
+@cached_text
+def _insert_row(binding: Binding, *columns: str, updates: bool) -> Template:
+    action = t"UPDATE SET {_assignments(columns):q}" if updates and columns else t"NOTHING"
+    return (
+        t"INSERT INTO {table_of(binding):q} ({identifiers([binding.key_column, *columns]):q}) "
+        t"VALUES ({placeholders(1, 1 + len(columns)):q}) "
+        t"ON CONFLICT ({binding.key_column:i}) DO {action:q} RETURNING 1"
+    )
+
+
+@cached_text
+def _add_to_column(binding: Binding, column: str) -> Template:
+    return (
+        t"UPDATE {table_of(binding):q} SET {column:i} = coalesce({column:i}, 0) + $2::int8 "
+        t"WHERE {binding.key_column:i} = $1 RETURNING {column:i}::text"
+    )
+
+
+@cached_text
+def _delete_row(binding: Binding) -> Template:
+    return t"DELETE {from_row(binding):q} RETURNING 1"
+
+
+def _assignments(columns: Sequence[str]) -> Template:
+    return join(", ", (t"{name:i} = ${number:l}" for number, name in enumerate(columns, 2)))
+
+
 class Row:
     """The row that a bound key names."""
 
@@ -40,9 +92,6 @@ class Row:
         self._db = db
         self._transaction = db.transaction
         self._binding, self._key = db.store.bindings.row_of(key)
-        self._table = table_of(self._binding)
-        self._key_column = quote_identifier(self._binding.key_column)
-        self._where = f"WHERE {self._key_column} = $1"
         self._types = dict(self._binding.columns)
 
     async def as_json(self) -> bytes | None:
@@ -52,8 +101,7 @@ class Row:
 
     async def as_hash(self) -> dict[bytes, bytes]:
         """Return the columns that are not NULL."""
-        texts = ", ".join(f"{quote_identifier(name)}::text" for name in self._types)
-        row = await self._read(f"SELECT {texts} FROM {self._table} {self._where}")
+        row = await self._read(_select_texts(self._binding))
         found = zip(self._types, row, strict=False)
         return {name.encode(): text.encode() for name, text in found if text is not None}
 
@@ -64,27 +112,13 @@ class Row:
         values = dict(values)
         if self._key is None or values.pop(self._binding.key_column, self._key) != self._key:
             raise ReplyError(f'ERR column "{self._binding.key_column}" must match the key')
-        columns = list(map(quote_identifier, values))
-        numbered = [f"${number}" for number in range(2, 2 + len(values))]
-        assignments = ", ".join(map(" = ".join, zip(columns, numbered, strict=True)))
         # An upsert alone would need every NOT NULL column, even for an existing row.
-        if updates and await self._write(
-            f"UPDATE {self._table} SET {assignments} {self._where} RETURNING 1"
-            if values
-            else f"SELECT 1 FROM {self._table} {self._where}",
-            *values.values(),
-        ):
+        if updates and await self._write(_update_row(self._binding, *values), *values.values()):
             return True
-        action = f"UPDATE SET {assignments}" if updates and values else "NOTHING"
-        return inserts and bool(
-            await self._write(
-                f"INSERT INTO {self._table} ({', '.join([self._key_column, *columns])}) "
-                f"VALUES ({', '.join(['$1', *numbered])}) "
-                f"ON CONFLICT ({self._key_column}) DO {action} RETURNING 1",
-                *values.values(),
-            )
-            or updates
-        )
+        if not inserts:
+            return False
+        insert = _insert_row(self._binding, *values, updates=updates)
+        return bool(await self._write(insert, *values.values())) or updates
 
     async def add(self, column: str, increment: int) -> int:
         """Add to an integer column, in which NULL counts as 0. Inserts a missing row."""
@@ -92,11 +126,7 @@ class Row:
             raise ReplyError(f'ERR column "{column}" must match the key')
         if self._types[column] not in ("smallint", "integer", "bigint", "int2", "int4", "int8"):
             raise ReplyError("ERR hash value is not an integer")
-        name = quote_identifier(column)
-        text = (
-            f"UPDATE {self._table} SET {name} = coalesce({name}, 0) + $2::int8 "
-            f"{self._where} RETURNING {name}::text"
-        )
+        text = _add_to_column(self._binding, column)
         while not (row := await self._write(text, str(increment))):
             if await self.store({column: str(increment)}, updates=False, inserts=True):
                 return increment
@@ -104,8 +134,7 @@ class Row:
 
     async def delete(self) -> bool:
         """Delete the row, and return whether it existed."""
-        text = f"DELETE FROM {self._table} {self._where} RETURNING 1"
-        return bool(await self._if_valid_key(self._write, text))
+        return bool(await self._if_valid_key(self._write, _delete_row(self._binding)))
 
     def column(self, name: bytes | str) -> str:
         """Return a column's name. Raises an error if the table has no such column."""
@@ -120,8 +149,7 @@ class Row:
         nulls = [it for it in values if values[it] is None and self._types[it] in _JSON_TYPES]
         if not nulls:
             return values
-        tests = ", ".join(f"({quote_identifier(it)}::jsonb = 'null')::text" for it in nulls)
-        text = f"SELECT {tests} FROM {self._table} {self._where} FOR UPDATE"
+        text = _test_json_nulls(self._binding, *nulls)
         found = zip(nulls, await self._if_valid_key(self._query, text), strict=False)
         return values | {name: "null" for name, is_null in found if is_null == "true"}
 

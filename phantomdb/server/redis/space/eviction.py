@@ -13,7 +13,7 @@ from phantomdb.core.sql.pool import Pool
 from phantomdb.server.redis.space.settings import MemoryLimit
 from phantomdb.server.redis.space.usage import SIZE, measure
 from phantomdb.server.redis.store.keyspace import Store
-from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE
+from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, keys_table
 
 #: For row IDs, the milliseconds since their last use and their logarithmic frequency.
 type Uses = Callable[[list[bytes]], Awaitable[list[tuple[int, int]]]]
@@ -102,19 +102,18 @@ class Evictor:
         return used_bytes > limit.size_bytes
 
     async def _sample(self, keys: Mapping[int, int], policy: str) -> list[Candidate]:
-        volatile = "AND expires IS NOT NULL" if policy.startswith("volatile") else ""
+        volatile = t"AND expires IS NOT NULL" if policy.startswith("volatile") else t""
         rows: list[tuple[int, bytes, int, int, int | None]] = []
         for number, count in keys.items():
             wanted = 1 + SAMPLE_KEYS * count // sum(keys.values())
             start = self._store.random.randbytes(HASH_BYTES)
-            for side in (">=", "<"):
-                text = (
-                    f"SELECT {number}, id, coalesce(version, 0), {SIZE}, expires "
-                    f"FROM kv.keys{number} WHERE id {side} $1 AND {LIVE} {volatile} "
-                    "ORDER BY id LIMIT $2"
-                )
+            for side in (t">=", t"<"):
+                query = t"""
+                    SELECT {number:l}, id, coalesce(version, 0), {SIZE:q}, expires
+                    FROM {keys_table(number):q} WHERE id {side:q} {start} AND {LIVE:q} {volatile:q}
+                    ORDER BY id LIMIT {wanted}"""
                 if wanted:
-                    found = (await self._pool.query(text, start, wanted)).rows
+                    found = (await self._pool.query(query)).rows
                     rows += cast("list[tuple[int, bytes, int, int, int | None]]", found)
                     wanted -= len(found)
         if not policy.endswith(("lru", "lfu")):
@@ -127,11 +126,11 @@ class Evictor:
         freed_bytes = 0
         for number in sorted({candidate.number for candidate in chosen}):
             own = [candidate for candidate in chosen if candidate.number == number]
+            ids = [candidate.id for candidate in own]
+            versions = [candidate.version for candidate in own]
             deleted = await self._pool.query(
-                f"DELETE FROM kv.keys{number} WHERE id = ANY($1) "
-                f"AND coalesce(version, 0) = ANY($2) RETURNING id, {SIZE}, generation",
-                [candidate.id for candidate in own],
-                [candidate.version for candidate in own],
+                t"DELETE FROM {keys_table(number):q} WHERE id = ANY({ids}) "
+                t"AND coalesce(version, 0) = ANY({versions}) RETURNING id, {SIZE:q}, generation"
             )
             self._store.counts.evicted += deleted.count
             rows = cast("list[tuple[bytes, int, int | None]]", deleted.rows)

@@ -6,9 +6,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 
+from phantomdb.base.sql_templates import join
 from phantomdb.core.sql.pool import Pool, text_rows
 from phantomdb.server.redis import events
-from phantomdb.server.redis.store.tables import SHARDS, Tables, values_list
+from phantomdb.server.redis.store.tables import SHARDS, Tables
 
 logger = logging.getLogger("phantomdb.caching.space.settings")
 
@@ -143,9 +144,9 @@ class Settings:
     async def write(self, values: Mapping[str, str]) -> None:
         """Store parsed values, and refresh the copy."""
         await self._tables.ensure_shared()
+        rows = join(", ", (t"({name}, {value})" for name, value in values.items()))
         await self._pool.query(
-            f"INSERT INTO kv.settings VALUES {values_list(len(values), 2)} "
-            "ON CONFLICT (name) DO UPDATE SET value = excluded.value",
-            *(part for pair in values.items() for part in pair),
+            t"INSERT INTO kv.settings VALUES {rows:q} "
+            t"ON CONFLICT (name) DO UPDATE SET value = excluded.value"
         )
         await self.read()

@@ -7,6 +7,7 @@ A restore of a dump loads the items before their keys, and adds the primary keys
 are deleted while the table of keys has no primary key.
 """
 
+from string.templatelib import Template
 from typing import cast
 
 import trio
@@ -14,7 +15,7 @@ import trio
 from phantomdb.core.sql.pool import Pool, byte_rows, integer_rows
 from phantomdb.server.redis.space.usage import LAST_ID, SIZE, id_after
 from phantomdb.server.redis.store.keyspace import Store
-from phantomdb.server.redis.store.tables import HASH_BYTES
+from phantomdb.server.redis.store.tables import HASH_BYTES, items_table, keys_table
 
 #: The rows of one statement.
 STEP_ROWS = 2_000
@@ -37,14 +38,13 @@ class Sweeper:
     async def sweep_keys(self, number: int, *, is_awaited: bool) -> None:
         """Delete a database's expired keys; sooner if clients await notifications of that."""
         start: bytes | None = b""
-        text = (
-            f"DELETE FROM kv.keys{number} "
-            "WHERE id >= $1 AND id < $2 AND expires <= phantom.clock() RETURNING id"
-        )
         while start is not None:
             began = trio.current_time()
             end = await id_after(self._pool, number, start, STEP_ROWS)
-            deleted = byte_rows(await self._pool.query(text, start, end or LAST_ID))
+            delete = t"""
+                DELETE FROM {keys_table(number):q} WHERE id >= {start} AND id < {end or LAST_ID}
+                AND expires <= phantom.clock() RETURNING id"""
+            deleted = byte_rows(await self._pool.query(delete))
             self._store.counts.expired += len(deleted)
             self._store.on_event(number, "expired", [it[HASH_BYTES:] for [it] in deleted])
             is_busy = len(deleted) > STEP_ROWS // 10
@@ -53,41 +53,42 @@ class Sweeper:
 
     async def sweep_items(self, number: int) -> None:
         """Delete the items that belong to no live key, skipping from collection to collection."""
-        first = f"SELECT id, generation FROM kv.items{number} WHERE"
-        order = "ORDER BY id, generation LIMIT 1"
-        owner = f"SELECT {SIZE} FROM kv.keys{number} WHERE id = $1 AND generation = $2"
+        first = t"SELECT id, generation FROM {items_table(number):q} WHERE"
+        order = t"ORDER BY id, generation LIMIT 1"
         row_id, generation, total_bytes = b"", 0, 0
         while True:
             began = trio.current_time()
             same_key, next_key = await self._pool.run(
                 [
-                    (f"{first} id = $1 AND generation > $2 {order}", (row_id, generation)),
-                    (f"{first} id > $1 {order}", (row_id,)),
+                    t"{first:q} id = {row_id} AND generation > {generation} {order:q}",
+                    t"{first:q} id > {row_id} {order:q}",
                 ]
             )
             found = cast("list[tuple[bytes, int]]", same_key.rows + next_key.rows)
             if not found:
                 break
             row_id, generation = found[0]
-            sizes = integer_rows(await self._pool.query(owner, row_id, generation))
+            key = t"id = {row_id} AND generation = {generation}"
+            owner = t"SELECT {SIZE:q} FROM {keys_table(number):q} WHERE {key:q}"
+            sizes = integer_rows(await self._pool.query(owner))
             if sizes:
                 total_bytes += sizes[0][0]
             elif not (await self._pool.query(_PRIMARY_KEY, f"kv.keys{number}")).rows:
                 return
             # A restore may have ended since the first look.
-            elif not (await self._pool.query(owner, row_id, generation)).rows:
-                await self._delete_items(number, row_id, generation)
+            elif not (await self._pool.query(owner)).rows:
+                await self._delete_items(number, key)
             await _rest(began, REST_FACTOR if sizes else 1)
         self.large_bytes[number] = total_bytes
 
-    async def _delete_items(self, number: int, row_id: bytes, generation: int) -> None:
-        rows = f"FROM kv.items{number} WHERE id = $1 AND generation = $2 AND field >= $3"
+    async def _delete_items(self, number: int, key: Template) -> None:
         start = b""
         while True:
-            step = f"SELECT field {rows} ORDER BY field LIMIT 1 OFFSET {STEP_ROWS}"
-            ends = byte_rows(await self._pool.query(step, row_id, generation, start))
+            rows = t"FROM {items_table(number):q} WHERE {key:q} AND field >= {start}"
+            step = t"SELECT field {rows:q} ORDER BY field LIMIT 1 OFFSET {STEP_ROWS:l}"
+            ends = byte_rows(await self._pool.query(step))
             end = ends[0][0] if ends else LAST_ID
-            await self._pool.query(f"DELETE {rows} AND field < $4", row_id, generation, start, end)
+            await self._pool.query(t"DELETE {rows:q} AND field < {end}")
             if not ends:
                 return
             start = end

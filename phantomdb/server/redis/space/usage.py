@@ -1,14 +1,20 @@
-"""Measures a database. A large one is estimated from a range of hashes, in bounded time."""
+"""Measures a database in bounded time.
+
+A row's ID begins with a uniform hash of its key. So the first rows are a random sample, and the
+hash at which they end tells which share of the database they are.
+"""
 
 from dataclasses import dataclass
 
 from phantomdb.core.sql.pool import Pool, byte_rows, integer_rows
-from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, ROW_BYTES
+from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, ROW_BYTES, keys_table
 
 #: A database with up to this many rows is measured exactly. The error beyond is about 1 %.
 EXACT_ROWS_MAX = 10_000
 #: What a row counts towards `maxmemory`; the same as `Entry.size_bytes`.
-SIZE = f"({ROW_BYTES} + length(id) + coalesce(bytes, length(value), 0))::int8"
+SIZE = t"({ROW_BYTES:l} + length(id) + coalesce(bytes, length(value), 0))::int8"
+#: Only a large collection has items in rows of their own, and a generation that names them.
+_IS_LARGE_COLLECTION = t"generation IS NOT NULL"
 #: Above every row's ID, unless all eight bytes of its hash are 0xFF.
 LAST_ID = b"\xff" * 16
 
@@ -25,8 +31,9 @@ class Usage:
 
 async def id_after(pool: Pool, number: int, start: bytes, rows: int) -> bytes | None:
     """Return the ID that lies `rows` rows after `start`, if there are that many."""
-    text = f"SELECT id FROM kv.keys{number} WHERE id >= $1 ORDER BY id LIMIT 1 OFFSET $2"
-    found = byte_rows(await pool.query(text, start, rows))
+    table = keys_table(number)
+    query = t"SELECT id FROM {table:q} WHERE id >= {start} ORDER BY id LIMIT 1 OFFSET {rows}"
+    found = byte_rows(await pool.query(query))
     return found[0][0] if found else None
 
 
@@ -36,14 +43,12 @@ async def measure(pool: Pool, number: int, large_bytes: int | None = None) -> Us
     A sample could miss the few collections that hold most of the bytes.
     """
     end = await id_after(pool, number, b"", EXACT_ROWS_MAX)
-    text = (
-        "SELECT count(*), count(expires), "
-        "coalesce(avg(expires - phantom.clock()), 0)::int8, "
-        f"coalesce(sum({SIZE}), 0)::int8, "
-        f"coalesce(sum({SIZE}) FILTER (WHERE generation IS NOT NULL), 0)::int8 "
-        f"FROM kv.keys{number} WHERE id < $1 AND {LIVE}"
-    )
-    [[keys, expiring, ttl_ms, size, large]] = integer_rows(await pool.query(text, end or LAST_ID))
+    query = t"""
+        SELECT count(*), count(expires), coalesce(avg(expires - phantom.clock()), 0)::int8,
+            coalesce(sum({SIZE:q}), 0)::int8,
+            coalesce(sum({SIZE:q}) FILTER (WHERE {_IS_LARGE_COLLECTION:q}), 0)::int8
+        FROM {keys_table(number):q} WHERE id < {end or LAST_ID} AND {LIVE:q}"""
+    [[keys, expiring, ttl_ms, size, large]] = integer_rows(await pool.query(query))
     if end is None:
         return Usage(keys, expiring, ttl_ms, size)
     scale = (1 << 8 * HASH_BYTES) / max(int.from_bytes(end[:HASH_BYTES]), 1)

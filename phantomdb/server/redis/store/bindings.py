@@ -14,12 +14,13 @@ import math
 import zlib
 from collections import OrderedDict
 from collections.abc import Sequence
+from string.templatelib import Template
 
 import trio
 
 from phantomdb.base.errors import PhantomError
-from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.retries import CONFLICT, LOCK_TIMEOUT
+from phantomdb.base.sql_templates import cached_text
 from phantomdb.core.resp import Binding
 from phantomdb.core.sql.pool import Pool, integer_rows
 from phantomdb.server.redis.store.entry import Entry
@@ -32,24 +33,35 @@ MISSES_MAX = 200_000
 type RowState = tuple[int, int] | None
 
 
-def table_of(binding: Binding) -> str:
+def table_of(binding: Binding) -> Template:
     """Return a table's name in SQL, with a comment that changes with the types of its columns.
 
     A session prepares each text once, and the parameters keep the types that they got then.
     """
     shape = zlib.crc32(repr((binding.table, binding.columns)).encode())
-    return f"{quote_identifier(binding.schema, binding.name)} /* {shape} */"
+    return t"{binding.schema:i}.{binding.name:i} /* {shape:l} */"
 
 
-def select_json(binding: Binding) -> str:
+def from_row(binding: Binding) -> Template:
+    """Return the clauses that select the row with the key `$1`."""
+    return t"FROM {table_of(binding):q} WHERE {binding.key_column:i} = $1"
+
+
+@cached_text
+def select_json(binding: Binding) -> Template:
     """Return the statement that reads the row with the key `$1` as JSON."""
     alias = "r"
     while alias in dict(binding.columns):  # A column of that name would hide the row.
         alias += "r"
     return (
-        f"SELECT row_to_json({alias}) FROM {table_of(binding)} AS {alias} "
-        f"WHERE {quote_identifier(binding.key_column)} = $1"
+        t"SELECT row_to_json({Template(alias):q}) FROM {table_of(binding):q} "
+        t"AS {Template(alias):q} WHERE {binding.key_column:i} = $1"
     )
+
+
+@cached_text
+def _select_function(binding: Binding, function: str) -> Template:
+    return t"SELECT phantom.{Template(function):q}() {from_row(binding):q}"
 
 
 def as_text(data: bytes) -> str | None:
@@ -158,7 +170,7 @@ class Bindings:
         if entry.row_version is None:
             return None
         try:
-            rows = await self._select(entry.key, "phantom.lock_token()")
+            rows = await self._select(entry.key, "lock_token")
         except PhantomError as error:
             if error.sqlstate in LOCK_TIMEOUT or error.sqlstate in CONFLICT:
                 return None
@@ -167,15 +179,16 @@ class Bindings:
 
     async def _row_version(self, key: bytes) -> int | None:
         try:
-            rows = await self._select(key, "phantom.row_version()")
+            rows = await self._select(key, "row_version")
         except PhantomError as error:
             if error.sqlstate.startswith("22"):
                 return None  # The rest of the key is no value of the column's type.
             raise
         return rows[0][0] if rows else None
 
-    async def _select(self, key: bytes, column: str) -> list[list[int]]:
+    async def _select(self, key: bytes, function: str) -> list[list[int]]:
+        """Call a function of the schema `phantom` on the row that a key follows."""
         binding, primary_key = self.row_of(key)
-        key_column = quote_identifier(binding.key_column)
-        text = f"SELECT {column} FROM {table_of(binding)} WHERE {key_column} = $1"
-        return integer_rows(await self._pool.query(text, primary_key))
+        return integer_rows(
+            await self._pool.query(_select_function(binding, function), primary_key)
+        )

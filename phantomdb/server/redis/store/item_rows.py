@@ -7,13 +7,15 @@ sort like their fields except within a group, so a scan reads whole groups and s
 """
 
 from collections.abc import Callable, Sequence
+from functools import cache
 from hashlib import sha256
+from string.templatelib import Template
 from typing import cast
 
-from phantomdb.base.sql_templates import Statement
+from phantomdb.base.sql_templates import Statement, cached_text, join, placeholders, render_text
 from phantomdb.core.sql import Result
 from phantomdb.core.sql.pool import byte_rows, integer_rows
-from phantomdb.server.redis.store.tables import in_chunks, values_list
+from phantomdb.server.redis.store.tables import in_chunks, items_table, keys_table
 from phantomdb.server.redis.store.transaction import Access, Restart, Transaction
 
 type Item = tuple[bytes, bytes]
@@ -34,8 +36,51 @@ _PREFIX_BYTES = 1_024
 _ROW_KEY_BYTES_MAX = 8 << 10
 _AFTER_DIGESTS = b"\xff" * 33
 _LENGTH_BYTES = 4
-_OWN = "id = $1 AND generation = $2"
-_RANGE = f"{_OWN} AND field >= $3 AND field < $4"
+_OWN = t"id = $1 AND generation = $2"
+
+
+class _Statements:
+    """The texts of the statements on one database's items. `$1` and `$2` are always the owner."""
+
+    def __init__(self, number: int) -> None:
+        own = t"FROM {items_table(number):q} WHERE {_OWN:q}"
+        self.longest_field = render_text(t"SELECT coalesce(max(length(field)), 0) {own:q}")
+        self.get_one = render_text(t"SELECT field, value {own:q} AND field = $3")
+        self.get_many = render_text(t"SELECT field, value {own:q} AND field = ANY($3)")
+        self.delete_one = render_text(t"DELETE {own:q} AND field = $3")
+        self.delete_many = render_text(t"DELETE {own:q} AND field = ANY($3)")
+        self.version = render_text(t"SELECT version FROM {keys_table(number):q} WHERE id = $1")
+
+        span = t"{own:q} AND field >= $3 AND field < $4"
+        self.count = render_text(t"SELECT count(*) {span:q}")
+        self.values = render_text(t"SELECT value {span:q} ORDER BY field")
+        joined = t"string_agg(field, ''::bytea), string_agg(value, $5::bytea)"
+        self.joined_values = render_text(t"SELECT {joined:q} {span:q}")
+
+        page = t"LIMIT $5 OFFSET $6"
+        self.fields = render_text(t"SELECT field {span:q} ORDER BY field ASC {page:q}")
+        self.items = render_text(t"SELECT field, value {span:q} ORDER BY field ASC {page:q}")
+        self.reversed = render_text(t"SELECT field, value {span:q} ORDER BY field DESC {page:q}")
+
+
+_statements_of = cache(_Statements)
+
+
+@cached_text
+def _upsert_items(number: int, count: int) -> Template:
+    rows = join(", ", (t"($1, $2, {placeholders(3 + 2 * at, 2):q})" for at in range(count)))
+    return (
+        t"INSERT INTO {items_table(number):q} VALUES {rows:q} "
+        t"ON CONFLICT (id, generation, field) DO UPDATE SET value = excluded.value"
+    )
+
+
+@cached_text
+def _copy_items(source: int, target: int) -> Template:
+    return (
+        t"INSERT INTO {items_table(target):q} SELECT $3::bytea, $4::int8, field, value "
+        t"FROM {items_table(source):q} WHERE {_OWN:q}"
+    )
 
 
 class ItemRows:
@@ -46,8 +91,8 @@ class ItemRows:
     ) -> None:
         """`owner` is the ID and the generation in the key's row, which was read at `version`."""
         self._transaction = transaction
-        self._number = number
-        self.table = f"kv.items{number}"
+        self._sql = _statements_of(number)
+        self.number = number
         self.owner = owner
         self._version = version
         #: 0 while all fields are stored in full.
@@ -68,14 +113,14 @@ class ItemRows:
 
     async def allow_long_fields(self) -> None:
         """Choose a prefix length that leaves the existing rows as they are."""
-        text = f"SELECT coalesce(max(length(field)), 0) FROM {self.table} WHERE {_OWN}"
+        text = self._sql.longest_field
         [[longest]] = integer_rows(await self._transaction.query(text, *self.owner))
         self.prefix_bytes = max(_PREFIX_BYTES, longest)
 
     async def get(self, fields: Sequence[bytes]) -> list[Item]:
         """Return the items that exist of some fields."""
         stored = [it for it in map(self.stored, fields) if len(it) <= _ROW_KEY_BYTES_MAX]
-        results = await self._read(self._by_field("SELECT field, value", stored))
+        results = await self._read(self._by_field(self._sql.get_one, self._sql.get_many, stored))
         return self._expanded([row for result in results for row in byte_rows(result)])
 
     async def put(self, items: Sequence[Item]) -> None:
@@ -83,27 +128,20 @@ class ItemRows:
         for chunk in in_chunks(items):
             rows = map(self._row, chunk) if self.prefix_bytes else chunk
             values = [part for row in rows for part in row]
-            await self._transaction.write(
-                f"INSERT INTO {self.table} VALUES {values_list(len(chunk), 2, '$1, $2, ')} "
-                "ON CONFLICT (id, generation, field) DO UPDATE SET value = excluded.value",
-                (*self.owner, *values),
-                sum(map(len, values)),
-            )
+            text = _upsert_items(self.number, len(chunk))
+            await self._transaction.write(text, (*self.owner, *values), sum(map(len, values)))
 
     async def delete(self, fields: Sequence[bytes]) -> None:
         """Queue the deletion of fields."""
         stored = [it for it in map(self.stored, fields) if len(it) <= _ROW_KEY_BYTES_MAX]
-        for text, parameters in self._by_field("DELETE", stored):
+        for text, parameters in self._by_field(self._sql.delete_one, self._sql.delete_many, stored):
             await self._transaction.write(text, parameters)
 
     async def copy_from(self, source: ItemRows) -> None:
         """Queue a copy of all rows of another collection."""
         self.prefix_bytes = source.prefix_bytes
-        await self._transaction.write(
-            f"INSERT INTO {self.table} SELECT $3::bytea, $4::int8, field, value "
-            f"FROM {source.table} WHERE {_OWN}",
-            (*source.owner, *self.owner),
-        )
+        text = _copy_items(source.number, self.number)
+        await self._transaction.write(text, (*source.owner, *self.owner))
 
     async def scan(
         self,
@@ -119,9 +157,10 @@ class ItemRows:
         start, stop = span
         low = self.group_of(start)[0] if self.is_long(start) else start
         high = self.group_of(stop)[1] if self.is_long(stop) else stop
+        text = self._sql.reversed if reverse else self._sql.items
         items: list[Item] = []
         while (wanted := min(page_size, limit - len(items))) > 0:
-            rows = await self._select("field, value", (low, high), wanted, offset, reverse=reverse)
+            rows = await self._select(text, (low, high), wanted, offset)
             is_last = len(rows) < wanted
             if not is_last:
                 last = rows[-1][0]
@@ -146,29 +185,26 @@ class ItemRows:
         order, and if no value contains the separator.
         """
         parameters = (*self.owner, positions.start.to_bytes(8), positions.stop.to_bytes(8))
-        rows = f"FROM {self.table} WHERE {_RANGE}"
-        joined = f"SELECT string_agg(field, ''::bytea), string_agg(value, $5::bytea) {rows}"
-        [result] = await self._read([(joined, (*parameters, SEPARATOR))])
+        [result] = await self._read([(self._sql.joined_values, (*parameters, SEPARATOR))])
         fields, values = (it or b"" for it in byte_rows(result)[0])
         counted = slice(first := positions.start % RUN_ROWS_MAX, first + len(positions))
         is_ordered = fields[6::8] == _HIGH_BYTES[counted] and fields[7::8] == _LOW_BYTES[counted]
         if is_ordered and len(found := values.split(SEPARATOR, len(positions))) == len(positions):
             return found
-        [result] = await self._read([(f"SELECT value {rows} ORDER BY field", parameters)])
+        [result] = await self._read([(self._sql.values, parameters)])
         return [value for [value] in byte_rows(result)]
 
     async def stored_fields(
         self, span: tuple[bytes, bytes], limit: int, offset: int = 0
     ) -> list[bytes]:
         """Return stored fields between stored bounds, in order."""
-        return [field for [field] in await self._select("field", span, limit, offset)]
+        return [field for [field] in await self._select(self._sql.fields, span, limit, offset)]
 
     async def count(self, low: bytes, high: bytes) -> int:
         """Count the rows between stored bounds."""
         if low >= high:
             return 0
-        text = f"SELECT count(*) FROM {self.table} WHERE {_RANGE}"
-        [result] = await self._read([(text, (*self.owner, low, high))])
+        [result] = await self._read([(self._sql.count, (*self.owner, low, high))])
         return integer_rows(result)[0][0]
 
     def _row(self, item: Item) -> Item:
@@ -188,33 +224,22 @@ class ItemRows:
         return items
 
     async def _select(
-        self,
-        columns: str,
-        span: tuple[bytes, bytes],
-        limit: int,
-        offset: int = 0,
-        *,
-        reverse: bool = False,
+        self, text: str, span: tuple[bytes, bytes], limit: int, offset: int = 0
     ) -> list[list[bytes]]:
-        text = (
-            f"SELECT {columns} FROM {self.table} WHERE {_RANGE} "
-            f"ORDER BY field {'DESC' if reverse else 'ASC'} LIMIT $5 OFFSET $6"
-        )
         [result] = await self._read([(text, (*self.owner, *span, limit, offset))])
         return byte_rows(result)
 
     async def _select_all(self, span: tuple[bytes, bytes], page_size: int) -> list[list[bytes]]:
-        rows = page = await self._select("field, value", span, page_size)
+        rows = page = await self._select(self._sql.items, span, page_size)
         while len(page) == page_size:
-            page = await self._select("field, value", (page[-1][0] + b"\0", span[1]), page_size)
+            page = await self._select(self._sql.items, (page[-1][0] + b"\0", span[1]), page_size)
             rows = rows + page
         return rows
 
-    def _by_field(self, verb: str, stored: list[bytes]) -> list[Statement]:
-        head = f"{verb} FROM {self.table} WHERE {_OWN}"
+    def _by_field(self, of_one: str, of_many: str, stored: list[bytes]) -> list[Statement]:
         if len(stored) > POINTS_MAX:
-            return [(f"{head} AND field = ANY($3)", (*self.owner, stored))]
-        return [(f"{head} AND field = $3", (*self.owner, field)) for field in stored]
+            return [(of_many, (*self.owner, stored))]
+        return [(of_one, (*self.owner, field)) for field in stored]
 
     async def _read(self, statements: list[Statement]) -> list[Result]:
         if not statements:
@@ -222,7 +247,7 @@ class ItemRows:
         if self._transaction.access is not Access.READ:
             return await self._transaction.run(statements)
         # Every write changes the version, so an equal one proves that the items match the row.
-        check = (f"SELECT version FROM kv.keys{self._number} WHERE id = $1", self.owner[:1])
+        check = (self._sql.version, self.owner[:1])
         *results, version = await self._transaction.run([*statements, check])
         if [row[0] for row in version.rows] != [self._version]:
             raise Restart(Access.SNAPSHOT)

@@ -6,12 +6,20 @@ missing row. Commands then change entries in memory, and the changes are written
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from functools import cache, cached_property, partial
+from functools import cached_property, partial
 from itertools import chain
+from string.templatelib import Template
 from typing import Protocol, cast
 
 from phantomdb.base.budget import charge
-from phantomdb.base.sql_templates import Parameter, Statement
+from phantomdb.base.sql_templates import (
+    Parameter,
+    Statement,
+    cached_text,
+    join,
+    placeholders,
+    render,
+)
 from phantomdb.base.world import Random
 from phantomdb.core.pacing import Pacer, Slices
 from phantomdb.core.resp import kv_id
@@ -27,7 +35,8 @@ from phantomdb.server.redis.store.tables import (
     Tables,
     in_bounded_chunks,
     in_chunks,
-    values_list,
+    items_table,
+    keys_table,
 )
 from phantomdb.server.redis.store.transaction import Access, Restart, Transaction
 
@@ -43,9 +52,8 @@ type _Row = tuple[
 _READ_AT_ONCE_MAX = 512
 #: The messages after a commit, before other tasks run.
 _EFFECTS_AT_ONCE = 128
-_STORED = ("kind", "value", "expires", "version", "generation", "count", "bytes", "head")
-_READ = f"id, {', '.join(_STORED)}, phantom.clock()"
-_OVERWRITE = ", ".join(f"{column} = excluded.{column}" for column in _STORED)
+_STORED = (t"kind", t"value", t"expires", t"version", t"generation", t"count", t"bytes", t"head")
+_READ = t"id, {join(', ', _STORED):q}, phantom.clock()"
 #: How long the commands of one transaction, which may need no I/O, run without a pause.
 _SLICE_S = 0.02
 #: The kinds for whose first element a client may wait.
@@ -63,31 +71,75 @@ def check_keys(keys: list[bytes]) -> None:
         raise ReplyError(f"ERR key is longer than {KEY_BYTES_MAX} bytes")
 
 
-def _is_as_assumed(first: int) -> str:
+def _is_as_assumed(first: int) -> Template:
     """Return the condition for a remembered row, whose parameters begin with number `first`.
 
     An UPDATE in SQL need not change the version, so the content is compared too.
     """
     return (
-        f"version = ${first} AND kind = ${first + 1} AND coalesce(value, '') = ${first + 2} "
-        f"AND expires IS NOT DISTINCT FROM ${first + 3}::int8 AND {LIVE}"
+        t"version = ${first:l} AND kind = ${first + 1:l} AND coalesce(value, '') = ${first + 2:l} "
+        t"AND expires IS NOT DISTINCT FROM ${first + 3:l}::int8 AND {LIVE:q}"
     )
 
 
-@cache
-def _conditional_write(table: str, *, is_update: bool) -> str:
+@cached_text
+def _select_keys(number: int, count: int) -> Template:
+    return t"SELECT {_READ:q} FROM {keys_table(number):q} WHERE id IN ({placeholders(1, count):q})"
+
+
+@cached_text
+def _lock_keys(number: int, count: int) -> Template:
+    rows = join(", ", (t"(0, ${at + 1:l})" for at in range(count)))
+    return (
+        t"INSERT INTO {keys_table(number):q} AS k (kind, id) VALUES {rows:q} "
+        t"ON CONFLICT (id) DO UPDATE SET kind = k.kind RETURNING {_READ:q}"
+    )
+
+
+@cached_text
+def _upsert_keys(number: int, count: int) -> Template:
+    width = 1 + len(_STORED)
+    rows = join(", ", (t"({placeholders(1 + at * width, width):q})" for at in range(count)))
+    assignments = join(", ", (t"{column:q} = excluded.{column:q}" for column in _STORED))
+    return (
+        t"INSERT INTO {keys_table(number):q} VALUES {rows:q} "
+        t"ON CONFLICT (id) DO UPDATE SET {assignments:q}"
+    )
+
+
+@cached_text
+def _delete_keys(number: int, count: int) -> Template:
+    return t"DELETE FROM {keys_table(number):q} WHERE id IN ({placeholders(1, count):q})"
+
+
+@cached_text
+def _conditional_lock(number: int, *, is_assumed: bool) -> Template:
+    condition = _is_as_assumed(2) if is_assumed else LIVE
+    # FOR UPDATE refuses a role that may only read.
+    return t"SELECT 1 FROM {keys_table(number):q} WHERE id = $1 AND {condition:q} FOR UPDATE"
+
+
+@cached_text
+def _conditional_delete(number: int) -> Template:
+    return t"DELETE FROM {keys_table(number):q} WHERE id = $1 AND {_is_as_assumed(2):q}"
+
+
+@cached_text
+def _conditional_write(number: int, *, is_update: bool) -> Template:
     """Return a statement that takes a row, a time to live or NULL, and an update's old row."""
-    new = {column: f"${at}" for at, column in enumerate(_STORED, 2)}
-    new["expires"] = f"coalesce(phantom.clock() + $10::int8, {new['expires']}::int8)"
+    table, expires = keys_table(number), t"coalesce(phantom.clock() + $10::int8, $4::int8)"
     if is_update:
-        assignments = ", ".join(map(" = ".join, new.items()))
-        condition = f"id = $1 AND {_is_as_assumed(11)}"
-        return f"UPDATE {table} SET {assignments} WHERE {condition} RETURNING expires"
+        return (
+            t"UPDATE {table:q} SET kind = $2, value = $3, expires = {expires:q}, version = $5, "
+            t"generation = $6, count = $7, bytes = $8, head = $9 "
+            t"WHERE id = $1 AND {_is_as_assumed(11):q} RETURNING expires"
+        )
 
     # The update never happens. It makes the statement need the rights that a lock does.
-    never = "ON CONFLICT (id) DO UPDATE SET kind = k.kind WHERE k.id IS NULL"
-    row = ", ".join(new.values())
-    return f"INSERT INTO {table} AS k VALUES ($1, {row}) {never} RETURNING expires"
+    return (
+        t"INSERT INTO {table:q} AS k VALUES ($1, $2, $3, {expires:q}, $5, $6, $7, $8, $9) "
+        t"ON CONFLICT (id) DO UPDATE SET kind = k.kind WHERE k.id IS NULL RETURNING expires"
+    )
 
 
 @dataclass(slots=True)
@@ -209,7 +261,6 @@ class Keyspace:
         self.store = databases.store
         self.transaction = databases.transaction
         self.number = number
-        self.table = f"kv.keys{number}"
         self.entries: dict[bytes, Entry] = {}
         self._now_ms = 0
         #: The collections that the running command has opened.
@@ -366,9 +417,7 @@ class Keyspace:
     async def clock_ms(self) -> int:
         """Return the agreed wall time, in Unix milliseconds."""
         if not self._now_ms:
-            self._now_ms = integer_rows(await self.transaction.query("SELECT phantom.clock()"))[0][
-                0
-            ]
+            [[self._now_ms]] = integer_rows(await self.transaction.query("SELECT phantom.clock()"))
         return self._now_ms
 
     async def sync(self) -> None:
@@ -380,7 +429,8 @@ class Keyspace:
     async def truncate(self) -> None:
         """Delete all keys."""
         await self.store.tables.ensure(self.number, self.transaction.role)
-        await self.transaction.write(f"TRUNCATE {self.table}, kv.items{self.number}", ())
+        keys, items = keys_table(self.number), items_table(self.number)
+        await self.transaction.write(*render(t"TRUNCATE {keys:q}, {items:q}"))
         for entry in self.entries.values():
             entry.reset()
 
@@ -397,15 +447,11 @@ class Keyspace:
                 values: list[Parameter] = []
                 for entry in chunk:
                     values += await self._row(entry, version)
-                await write(
-                    f"INSERT INTO {self.table} VALUES {values_list(len(chunk), 9)} "
-                    f"ON CONFLICT (id) DO UPDATE SET {_OVERWRITE}",
-                    values,
-                    sum(len(entry.value) for entry in chunk),
-                )
+                size_bytes = sum(len(entry.value) for entry in chunk)
+                await write(_upsert_keys(self.number, len(chunk)), values, size_bytes)
             missing = [entry.id for entry in entries if is_final and not entry.exists]
             for ids in in_chunks(missing):
-                await write(f"DELETE FROM {self.table} WHERE id IN {values_list(1, len(ids))}", ids)
+                await write(_delete_keys(self.number, len(ids)), ids)
 
     async def state_of(self, entry: Entry) -> EntryState:
         """Return an entry's content, after queueing the writes of its items."""
@@ -428,16 +474,15 @@ class Keyspace:
         [entry] = self.entries.values()
         assumed = self._assumed
         if not entry.is_changed or not (assumed or entry.exists):
-            # FOR UPDATE refuses a role that may only read.
-            condition = _is_as_assumed(2) if assumed else LIVE
-            text = f"SELECT 1 FROM {self.table} WHERE id = $1 AND {condition} FOR UPDATE"
+            text = _conditional_lock(self.number, is_assumed=bool(assumed))
             await self.transaction.confirm((text, (entry.id, *assumed)), [[1]] if assumed else [])
         elif not entry.exists:
-            text = f"DELETE FROM {self.table} WHERE id = $1 AND {_is_as_assumed(2)}"
-            await self.transaction.commit_if((text, (entry.id, *assumed)))
+            await self.transaction.commit_if(
+                (_conditional_delete(self.number), (entry.id, *assumed))
+            )
         else:
             row = await self._row(entry, self.store.draw())
-            text = _conditional_write(self.table, is_update=bool(assumed))
+            text = _conditional_write(self.number, is_update=bool(assumed))
             result = await self.transaction.commit_if((text, (*row, entry.ttl_ms, *assumed)))
             if result is None:
                 # Its expiry time is unknown, and a row without a version is not remembered.
@@ -447,16 +492,10 @@ class Keyspace:
 
     def _loading(self, ids: list[bytes]) -> list[Statement]:
         if self.transaction.writes:
-            insert = f"INSERT INTO {self.table} AS k (kind, id) VALUES"
-            lock = f"ON CONFLICT (id) DO UPDATE SET kind = k.kind RETURNING {_READ}"
-            return [
-                (f"{insert} {values_list(len(it), 1, '0, ')} {lock}", it) for it in in_chunks(ids)
-            ]
+            return [(_lock_keys(self.number, len(chunk)), chunk) for chunk in in_chunks(ids)]
         # One statement is one snapshot. Repeats fill its list up to a power of two.
         padded = ids + ids[-1:] * ((1 << (len(ids) - 1).bit_length()) - len(ids))
-        return [
-            (f"SELECT {_READ} FROM {self.table} WHERE id IN {values_list(1, len(padded))}", padded)
-        ]
+        return [(_select_keys(self.number, len(padded)), padded)]
 
     def _fill(self, entry: Entry, row: _Row) -> None:
         _, kind, value, expires, version, generation, count, size_bytes, head, now_ms = row

@@ -12,14 +12,13 @@ go straight to their shard's leader.
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from enum import IntEnum
-from functools import cache
+from string.templatelib import Template
 
 import trio
 
-from phantomdb.base.errors import PhantomError, by_sqlstate
+from phantomdb.base.errors import by_sqlstate
 from phantomdb.base.own_schemas import FOREIGN_OBJECTS, OWN_PATH, refuse_foreign
-from phantomdb.base.retries import WRITE_RACE, SqlStates
-from phantomdb.base.sql_templates import Statement
+from phantomdb.base.retries import WRITE_RACE, SqlStates, retrying
 from phantomdb.core.resp import kv_id
 from phantomdb.core.sql.pool import SUPERUSER, Pool, text_rows
 from phantomdb.server.redis.limits import DATABASES
@@ -33,7 +32,7 @@ SHARDS = 1
 PAGE_ROWS = 1_000
 HASH_BYTES = 8
 #: The condition for a row that commands see.
-LIVE = "kind <> 0 AND (expires IS NULL OR expires > phantom.clock())"
+LIVE = t"kind <> 0 AND (expires IS NULL OR expires > phantom.clock())"
 #: What a key costs towards `maxmemory` beyond its name and content.
 ROW_BYTES = 48
 
@@ -50,8 +49,6 @@ _WANTED_SHARDS = "SELECT value FROM kv.settings WHERE name = 'key-shards'"
 _SHARD_STARTS = """
 SELECT logicalrelid::text, shardminvalue FROM pg_dist_shard
  WHERE logicalrelid::text LIKE 'kv.keys%' AND shardminvalue IS NOT NULL"""
-_ROLES = "SELECT rolname::text FROM pg_roles WHERE rolname IN ($1, $2)"
-_USES_KEYS = f"SELECT pg_has_role($1::name, '{KEYS_ROLE}', 'USAGE')::text"
 _OPEN_TABLES = """
 SELECT 1 FROM pg_class c
  WHERE c.oid = to_regclass($1) AND NOT relrowsecurity AND ($2::text = '' OR EXISTS (
@@ -62,16 +59,16 @@ SELECT 1 FROM pg_class c
           AND has_table_privilege(r.oid, c.oid, 'UPDATE')
           AND has_table_privilege(r.oid, c.oid, 'DELETE')))"""
 _SHARED = (
-    "CREATE SCHEMA IF NOT EXISTS kv",
-    "CREATE TABLE kv.settings (name text PRIMARY KEY, value text NOT NULL)",
-    "CREATE TABLE IF NOT EXISTS kv.scripts (sha1 text PRIMARY KEY, body bytea NOT NULL)",
-    f"GRANT USAGE ON SCHEMA kv TO {KEYS_ROLE}",
+    t"CREATE SCHEMA IF NOT EXISTS kv",
+    t"CREATE TABLE kv.settings (name text PRIMARY KEY, value text NOT NULL)",
+    t"CREATE TABLE IF NOT EXISTS kv.scripts (sha1 text PRIMARY KEY, body bytea NOT NULL)",
+    t"GRANT USAGE ON SCHEMA kv TO {KEYS_ROLE:i}",
 )
 _FUNCTIONS = (
-    "CREATE TABLE IF NOT EXISTS kv.libraries (name bytea PRIMARY KEY, code bytea NOT NULL)",
+    t"CREATE TABLE IF NOT EXISTS kv.libraries (name bytea PRIMARY KEY, code bytea NOT NULL)",
     (
-        "CREATE TABLE kv.functions (folded_name bytea PRIMARY KEY, name bytea NOT NULL, "
-        "library bytea NOT NULL, description bytea, flags text NOT NULL)"
+        t"CREATE TABLE kv.functions (folded_name bytea PRIMARY KEY, name bytea NOT NULL, "
+        t"library bytea NOT NULL, description bytea, flags text NOT NULL)"
     ),
 )
 
@@ -152,7 +149,8 @@ class Tables:
         return bisect_right(bounds, _hash_of(key)) if bounds else 0
 
     async def _check_creator(self, number: int, role: str) -> None:
-        if role == SUPERUSER or text_rows(await self._pool.query(_USES_KEYS, role)) == [["true"]]:
+        uses_keys = t"SELECT pg_has_role({role}::name, {KEYS_ROLE:l}, 'USAGE')::text"
+        if role == SUPERUSER or text_rows(await self._pool.query(uses_keys)) == [["true"]]:
             return
         if number not in await self.databases():
             reason = f'role "{role}" is not a member of {KEYS_ROLE}'
@@ -165,47 +163,47 @@ class Tables:
             refuse_foreign("kv", text_rows(await self._pool.query(FOREIGN_OBJECTS, "kv")))
         self._known = found
 
-    async def _create(self, table: str, texts: Sequence[str]) -> None:
+    async def _create(self, table: str, statements: Sequence[Template]) -> None:
         async with self._creating:
-            for left in reversed(range(_ATTEMPTS)):
+            async for attempt in retrying(_RACES, attempts=_ATTEMPTS, pause_s=_PAUSE_S):
                 if table not in self._known:
                     await self._look()
                 if table in self._known:
                     return
-                try:
-                    await self._run_with_roles(texts)
-                except PhantomError as error:
-                    if error.sqlstate not in _RACES or not left:
-                        raise
-                    await trio.sleep(_PAUSE_S)
-                else:
-                    await self._look()
+                with attempt:
+                    await self._run_with_roles(statements)
+            await self._look()
 
-    async def _run_with_roles(self, texts: Sequence[str]) -> None:
-        roles = (KEYS_ROLE, SCRIPTS_ROLE)
-        found = text_rows(await self._pool.query(_ROLES, *roles))
-        missing = [f"CREATE ROLE {role}" for role in roles if [role] not in found]
-        statements: list[Statement] = [
-            (text, ()) for text in ("BEGIN", OWN_PATH, *missing, *texts, "COMMIT")
+    async def _run_with_roles(self, statements: Sequence[Template]) -> None:
+        query = t"SELECT rolname::text FROM pg_roles WHERE rolname IN ({KEYS_ROLE}, {SCRIPTS_ROLE})"
+        found = text_rows(await self._pool.query(query))
+        roles = [
+            t"CREATE ROLE {role:i}" for role in (KEYS_ROLE, SCRIPTS_ROLE) if [role] not in found
         ]
-        await self._pool.run(statements)
+        await self._pool.run([t"BEGIN", Template(OWN_PATH), *roles, *statements, t"COMMIT"])
 
 
-def _definitions(number: int, shards: int) -> list[str]:
-    keys, items = f"kv.keys{number}", f"kv.items{number}"
+def keys_table(number: int) -> Template:
+    """Return the name of a database's table of keys."""
+    return t"kv.keys{number:l}"
+
+
+def items_table(number: int) -> Template:
+    """Return the name of a database's table of items."""
+    return t"kv.items{number:l}"
+
+
+def _definitions(number: int, shards: int) -> list[Template]:
+    keys, items = keys_table(number), items_table(number)
     return [
-        (
-            f"CREATE TABLE {keys} (id bytea PRIMARY KEY, kind int2, value bytea, expires int8, "
-            "version int8, generation int8, count int8, bytes int8, head int8)"
-        ),
-        f"DROP TABLE IF EXISTS {items}",
-        (
-            f"CREATE TABLE {items} (id bytea, generation int8, field bytea, value bytea, "
-            "PRIMARY KEY (id, generation, field))"
-        ),
-        f"SELECT create_distributed_table('{keys}', 'id', shard_count => {shards})",
-        f"SELECT create_distributed_table('{items}', 'id', colocate_with => '{keys}')",
-        f"GRANT SELECT, INSERT, UPDATE, DELETE, TRUNCATE ON {keys}, {items} TO {KEYS_ROLE}",
+        t"""CREATE TABLE {keys:q} (id bytea PRIMARY KEY, kind int2, value bytea, expires int8,
+            version int8, generation int8, count int8, bytes int8, head int8)""",
+        t"DROP TABLE IF EXISTS {items:q}",
+        t"""CREATE TABLE {items:q} (id bytea, generation int8, field bytea, value bytea,
+            PRIMARY KEY (id, generation, field))""",
+        t"SELECT create_distributed_table('{keys:q}', 'id', shard_count => {shards:l})",
+        t"SELECT create_distributed_table('{items:q}', 'id', colocate_with => '{keys:q}')",
+        t"GRANT SELECT, INSERT, UPDATE, DELETE, TRUNCATE ON {keys:q}, {items:q} TO {KEYS_ROLE:i}",
     ]
 
 
@@ -234,14 +232,3 @@ def in_bounded_chunks[T](rows: Sequence[T], size_of: Callable[[T], int]) -> Iter
             yield from in_bounded_chunks(chunk[half:], size_of)
         else:
             yield chunk
-
-
-@cache
-def values_list(rows: int, columns: int, shared: str = "") -> str:
-    """Return the rows of a VALUES clause: each has `shared`, then `columns` own parameters."""
-    first = shared.count("$") + 1
-    lists = (
-        ", ".join(f"${first + row * columns + column}" for column in range(columns))
-        for row in range(rows)
-    )
-    return ", ".join(f"({shared}{own})" for own in lists)

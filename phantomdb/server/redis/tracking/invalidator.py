@@ -24,6 +24,8 @@ logger = logging.getLogger("phantomdb.caching.service")
 #: The pause between rounds is a multiple of the last one's duration, within these bounds.
 _PAUSE_S_MIN, _PAUSE_S_MAX = 0.05, 1.0
 _PAUSE_FACTOR = 5
+#: The longest wait for a first tracker.
+_IDLE_S = 10.0
 #: After this time without the changes, all keys are invalidated.
 ROUND_S_MAX = 5.0
 _CHANNEL = b"__redis__:invalidate"
@@ -109,7 +111,9 @@ class Invalidator:
         """Run the next round once it is due. Without trackers, none is."""
         if not self.trackers:
             self._started = trio.Event()
-            await self._started.wait()
+            # The time limit lets the metrics show that the idle task is alive.
+            with trio.move_on_after(_IDLE_S):
+                await self._started.wait()
         await trio.sleep(self._pause_s)
         if self.trackers:
             await self.catch_up()

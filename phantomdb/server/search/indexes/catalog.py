@@ -10,13 +10,14 @@ import math
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from string.templatelib import Template
 
 import trio
 
 from phantomdb.base.budget import Spending
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
-from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.retries import retrying
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.search_names import DATABASE, SCHEMA
 from phantomdb.core import Node
@@ -39,9 +40,9 @@ _CONFIRM_S = 10.0
 _RETRY_S = 0.05
 
 
-def table_name(name: str) -> str:
+def table_name(name: str) -> Template:
     """Return the SQL name of an index's table."""
-    return f"{SCHEMA}.{quote_identifier(name)}"
+    return t"es.{name:i}"
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -66,7 +67,7 @@ class Index:
     shards: tuple[int, ...] = ()
 
     @property
-    def table(self) -> str:
+    def table(self) -> Template:
         """The SQL name of its table."""
         return table_name(self.name)
 
@@ -126,11 +127,9 @@ class Catalog:
     async def confirm(self) -> None:
         """Include every committed change. Raises a 503 if the catalog's leader does not answer."""
         with trio.move_on_after(_CONFIRM_S) as waiting:
-            while True:
-                with suppress(PhantomError):
+            async for attempt in retrying(PhantomError, pause_s=_RETRY_S):
+                with attempt:
                     await self._node.barrier(ROWS_GROUP)
-                    break
-                await trio.sleep(_RETRY_S)
         if waiting.cancelled_caught:
             reason = "this node cannot reach the catalog's leader, so its aliases may be outdated"
             raise SearchError(503, "master_not_discovered_exception", reason)
@@ -244,7 +243,7 @@ def _read(encoded: bytes) -> Index | None:
         definition = Definition(values.loads(text))
         checker = Mapping(definition.text_for_checks)
     except (SearchError, LookupError, TypeError, ValueError, AttributeError) as error:
-        logger.warning("table %s has an invalid search mapping: %r", table_name(table.name), error)
+        logger.warning('table es."%s" has an invalid search mapping: %r', table.name, error)
         return None
     groups = range(sharding.first_set + 1, sharding.first_set + 1 + sharding.count)
     return Index(

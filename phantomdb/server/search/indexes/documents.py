@@ -8,14 +8,16 @@ the document was deleted and written again. A write that depends on a row names 
 import json
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import lru_cache, partial
+from functools import partial
 from http import HTTPStatus
+from string.templatelib import Template
 from typing import Any
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.sql_templates import cached_text, join, placeholders
 from phantomdb.server.search.errors import SearchError, bad_mapping, translated
 from phantomdb.server.search.indexes import routing
-from phantomdb.server.search.indexes.catalog import Catalog, Index
+from phantomdb.server.search.indexes.catalog import Catalog, Index, table_name
 from phantomdb.server.search.indexes.sessions import Sessions
 from phantomdb.server.search.values import Json
 
@@ -24,8 +26,8 @@ BATCH_ROWS = 128
 BATCH_BYTES = 256 << 10
 #: How often an update is computed again after a concurrent write.
 _UPDATE_ATTEMPTS = 100
-_RETURNING = "RETURNING _id, _version, _seq_no"
-_REPLACE = """ON CONFLICT (_id) DO UPDATE SET _source = excluded._source,
+_RETURNING = t"RETURNING _id, _version, _seq_no"
+_REPLACE = t"""ON CONFLICT (_id) DO UPDATE SET _source = excluded._source,
     _version = old._version + 1, _seq_no = greatest(old._seq_no + 1, excluded._seq_no)"""
 
 
@@ -101,17 +103,37 @@ class Write:
         return SearchError(409, "version_conflict_engine_exception", reason, index=self.index)
 
 
-@lru_cache(maxsize=1_024)
-def _statement(action: str, table: str, count: int) -> str:
+@cached_text
+def _statement(action: str, index: str, count: int) -> Template:
+    """Return the statement for `count` keys. A write of sources takes its `_seq_no` first."""
+    table = table_name(index)
     if action in ("get", "delete"):
-        where = f"WHERE _id IN ({', '.join(f'${at + 1}' for at in range(count))})"
+        where = t"WHERE _id IN ({placeholders(1, count):q})"
         if action == "get":
-            return f"SELECT _id, _version, _seq_no, _source FROM {table} {where}"
-        return f"DELETE FROM {table} {where} RETURNING _id, _version + 1, _seq_no + 1"
-    rows = ", ".join(f"(${2 * at + 2}, ${2 * at + 3}, 1, $1)" for at in range(count))
-    conflict = _REPLACE if action == "index" else "ON CONFLICT (_id) DO NOTHING"
-    columns = "_id, _source, _version, _seq_no"
-    return f"INSERT INTO {table} AS old ({columns}) VALUES {rows} {conflict} {_RETURNING}"
+            return t"SELECT _id, _version, _seq_no, _source FROM {table:q} {where:q}"
+        return t"DELETE FROM {table:q} {where:q} RETURNING _id, _version + 1, _seq_no + 1"
+    rows = join(", ", (t"({placeholders(2 + 2 * at, 2):q}, 1, $1)" for at in range(count)))
+    conflict = _REPLACE if action == "index" else t"ON CONFLICT (_id) DO NOTHING"
+    target = t"{table:q} AS old (_id, _source, _version, _seq_no)"
+    return t"INSERT INTO {target:q} VALUES {rows:q} {conflict:q} {_RETURNING:q}"
+
+
+@cached_text
+def _insert_version(index: str) -> Template:
+    return t"""INSERT INTO {table_name(index):q} (_id, _source, _version, _seq_no)
+        VALUES ($1, $2, $3, $4) ON CONFLICT (_id) DO NOTHING"""
+
+
+@cached_text
+def _conditional_write(index: str, *, deletes: bool, compares_source: bool) -> Template:
+    table, where = table_name(index), t"WHERE _id = $1 AND _seq_no = $2"
+    version = t"coalesce($3::int8, _version + 1)"
+    if deletes:
+        return t"DELETE FROM {table:q} {where:q} RETURNING _id, {version:q}, _seq_no + 1"
+    if compares_source:
+        where += t" AND _source::text = $6"
+    changes = t"_source = $4, _version = {version:q}, _seq_no = $5"
+    return t"UPDATE {table:q} SET {changes:q} {where:q} {_RETURNING:q}"
 
 
 def batches(writes: Sequence[Write]) -> Iterator[Sequence[Write]]:
@@ -137,7 +159,7 @@ class Rows:
 
     async def get(self, keys: Sequence[str]) -> dict[str, Document]:
         """Read at most `BATCH_ROWS` documents by key, best of one shard."""
-        index, text = self.index, _statement("get", self.index.table, len(keys))
+        index, text = self.index, _statement("get", self.index.name, len(keys))
         rows = (await self.sessions.execute(self.role, text, *keys)).rows
         if not index.definition.routing_fields and any(routing.may_be_packed(it[3]) for it in rows):
             await self.catalog.refresh()  # Its first routed document may have just been written.
@@ -163,7 +185,7 @@ class Rows:
         parameters: list[Any] = [it.key for it in writes]
         if action != "delete":
             parameters = [self.seq_no, *(part for it in writes for part in (it.key, it.stored))]
-        text = _statement(action, self.index.table, len(writes))
+        text = _statement(action, self.index.name, len(writes))
         result = await self.sessions.execute(self.role, text, *parameters)
         written = {row[0]: row for row in result.rows}
         for write in writes:
@@ -210,8 +232,7 @@ class Rows:
 
     async def _create(self, write: Write, version: int) -> None:
         """Insert a row, and give the write its result unless one exists."""
-        text = f"""INSERT INTO {self.index.table} (_id, _source, _version, _seq_no)
-            VALUES ($1, $2, $3, $4) ON CONFLICT (_id) DO NOTHING"""
+        text = _insert_version(self.index.name)
         row = write.key, write.stored, version, self.seq_no
         if (await self.sessions.execute(self.role, text, *row)).count:
             write.result, write.seq_no = "created", self.seq_no
@@ -225,18 +246,13 @@ class Rows:
 
         An update also names the `stored` source that it has merged, and so relies on no trigger.
         """
-        table, where = self.index.table, "WHERE _id = $1 AND _seq_no = $2"
+        deletes, compares_source = write.action == "delete", stored is not None
+        text = _conditional_write(self.index.name, deletes=deletes, compares_source=compares_source)
         parameters: list[Any] = [write.key, seen, write.external and write.external.number]
-        version = "coalesce($3::int8, _version + 1)"
-        if write.action == "delete":
-            text = f"DELETE FROM {table} {where} RETURNING _id, {version}, _seq_no + 1"
-        else:
-            changes = f"_source = $4, _version = {version}, _seq_no = $5"
+        if not deletes:
             parameters += [write.stored, max(seen + 1, self.seq_no)]
-            if stored is not None:
-                where += " AND _source::text = $6"
-                parameters.append(stored)
-            text = f"UPDATE {table} SET {changes} {where} {_RETURNING}"
+        if compares_source:
+            parameters.append(stored)
         for row in (await self.sessions.execute(self.role, text, *parameters)).rows:
             _, write.version, write.seq_no = row
             write.result = "deleted" if write.action == "delete" else "updated"

@@ -2,13 +2,15 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
+from itertools import count
+from string.templatelib import Template
 
 import trio
 
 from phantomdb.base.errors import Conflict, PhantomError
 from phantomdb.base.own_schemas import OWN_PATH
-from phantomdb.base.quoting import quote_identifier, quote_literal
-from phantomdb.base.retries import CONFLICT
+from phantomdb.base.retries import CONFLICT, Attempts, SqlStates, retrying
+from phantomdb.base.sql_templates import join, render_text
 from phantomdb.base.world import Random
 from phantomdb.control.catalog.search_names import META_SCHEMA, SCHEMA
 from phantomdb.core.sql.pool import SUPERUSER
@@ -26,7 +28,7 @@ from phantomdb.server.search.values import Json
 _NO_SCHEMA, _DUPLICATE_TABLE = "3F000", "42P07"
 _NO_TABLE, _DUPLICATE_FUNCTION = "42P01", "42723"
 _RETRY_S = 0.02
-_COLUMNS = """_id text, _source json NOT NULL,
+_COLUMNS = t"""_id text, _source json NOT NULL,
     _version int8 NOT NULL DEFAULT 1, _seq_no int8 NOT NULL DEFAULT 0"""
 
 
@@ -34,31 +36,31 @@ _COLUMNS = """_id text, _source json NOT NULL,
 type Plan = Callable[[Mapping[str, Definition]], Mapping[str, Definition | None]]
 
 
-def _creating(name: str, definition: Definition, neighbour: Index | None) -> list[str]:
+def _creating(name: str, definition: Definition, neighbour: Index | None) -> list[Template]:
     shards = int(definition.settings["number_of_shards"])
-    colocation = quote_literal(neighbour.table if neighbour else "none")
-    table, key = table_name(name), quote_identifier(f"_{name}")
+    colocation = render_text(neighbour.table) if neighbour else "none"
+    table = table_name(name)
     return [
-        f"SET LOCAL phantom.shard_copies = {sharing.copies_of(definition)}",
-        f"CREATE TABLE {table} ({_COLUMNS}, CONSTRAINT {key} PRIMARY KEY (_id))",
-        f"""SELECT create_distributed_table({quote_literal(table)}, '_id',
-            colocate_with => {colocation}, shard_count => {shards})""",
-        f"ALTER TABLE {table} SET (phantom.search_mapping = {quote_literal(definition.text)})",
+        t"SET LOCAL phantom.shard_copies = {sharing.copies_of(definition):l}",
+        t"CREATE TABLE {table:q} ({_COLUMNS:q}, CONSTRAINT {'_' + name:i} PRIMARY KEY (_id))",
+        t"""SELECT create_distributed_table({render_text(table):l}, '_id',
+            colocate_with => {colocation:l}, shard_count => {shards:l})""",
+        t"ALTER TABLE {table:q} SET (phantom.search_mapping = {definition.text:l})",
     ]
 
 
-def _changing(index: Index, new: Definition | None) -> list[str]:
+def _changing(index: Index, new: Definition | None) -> list[Template]:
     if new is None:
-        return [f"DROP TABLE {index.table}"]
-    texts = [f"ALTER TABLE {index.table} SET (phantom.search_mapping = {quote_literal(new.text)})"]
+        return [t"DROP TABLE {index.table:q}"]
+    statements = [t"ALTER TABLE {index.table:q} SET (phantom.search_mapping = {new.text:l})"]
     if (copies := sharing.copies_of(new)) > sharing.copies_of(index.definition):
         # Other indexes may share its groups, so its rows move to new ones.
-        texts += [
-            f"SET LOCAL phantom.shard_copies = {copies}",
-            f"""SELECT alter_distributed_table({quote_literal(index.table)},
-                colocate_with => 'none', shard_count => {len(index.groups)})""",
+        statements += [
+            t"SET LOCAL phantom.shard_copies = {copies:l}",
+            t"""SELECT alter_distributed_table({render_text(index.table):l},
+                colocate_with => 'none', shard_count => {len(index.groups):l})""",
         ]
-    return texts
+    return statements
 
 
 def changed_meanwhile(index: Index) -> Conflict:
@@ -111,30 +113,28 @@ class Lifecycle:
             settled[REPLICAS] = str(replicas)
         return definition.with_settings(settled)
 
-    async def _counting(self, name: str) -> list[str]:
+    def _retrying(self, *sqlstates: str) -> Attempts:
+        """Repeat a change after a conflict or one of `sqlstates`, with growing random pauses."""
+        pauses = (_RETRY_S * number * self._random.random() for number in count())
+        return retrying(CONFLICT | SqlStates(*sqlstates), attempts=ATTEMPTS + 1, pause_s=pauses)
+
+    async def _counting(self, name: str) -> list[Template]:
         """Return the statements of `versions` for a table, once their function exists."""
-        for attempt in range(ATTEMPTS + 1):
-            try:
+        async for attempt in self._retrying(_DUPLICATE_FUNCTION):
+            with attempt:
                 await self._schemas.ensure(META_SCHEMA)
                 if not (await self._sessions.execute(SUPERUSER, versions.HAS_FUNCTION)).rows:
                     await self._sessions.execute_all(SUPERUSER, versions.CREATE_FUNCTION)
-                break
-            except PhantomError as error:
-                if error.sqlstate != _DUPLICATE_FUNCTION:
-                    await self._back_off(error, attempt)
         return versions.counting(table_name(name))
 
     async def count_sql_writes(self, name: str) -> None:
         """Give an index of an earlier release the trigger that its conditional writes rely on."""
-        for attempt in range(ATTEMPTS + 1):
+        async for attempt in self._retrying(_NO_TABLE):
             index = self._catalog.indexes.get(name)
             if index is None or not index.predates_counting:
                 return
-            try:
+            with attempt:
                 await self._sessions.execute_all(SUPERUSER, await self._counting(name))
-            except PhantomError as error:
-                if error.sqlstate != _NO_TABLE:
-                    await self._back_off(error, attempt)
             await self._catalog.confirm()
 
     async def succeed(
@@ -163,27 +163,24 @@ class Lifecycle:
         definition = await self.define(name, parts)
         aliases.check((others := self._definitions()) | {name: definition}, others)
         async with self._changing:
-            for attempt in range(ATTEMPTS + 1):
+            async for attempt in self._retrying(_NO_SCHEMA, _NO_TABLE):
                 await self._catalog.reload_if_changed()
                 neighbour = self._neighbour_for(definition)
-                texts = _creating(name, definition, neighbour) + await self._counting(name)
-                try:
-                    await self._schemas.ensure(SCHEMA)
-                    await self._sessions.execute_all(role, texts)
-                    break
-                except PhantomError as error:
-                    if error.sqlstate == _DUPLICATE_TABLE:
-                        raise already_exists(name) from None
-                    if error.sqlstate in (_NO_SCHEMA, _NO_TABLE) and attempt < ATTEMPTS:
-                        await self._catalog.confirm()  # The neighbour or the schema was dropped.
-                    else:
-                        await self._back_off(error, attempt)
+                statements = _creating(name, definition, neighbour) + await self._counting(name)
+                with attempt:
+                    await self._create_table(role, name, statements)
         await self._catalog.refresh()
 
-    async def _back_off(self, error: PhantomError, attempt: int) -> None:
-        if error.sqlstate not in CONFLICT or attempt == ATTEMPTS:
-            raise error
-        await trio.sleep(_RETRY_S * attempt * self._random.random())
+    async def _create_table(self, role: str, name: str, statements: Sequence[Template]) -> None:
+        try:
+            await self._schemas.ensure(SCHEMA)
+            await self._sessions.execute_all(role, statements)
+        except PhantomError as error:
+            if error.sqlstate == _DUPLICATE_TABLE:
+                raise already_exists(name) from None
+            if error.sqlstate in (_NO_SCHEMA, _NO_TABLE):
+                await self._catalog.confirm()  # The neighbour or the schema was dropped.
+            raise
 
     async def get_or_create(self, role: str, name: str) -> Index:
         """Return an index, which is created by its templates if it is missing."""
@@ -199,8 +196,8 @@ class Lifecycle:
     async def drop(self, role: str, indexes: list[Index]) -> None:
         """Drop indexes with their documents, all or none."""
         if indexes:
-            tables = ", ".join(it.table for it in indexes)
-            await self._sessions.execute(role, f"DROP TABLE {tables}")
+            tables = join(", ", (index.table for index in indexes))
+            await self._sessions.execute(role, t"DROP TABLE {tables:q}")
             await self._catalog.refresh()
 
     async def change(self, role: str, name: str, edit: Callable[[Definition], Definition]) -> Index:
@@ -217,7 +214,7 @@ class Lifecycle:
     async def change_all(self, role: str, plan: Plan) -> None:
         """Apply a plan to the newest definitions, all of it or nothing."""
         async with self._changing:
-            for attempt in range(ATTEMPTS + 1):
+            async for attempt in self._retrying():
                 await self._catalog.confirm()
                 old = self._definitions()
                 changes = {
@@ -227,11 +224,8 @@ class Lifecycle:
                 }
                 if not changes:
                     return
-                try:
+                with attempt:
                     await self._replace(role, changes)
-                    break
-                except PhantomError as error:
-                    await self._back_off(error, attempt)
         await self._catalog.refresh()
 
     def _joins_alias(self, index: Index, new: Definition) -> bool:
@@ -239,10 +233,13 @@ class Lifecycle:
         return any(name in taken and old.get(name) != it for name, it in new.aliases.items())
 
     async def _replace(
-        self, role: str, changes: Mapping[Index, Definition | None], further: Sequence[str] = ()
+        self,
+        role: str,
+        changes: Mapping[Index, Definition | None],
+        further: Sequence[Template] = (),
     ) -> None:
         """Compare and set. The commit conflicts with any change that the statements missed."""
-        texts = [text for index, new in changes.items() for text in _changing(index, new)]
+        statements = [sql for index, new in changes.items() for sql in _changing(index, new)]
         async with AsyncExitStack() as stack:
             for index, new in changes.items():
                 if new and self._joins_alias(index, new):
@@ -250,7 +247,7 @@ class Lifecycle:
                         alias_callers.recorded(self._sessions, self._schemas, role, index, new)
                     )
             session = await stack.enter_async_context(self._sessions.session(role))
-            await session.execute_many([(it, ()) for it in ("BEGIN", OWN_PATH, *texts, *further)])
+            await session.execute_many([t"BEGIN", Template(OWN_PATH), *statements, *further])
             await self._catalog.reload()
             for index in changes:
                 if not self._catalog.is_current(index):

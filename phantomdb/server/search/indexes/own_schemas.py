@@ -38,7 +38,7 @@ class OwnSchemas:
             try:
                 await self._sessions.execute_all(
                     SUPERUSER,
-                    [f"CREATE SCHEMA {schema}", f"GRANT USAGE ON SCHEMA {schema} TO PUBLIC"],
+                    [t"CREATE SCHEMA {schema:i}", t"GRANT USAGE ON SCHEMA {schema:i} TO PUBLIC"],
                 )
             except PhantomError as error:
                 if error.sqlstate != _DUPLICATE_SCHEMA or not await self.exists(schema):

@@ -2,12 +2,12 @@
 
 from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager
+from string.templatelib import Template
 
 import trio
 
-from phantomdb.base.errors import PhantomError
 from phantomdb.base.own_schemas import OWN_PATH
-from phantomdb.base.retries import CONFLICT, backoff
+from phantomdb.base.retries import CONFLICT, backoff, retrying
 from phantomdb.base.sql_templates import Parameter
 from phantomdb.base.world import Random
 from phantomdb.core import Node
@@ -46,23 +46,19 @@ class Sessions:
             )
         return self._pools[role].session()
 
-    async def execute(self, role: str, text: str, *parameters: Parameter) -> Result:
+    async def execute(self, role: str, statement: str | Template, *parameters: Parameter) -> Result:
         """Run one statement, again if it conflicts. Raises its `PhantomError`."""
         pauses = backoff(self._random)
         async with self.session(role) as session:
-            for _ in range(ATTEMPTS):
-                try:
-                    return await session.execute(text, *parameters)
-                except PhantomError as error:
-                    if error.sqlstate not in CONFLICT:
-                        raise
-                await trio.sleep(next(pauses))
-            return await session.execute(text, *parameters)
+            async for attempt in retrying(CONFLICT, attempts=ATTEMPTS + 1, pause_s=pauses):
+                with attempt:
+                    result = await session.execute(statement, *parameters)
+        return result
 
-    async def execute_all(self, role: str, texts: Sequence[str]) -> None:
+    async def execute_all(self, role: str, statements: Sequence[Template]) -> None:
         """Run schema changes in one transaction, which is not repeated. Raises `PhantomError`."""
         async with self.session(role) as session:
-            await session.execute_many([(it, ()) for it in ("BEGIN", OWN_PATH, *texts, "COMMIT")])
+            await session.execute_many([t"BEGIN", Template(OWN_PATH), *statements, t"COMMIT"])
 
     def close_old(self) -> None:
         """Close the idle sessions that are too old. Call it regularly."""

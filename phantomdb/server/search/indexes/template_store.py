@@ -4,12 +4,11 @@ Every role may read them. A change runs as the caller's role, so it needs privil
 """
 
 from collections.abc import Callable
+from string.templatelib import Template
 from typing import Any
 
-import trio
-
 from phantomdb.base.errors import PhantomError
-from phantomdb.base.retries import CONFLICT, backoff
+from phantomdb.base.retries import CONFLICT, SqlStates, backoff, retrying
 from phantomdb.base.sql_templates import Statement
 from phantomdb.base.world import Random
 from phantomdb.control.catalog.search_names import META_SCHEMA
@@ -24,15 +23,14 @@ from phantomdb.server.search.values import Json
 #: Limits on all templates together, which are read whenever an index is created.
 TEMPLATES_MAX = 1_000
 TEMPLATES_BYTES_MAX = 4_000_000
-_TABLE = f"{META_SCHEMA}.templates"
-_CREATE = f"""CREATE TABLE IF NOT EXISTS {_TABLE} (
+_CREATE = t"""CREATE TABLE IF NOT EXISTS es_meta.templates (
     kind text, name text, body text NOT NULL, PRIMARY KEY (kind, name))"""
-_SELECT = f"SELECT kind, name, body FROM {_TABLE}"
-_PUT = f"""INSERT INTO {_TABLE} VALUES ($1, $2, $3)
+_SELECT = t"SELECT kind, name, body FROM es_meta.templates"
+_PUT = """INSERT INTO es_meta.templates VALUES ($1, $2, $3)
     ON CONFLICT (kind, name) DO UPDATE SET body = excluded.body"""
-_DELETE = f"DELETE FROM {_TABLE} WHERE kind = $1 AND name = $2"
+_DELETE = "DELETE FROM es_meta.templates WHERE kind = $1 AND name = $2"
 #: The schema or the table does not exist.
-_ABSENT = ("3F000", "42P01")
+_ABSENT = SqlStates("3F000", "42P01")
 
 
 class TemplateStore:
@@ -51,14 +49,14 @@ class TemplateStore:
         """Return one template or pipeline, if it exists."""
         if "\0" in name:
             return None
-        found = await self._read(f"{_SELECT} WHERE kind = $1 AND name = $2", kind, name)
+        found = await self._read(_SELECT + t" WHERE kind = {kind} AND name = {name}")
         return found.of[kind].get(name)
 
-    async def _read(self, query: str, *arguments: str) -> Templates:
+    async def _read(self, query: Template) -> Templates:
         if not await self._schemas.exists(META_SCHEMA):
             return Templates()
         try:
-            return _decode((await self._sessions.execute(SUPERUSER, query, *arguments)).rows)
+            return _decode((await self._sessions.execute(SUPERUSER, query)).rows)
         except PhantomError as error:
             if error.sqlstate not in _ABSENT:
                 raise
@@ -66,20 +64,18 @@ class TemplateStore:
 
     async def change(self, role: str, edit: Callable[[Templates], Templates]) -> None:
         """Apply `edit` to the newest templates, in a serializable transaction."""
-        pauses, is_absent = backoff(self._random), not await self._schemas.exists(META_SCHEMA)
-        for attempt in range(ATTEMPTS + 1):
-            try:
+        is_absent = not await self._schemas.exists(META_SCHEMA)
+        pauses = backoff(self._random)
+        async for attempt in retrying(_ABSENT | CONFLICT, attempts=ATTEMPTS + 1, pause_s=pauses):
+            with attempt:
                 if is_absent:
                     edit(Templates())  # A request that fails must create nothing.
                     await self._schemas.ensure(META_SCHEMA)
                     await self._sessions.execute_all(SUPERUSER, [_CREATE])
-                return await self._change(role, edit)
-            except PhantomError as error:
-                is_absent = error.sqlstate in _ABSENT
-                if attempt == ATTEMPTS or not (is_absent or error.sqlstate in CONFLICT):
-                    raise
-            await trio.sleep(next(pauses))
-        return None
+                await self._change(role, edit)
+            is_absent = (
+                isinstance(attempt.error, PhantomError) and attempt.error.sqlstate in _ABSENT
+            )
 
     async def _change(self, role: str, edit: Callable[[Templates], Templates]) -> None:
         async with self._sessions.session(role) as session:

@@ -4,26 +4,28 @@ Conditional writes compare `_seq_no`, so they would miss an UPDATE that kept it.
 assigns and branches: the binder inlines it, and statements by key keep their point plans.
 """
 
+from string.templatelib import Template
+
 from phantomdb.base.own_schemas import LINK_SETTING
+from phantomdb.base.sql_templates import join, render_text
 from phantomdb.control.catalog.descriptors import Table
-from phantomdb.control.catalog.search_names import META_SCHEMA
 from phantomdb.server.search.errors import SearchError, illegal
 
-_FUNCTION = f"{META_SCHEMA}.count_write()"
+_FUNCTION = t"es_meta.count_write()"
 #: `tgtype` of a trigger BEFORE UPDATE FOR EACH ROW.
 _BEFORE_EACH_UPDATE = 19
 TRIGGER = "count_write"
 #: Microseconds, as this API writes them. So a row that is deleted and inserted again has another.
-FIRST_SEQ_NO = "phantom.clock() * 1000"
-HAS_FUNCTION = f"SELECT 1 WHERE pg_catalog.to_regprocedure('{_FUNCTION}') IS NOT NULL"
+FIRST_SEQ_NO = t"phantom.clock() * 1000"
+HAS_FUNCTION = t"SELECT 1 WHERE pg_catalog.to_regprocedure('{_FUNCTION:q}') IS NOT NULL"
 #: A write that raises `_seq_no` itself also chooses its `_version`, which may be an external one.
 #: A link's rows keep their numbers, since both clusters must end with equal rows. The clock keeps
 #: two clusters from giving one number to different writes.
 CREATE_FUNCTION = (
-    f"""CREATE OR REPLACE FUNCTION {_FUNCTION} RETURNS trigger LANGUAGE plpgsql AS $$
+    t"""CREATE OR REPLACE FUNCTION {_FUNCTION:q} RETURNS trigger LANGUAGE plpgsql AS $$
     BEGIN
         IF NEW._seq_no OPERATOR(pg_catalog.<=) OLD._seq_no
-            AND (pg_catalog.current_setting('{LINK_SETTING}', true) OPERATOR(pg_catalog.=) 'on')
+            AND (pg_catalog.current_setting({LINK_SETTING:l}, true) OPERATOR(pg_catalog.=) 'on')
                 IS NOT TRUE THEN
             NEW._seq_no := greatest(OLD._seq_no OPERATOR(pg_catalog.+) 1,
                 phantom.clock() OPERATOR(pg_catalog.*) 1000);
@@ -33,17 +35,17 @@ CREATE_FUNCTION = (
         END IF;
         RETURN NEW;
     END $$""",
-    f"GRANT EXECUTE ON FUNCTION {_FUNCTION} TO PUBLIC",
+    t"GRANT EXECUTE ON FUNCTION {_FUNCTION:q} TO PUBLIC",
 )
 
 
-def counting(table: str) -> list[str]:
+def counting(table: Template) -> list[Template]:
     """Return the statements that make a table count the writes of SQL."""
     return [
-        f"ALTER TABLE {table} ALTER _seq_no SET DEFAULT {FIRST_SEQ_NO}",
-        f"""CREATE OR REPLACE TRIGGER {TRIGGER} BEFORE UPDATE ON {table}
-            FOR EACH ROW EXECUTE FUNCTION {_FUNCTION}""",
-        f"ALTER TABLE {table} ENABLE ALWAYS TRIGGER {TRIGGER}",
+        t"ALTER TABLE {table:q} ALTER _seq_no SET DEFAULT {FIRST_SEQ_NO:q}",
+        t"""CREATE OR REPLACE TRIGGER {Template(TRIGGER):q} BEFORE UPDATE ON {table:q}
+            FOR EACH ROW EXECUTE FUNCTION {_FUNCTION:q}""",
+        t"ALTER TABLE {table:q} ENABLE ALWAYS TRIGGER {Template(TRIGGER):q}",
     ]
 
 
@@ -52,16 +54,16 @@ def predates_counting(table: Table) -> bool:
     return not any(it.name == "_seq_no" and "clock" in str(it.default) for it in table.columns)
 
 
-def uncounted(name: str, table: str) -> SearchError:
+def uncounted(name: str, table: Template) -> SearchError:
     """Return the error for a condition on an index whose trigger was dropped or disabled.
 
     Only new numbers for all rows end the conditions that clients have read meanwhile. That UPDATE
     is left to the owner: it may be long, and it fires the owner's other triggers.
     """
-    repair = "; ".join([*counting(table)[1:], f"UPDATE {table} SET _seq_no = _seq_no"])
+    repair = join("; ", [*counting(table)[1:], t"UPDATE {table:q} SET _seq_no = _seq_no"])
     return illegal(
         f"[{name}] takes no conditional writes while its trigger [{TRIGGER}] is missing or "
-        f"disabled; its owner can run: {' '.join(repair.split())}"
+        f"disabled; its owner can run: {' '.join(render_text(repair).split())}"
     )
 
 

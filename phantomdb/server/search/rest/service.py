@@ -16,6 +16,7 @@ import trio
 
 from phantomdb.base.budget import REQUEST_S, Budget, OverBudget, Spending, ungrouped_overruns
 from phantomdb.base.errors import PhantomError, UnknownOutcome
+from phantomdb.base.periodic import every
 from phantomdb.base.world import Random
 from phantomdb.core import Node
 from phantomdb.core.events import HttpRequest
@@ -140,10 +141,13 @@ class SearchService:
         """Release idle sessions and expired scrolls, until cancelled."""
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._upgrade_indexes)
-            while True:
-                await trio.sleep(_TIDY_S)
-                self._services.sessions.close_old()
-                self._services.cursors.forget_expired()
+            await every(
+                "release search sessions and scrolls", _TIDY_S, self._tidy, sleeps_first=True
+            )
+
+    def _tidy(self) -> None:
+        self._services.sessions.close_old()
+        self._services.cursors.forget_expired()
 
     async def _upgrade_indexes(self) -> None:
         """Add the trigger to old indexes, before clients rely on the `_seq_no` that they read."""

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 import trio
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.periodic import every
 from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search.cluster_settings import ClusterSettings
 from phantomdb.server.search.errors import SearchError, illegal, no_index
@@ -46,19 +47,24 @@ class Enforcer:
     async def run(self) -> None:
         """Poll until cancelled. While no index has a policy, that takes no statement."""
         polled_at = trio.current_time()
-        while True:
-            await trio.sleep(_TICK_S if self._managed() else _IDLE_S)
-            try:
-                await self.catalog.reload_if_changed()
-                if not self._managed():
-                    continue
-                if trio.current_time() >= polled_at + await self.settings.poll_interval_s():
-                    polled_at = trio.current_time()
-                    await self._poll()
-            except (SearchError, PhantomError) as error:
-                logger.warning("cannot apply lifecycle policies: %s", error)
-            except Exception:
-                logger.exception("applying lifecycle policies failed")
+
+        async def poll_if_due() -> None:
+            nonlocal polled_at
+            await self.catalog.reload_if_changed()
+            if not self._managed():
+                return
+            if trio.current_time() >= polled_at + await self.settings.poll_interval_s():
+                polled_at = trio.current_time()
+                await self._poll()
+
+        await every(
+            "apply lifecycle policies",
+            lambda: _TICK_S if self._managed() else _IDLE_S,
+            poll_if_due,
+            sleeps_first=True,
+            errors=(SearchError, PhantomError, Exception),
+            logger=logger,
+        )
 
     def _managed(self) -> list[Index]:
         return [

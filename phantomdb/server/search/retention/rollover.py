@@ -6,8 +6,7 @@ from dataclasses import dataclass, field
 
 import trio
 
-from phantomdb.base.errors import PhantomError
-from phantomdb.base.retries import CONFLICT
+from phantomdb.base.retries import CONFLICT, retrying
 from phantomdb.server.search import health
 from phantomdb.server.search.coordinator import shard_calls
 from phantomdb.server.search.errors import illegal
@@ -67,13 +66,10 @@ class Rollovers:
 
     async def run(self, role: str, request: Rollover) -> Outcome:
         """Check the conditions and act on them, again if the old index has changed meanwhile."""
-        for _ in range(ATTEMPTS):
-            try:
-                return await self._attempt(role, request)
-            except PhantomError as error:
-                if error.sqlstate not in CONFLICT:
-                    raise
-        return await self._attempt(role, request)
+        async for attempt in retrying(CONFLICT, attempts=ATTEMPTS + 1, pause_s=0):
+            with attempt:
+                outcome = await self._attempt(role, request)
+        return outcome
 
     async def _attempt(self, role: str, request: Rollover) -> Outcome:
         await self.catalog.confirm()
